@@ -236,7 +236,7 @@ public sealed partial class Connection : IDisposable
         _isSending = true;
         try
         {
-            await _channel.SendAsync(response.Frame);
+            await _channel.SendAsync(response.Frame, hasMore: _responses.TryPeek(out var next) && next is { IsCompletedSuccessfully: true, Result: not null });
         }
         finally
         {

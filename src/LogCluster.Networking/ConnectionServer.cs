@@ -76,14 +76,13 @@ public sealed partial class ConnectionServer(
             if (ofHost >= _limits.ConnectionsPerAddressMax)
                 return $"max.connections.per.ip is {_limits.ConnectionsPerAddressMax}";
             _connectionsByHost[host] = ofHost + 1;
-            _connections[connection] = ServeAsync(connection);
+            _connections[connection] = network.RunOnLoopAsync(() => ServeAsync(connection));
             return null;
         }
     }
 
     private async Task ServeAsync(Connection connection)
     {
-        await Task.Yield();
         await connection.RunAsync();
         lock (_lock)
         {

@@ -15,6 +15,16 @@ public interface INetwork
 
     /// <summary>Opens an outgoing connection; throws <see cref="IOException"/> when the peer does not respond.</summary>
     ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation);
+
+    /// <summary>
+    /// Runs code that mostly waits for frames on the event loop of the network, where a frame needs no second thread. It starts after this call has returned, or on
+    /// another thread.
+    /// </summary>
+    async Task RunOnLoopAsync(Func<Task> work)
+    {
+        await Task.Yield();
+        await work();
+    }
 }
 
 /// <summary>Accepts connections until disposed.</summary>
@@ -57,7 +67,8 @@ public interface IFrameChannel : IDisposable
     /// Sends a frame and sets its first four bytes to the size. Takes ownership and disposes the frame after the last byte. Throws
     /// <see cref="IOException"/> when the connection breaks.
     /// </summary>
-    ValueTask SendAsync(WireWriter frame);
+    /// <param name="hasMore">The caller sends another frame right away, so this one may wait and leave with it.</param>
+    ValueTask SendAsync(WireWriter frame, bool hasMore = false);
 }
 
 /// <summary>The progress of the frame that a channel is receiving. All zero between frames, and while the channel waits for memory, as that is not the

@@ -43,7 +43,7 @@ internal sealed partial class ReplicaFetcher(
     private long? _unreachableSince;
     private Task? _loop;
 
-    public void Start(BackgroundLoops loops) => _loop ??= loops.RunAsync("replica fetcher", RunAsync);
+    public void Start(BackgroundLoops loops, INetwork network) => _loop ??= network.RunOnLoopAsync(() => loops.RunAsync("replica fetcher", RunAsync));
 
     public async Task StopAsync()
     {

@@ -37,7 +37,7 @@ internal sealed class ReplicaFetchers(
         {
             _isStarted = true;
             foreach (var fetcher in _fetchers.Values)
-                fetcher.Start(loops);
+                fetcher.Start(loops, network);
         }
     }
 
@@ -100,7 +100,7 @@ internal sealed class ReplicaFetchers(
         var fetcher = new ReplicaFetcher(new ReplicaSource(self, source, brokers, settings, client), settings, quota, failed, time, logger);
         _fetchers.Add((source, index), fetcher);
         if (_isStarted)
-            fetcher.Start(loops);
+            fetcher.Start(loops, network);
         return fetcher;
     }
 

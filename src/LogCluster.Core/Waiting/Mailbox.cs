@@ -43,6 +43,13 @@ public sealed class Mailbox<T>
             return _items.TryDequeue(out item!);
     }
 
+    /// <summary>The item that <see cref="TryTake"/> would return.</summary>
+    public bool TryPeek(out T item)
+    {
+        lock (_lock)
+            return _items.TryPeek(out item!);
+    }
+
     /// <summary>Waits for an item; false when the mailbox is closed and empty. One reader at a time.</summary>
     public async ValueTask<bool> WaitAsync()
     {

@@ -1,12 +1,11 @@
 using System.Buffers.Binary;
-using System.Net;
-using System.Net.Sockets;
+using System.Runtime.CompilerServices;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>Frames over a TCP socket. Receives the body directly into one contiguous buffer.</summary>
+/// <summary>Frames over a TCP socket. Receives the body into one contiguous buffer.</summary>
 internal sealed class TcpFrameChannel : IFrameChannel
 {
     /// <summary>The first buffer of a frame: announcing a large frame must not cost memory. Most frames fit.</summary>
@@ -15,9 +14,10 @@ internal sealed class TcpFrameChannel : IFrameChannel
     /// <summary>The growth of a full buffer. Copying then costs a sixteenth of the frame, and a client holds at most sixteen times what it sent.</summary>
     private const int GrowthFactor = 16;
 
-    private readonly Socket _socket;
+    private readonly PolledSocket _socket;
     private readonly TcpNetworkOptions _options;
-    private readonly FileSender _sender;
+    private readonly ReadAhead _receiver;
+    private readonly FrameSender _sender;
     private readonly byte[] _sizeField = new byte[Frame.SizeFieldBytes];
     private readonly CancellationTokenSource _closing = new();
     private volatile MemoryBudget? _receiveBudget;
@@ -25,24 +25,18 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private volatile int _receivedBytes;
     private volatile bool _isWaitingForMemory;
 
-    public TcpFrameChannel(Socket socket, TcpNetworkOptions options)
+    public TcpFrameChannel(PolledSocket socket, TcpNetworkOptions options)
     {
         _socket = socket;
         _options = options;
         _receiveBudget = options.ReceiveBudget;
-        _sender = new FileSender(socket);
-        socket.NoDelay = true;
-        if (options.SendBufferBytes > 0)
-            socket.SendBufferSize = options.SendBufferBytes;
-        if (options.ReceiveBufferBytes > 0)
-            socket.ReceiveBufferSize = options.ReceiveBufferBytes;
-        Local = AddressOf((IPEndPoint)socket.LocalEndPoint!);
-        Remote = AddressOf((IPEndPoint)socket.RemoteEndPoint!);
+        _receiver = new ReadAhead(socket);
+        _sender = new FrameSender(socket);
     }
 
-    public PeerAddress Local { get; }
+    public required PeerAddress Local { get; init; }
 
-    public PeerAddress Remote { get; }
+    public required PeerAddress Remote { get; init; }
 
     public IncomingFrame Incoming => _isWaitingForMemory ? default : new(_heldBytes, _receivedBytes);
 
@@ -50,14 +44,14 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     public void UseReceiveBudget(MemoryBudget budget) => _receiveBudget = budget;
 
-    public static PeerAddress AddressOf(IPEndPoint endPoint)
-    {
-        var address = endPoint.Address.IsIPv4MappedToIPv6 ? endPoint.Address.MapToIPv4() : endPoint.Address;
-        return new PeerAddress(address.ToString(), endPoint.Port);
-    }
-
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<PooledBuffer?> ReceiveAsync()
     {
+        if (_receiver.IsEmpty)
+            await _socket.Readable.WaitAsync();
+        // A closed connection must not go on with frames that were read ahead.
+        if (_closing.IsCancellationRequested)
+            throw ClosedHere();
         if (!await FillAsync(_sizeField, endAllowed: true))
             return null;
         _receivedBytes = 0;
@@ -137,7 +131,13 @@ internal sealed class TcpFrameChannel : IFrameChannel
         {
             for (var filled = 0; filled < destination.Length;)
             {
-                var read = await _socket.ReceiveAsync(destination[filled..]);
+                var read = _receiver.Receive(destination.Span[filled..]);
+                if (read == PolledSocket.NotReady)
+                {
+                    await _socket.Readable.WaitAsync();
+                    continue;
+                }
+
                 if (read == 0)
                     return filled == 0 && endAllowed ? false : throw new IOException("The peer closed the connection within a frame.");
                 filled += read;
@@ -146,28 +146,29 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
             return true;
         }
-        catch (Exception e) when (e is SocketException or ObjectDisposedException)
+        catch (ObjectDisposedException)
         {
-            throw new IOException($"The connection broke: {e.Message}", e);
+            throw ClosedHere();
         }
     }
 
-    public async ValueTask SendAsync(WireWriter frame)
+    public async ValueTask SendAsync(WireWriter frame, bool hasMore = false)
     {
         Frame.Complete(frame);
         using (frame)
         {
             try
             {
-                await _sender.SendAsync(frame);
+                await _sender.SendAsync(frame, hasMore);
             }
-            catch (Exception e) when (e is SocketException or ObjectDisposedException or NotSupportedException or InvalidOperationException)
+            catch (ObjectDisposedException)
             {
-                // After a disconnect, a socket throws NotSupportedException for a file and InvalidOperationException for some calls.
-                throw new IOException($"The connection broke: {e.Message}", e);
+                throw ClosedHere();
             }
         }
     }
+
+    private static IOException ClosedHere() => new("The connection was closed here.");
 
     public void Dispose()
     {

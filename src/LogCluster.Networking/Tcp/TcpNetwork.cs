@@ -4,13 +4,17 @@ using LogCluster.Core.Buffers;
 
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>The real network: TCP sockets.</summary>
+/// <summary>The real network: TCP sockets on the <see cref="EventLoop"/>.</summary>
 public sealed class TcpNetwork(TcpNetworkOptions options) : INetwork
 {
     public INetwork WithReceiveBudget(MemoryBudget budget) => new TcpNetwork(options with { ReceiveBudget = budget });
 
+    public Task RunOnLoopAsync(Func<Task> work) => EventLoop.Shared.RunAsync(work);
+
     public IFrameListener Listen(PeerAddress address)
     {
+        // Starts the loop while there are still free file descriptors.
+        _ = EventLoop.Shared;
         var endPoint = Resolve(address);
         var socket = new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
@@ -26,23 +30,97 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : INetwork
             throw new IOException($"Cannot listen on {address}: {e.Message}.", e);
         }
 
-        return new TcpFrameListener(socket, options);
+        return new TcpFrameListener(socket, this);
     }
 
     public async ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation)
     {
-        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
         try
         {
-            await socket.ConnectAsync(peer.Host, peer.Port, cancellation);
-            return new TcpFrameChannel(socket, options);
+            var failure = new SocketException((int)SocketError.HostNotFound);
+            foreach (var address in IPAddress.TryParse(peer.Host, out var numeric) ? [numeric] : await Dns.GetHostAddressesAsync(peer.Host, cancellation))
+            {
+                try
+                {
+                    return await ConnectAsync(new IPEndPoint(address, peer.Port), cancellation);
+                }
+                catch (SocketException e)
+                {
+                    failure = e;
+                }
+            }
+
+            throw failure;
         }
-        catch (Exception e) when (e is SocketException or OperationCanceledException)
+        catch (Exception e) when (e is SocketException or OperationCanceledException or ArgumentException)
         {
-            socket.Dispose();
             throw new IOException($"Cannot connect to {peer}: {e.Message}.", e);
         }
     }
+
+    private async Task<IFrameChannel> ConnectAsync(IPEndPoint endPoint, CancellationToken cancellation)
+    {
+        cancellation.ThrowIfCancellationRequested();
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { Blocking = false };
+        PolledSocket? polled = null;
+        try
+        {
+            BeginConnect(socket, endPoint);
+            polled = new PolledSocket(socket);
+            await using (cancellation.Register(polled.Writable.Signal))
+                await polled.Writable.WaitAsync();
+            cancellation.ThrowIfCancellationRequested();
+            if (socket.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.Error) is int error and not 0)
+                throw new SocketException(error);
+            return ChannelOf(socket, polled, endPoint);
+        }
+        catch
+        {
+            ((IDisposable?)polled ?? socket).Dispose();
+            throw;
+        }
+    }
+
+    private static void BeginConnect(Socket socket, IPEndPoint endPoint)
+    {
+        try
+        {
+            socket.Connect(endPoint);
+        }
+        catch (SocketException e) when (e.SocketErrorCode is SocketError.WouldBlock or SocketError.InProgress)
+        {
+            // The socket becomes writable when the attempt has ended.
+        }
+    }
+
+    /// <summary>Takes over an accepted socket, and closes it after a failure.</summary>
+    internal IFrameChannel ChannelOf(Socket accepted)
+    {
+        PolledSocket? polled = null;
+        try
+        {
+            return ChannelOf(accepted, polled = new PolledSocket(accepted), accepted.RemoteEndPoint);
+        }
+        catch
+        {
+            ((IDisposable?)polled ?? accepted).Dispose();
+            throw;
+        }
+    }
+
+    private TcpFrameChannel ChannelOf(Socket socket, PolledSocket polled, EndPoint? remote)
+    {
+        socket.NoDelay = true;
+        if (options.SendBufferBytes > 0)
+            socket.SendBufferSize = options.SendBufferBytes;
+        if (options.ReceiveBufferBytes > 0)
+            socket.ReceiveBufferSize = options.ReceiveBufferBytes;
+        return new TcpFrameChannel(polled, options) { Local = AddressOf(socket.LocalEndPoint), Remote = AddressOf(remote) };
+    }
+
+    internal static PeerAddress AddressOf(EndPoint? endPoint) => endPoint is IPEndPoint { Address: var address, Port: var port }
+        ? new PeerAddress((address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address).ToString(), port)
+        : throw new SocketException((int)SocketError.NotConnected);
 
     /// <summary>An empty host stands for all addresses of the machine, as in <c>PLAINTEXT://:9092</c>.</summary>
     private static IPEndPoint Resolve(PeerAddress address)
@@ -81,12 +159,12 @@ public sealed record TcpNetworkOptions
     public MemoryBudget? ReceiveBudget { get; init; }
 }
 
-internal sealed class TcpFrameListener(Socket socket, TcpNetworkOptions options) : IFrameListener
+internal sealed class TcpFrameListener(Socket socket, TcpNetwork network) : IFrameListener
 {
     /// <summary>The pause after a failed accept, for example without free file descriptors, so that the loop does not spin.</summary>
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
 
-    public PeerAddress Address { get; } = TcpFrameChannel.AddressOf((IPEndPoint)socket.LocalEndPoint!);
+    public PeerAddress Address { get; } = TcpNetwork.AddressOf(socket.LocalEndPoint);
 
     public async ValueTask<IFrameChannel?> AcceptAsync()
     {
@@ -94,13 +172,13 @@ internal sealed class TcpFrameListener(Socket socket, TcpNetworkOptions options)
         {
             try
             {
-                return new TcpFrameChannel(await socket.AcceptAsync(), options);
+                return network.ChannelOf(await socket.AcceptAsync());
             }
             catch (Exception e) when (e is ObjectDisposedException or SocketException { SocketErrorCode: SocketError.OperationAborted })
             {
                 return null;
             }
-            catch (SocketException)
+            catch (Exception e) when (e is SocketException or IOException)
             {
                 await Task.Delay(RetryDelay);
             }

@@ -30,7 +30,8 @@ public sealed class ReplicaFetcherTests
         var settings = new FetcherSettings("PLAINTEXT", 1, 1, 1_000, 1_000, Pause, BackoffMax: Pause, Timeout: Pause);
         // The leader has no address yet, so every fetch fails.
         var brokers = new ImageBrokers(Nodes.Self);
-        using var client = new PeerClient(new SimulatedWorld(1).AddNode("follower").Network, "fetcher", time);
+        var network = new SimulatedWorld(1).AddNode("follower").Network;
+        using var client = new PeerClient(network, "fetcher", time);
         using var fetcher = new ReplicaFetcher(
             new ReplicaSource(Nodes.Self, Nodes.Leader, brokers, settings, client), settings, new ReplicationQuota(time, 1, Pause), (_, _) => { }, time, NullLogger.Instance);
         using var loops = new BackgroundLoops(new NodeFailures(time, NullLogger.Instance), time);
@@ -38,7 +39,7 @@ public sealed class ReplicaFetcherTests
         var leadership = new PartitionLeadership(Nodes.Leader, new LeaderEpoch(0), 0, [Nodes.Self, Nodes.Leader], [Nodes.Leader]);
         fetcher.Follow(new Partition(new Uuid(1), log, PartitionSettings.Default, leadership, new ReplicationContext(Nodes.Self, time, brokers)), leadership.Epoch);
 
-        fetcher.Start(loops);
+        fetcher.Start(loops, network);
 
         await time.Waited.Task.WaitAsync(TimeSpan.FromSeconds(30));
         await fetcher.StopAsync();

@@ -48,7 +48,7 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
         return buffer;
     }
 
-    public ValueTask SendAsync(WireWriter frame)
+    public ValueTask SendAsync(WireWriter frame, bool hasMore = false)
     {
         using (frame)
         {

@@ -1,0 +1,184 @@
+using System.Collections.Concurrent;
+
+namespace LogCluster.Networking.Tcp;
+
+/// <summary>
+/// Polls the sockets of the process, and runs the code that waits for them (decision 0016). One thread does both as long as it keeps up, so a request wakes no other
+/// thread on its way. When work has to wait, because of the load or because a disk blocks, a supervisor adds threads. So code on the loop may block, and must be as
+/// thread-safe as on the thread pool. Thread-safe; lives as long as the process.
+/// </summary>
+internal sealed class EventLoop : SynchronizationContext
+{
+    /// <summary>The time between two checks of the supervisor. Work waits one or two of them for another thread.</summary>
+    private const int CheckIntervalMs = 2;
+
+    /// <summary>After so many checks of an idle loop, the supervisor sleeps until there is work.</summary>
+    private const int IdleChecksMax = 5;
+
+    /// <summary>A thread polls after so many callbacks, even if more are queued.</summary>
+    private const int CallbacksPerPollMax = 128;
+
+    /// <summary>One for each processor, and the rest for calls that block.</summary>
+    private static readonly int ThreadsMax = Environment.ProcessorCount + 256;
+
+    private static readonly TimeSpan SpareThreadLifetime = TimeSpan.FromSeconds(20);
+
+    [ThreadStatic]
+    private static bool _isLoopThread;
+
+    private readonly ConcurrentQueue<(SendOrPostCallback Callback, object? State)> _queue = new();
+    private readonly Sleepers _spareThreads = new();
+    private readonly Sleepers _supervisor = new();
+    private volatile bool _isPolling;
+    private volatile bool _hasProgressed;
+    private volatile bool _isSupervisorAsleep;
+
+    /// <summary>The threads that poll or run callbacks.</summary>
+    private int _activeThreads;
+
+    private EventLoop()
+    {
+        AddThread();
+        new Thread(Supervise) { Name = "loop supervisor", IsBackground = true }.UnsafeStart();
+    }
+
+    public static EventLoop Shared { get; } = new();
+
+    public SocketPoller Poller { get; } = new();
+
+    /// <summary>Starts <paramref name="work"/> on the loop, where it also continues after each of its waits.</summary>
+    public Task RunAsync(Func<Task> work)
+    {
+        var started = new TaskCompletionSource<Task>();
+        Post(_ => started.SetResult(StartAsync()), null);
+        return started.Task.Unwrap();
+
+        async Task StartAsync() => await work();
+    }
+
+    /// <summary>A thread of the loop wakes no other one: it runs the callback itself in a moment.</summary>
+    public override void Post(SendOrPostCallback d, object? state)
+    {
+        _queue.Enqueue((d, state));
+        if (_isLoopThread)
+            return;
+        // Either this thread sees that another one polls, or that one sees the callback before it waits.
+        Interlocked.MemoryBarrier();
+        if (_isPolling)
+            Poller.Wake();
+    }
+
+    public override SynchronizationContext CreateCopy() => this;
+
+    private void Work()
+    {
+        _isLoopThread = true;
+        SetSynchronizationContext(this);
+        do
+        {
+            while (TryPoll() || !_queue.IsEmpty)
+                RunCallbacks();
+            Interlocked.Decrement(ref _activeThreads);
+        }
+        while (_spareThreads.TrySleep(SpareThreadLifetime));
+    }
+
+    private void RunCallbacks()
+    {
+        for (var i = 0; i < CallbacksPerPollMax && _queue.TryDequeue(out var next); i++)
+        {
+            _hasProgressed = true;
+            next.Callback(next.State);
+        }
+    }
+
+    /// <summary>False while another thread polls.</summary>
+    private bool TryPoll()
+    {
+        if (Interlocked.Exchange(ref _isPolling, true))
+            return false;
+        Poller.Poll(mayWait: _queue.IsEmpty);
+        Interlocked.Exchange(ref _isPolling, false);
+        if (_isSupervisorAsleep)
+            _supervisor.TryWakeOne();
+        return true;
+    }
+
+    private void Supervise()
+    {
+        for (var (idleChecks, wasBehind) = (0, false); ; Thread.Sleep(CheckIntervalMs))
+        {
+            var hasProgressed = Interlocked.Exchange(ref _hasProgressed, false);
+            var isBehind = !_isPolling || !_queue.IsEmpty;
+            if (isBehind && wasBehind)
+                Help(areAllBlocked: !hasProgressed);
+            wasBehind = isBehind;
+            idleChecks = hasProgressed || !IsIdle ? 0 : idleChecks + 1;
+            if (idleChecks < IdleChecksMax)
+                continue;
+            Interlocked.Exchange(ref _isSupervisorAsleep, true);
+            _supervisor.SleepIf(() => IsIdle);
+            (_isSupervisorAsleep, idleChecks) = (false, 0);
+        }
+    }
+
+    private bool IsIdle => Volatile.Read(ref _activeThreads) == 1 && _isPolling;
+
+    private void Help(bool areAllBlocked)
+    {
+        if (_isPolling)
+            Poller.Wake();
+        else if (Volatile.Read(ref _activeThreads) < (areAllBlocked ? ThreadsMax : Environment.ProcessorCount))
+            AddThread();
+    }
+
+    private void AddThread()
+    {
+        var active = Interlocked.Increment(ref _activeThreads);
+        try
+        {
+            if (!_spareThreads.TryWakeOne())
+                new Thread(Work) { Name = "event loop", IsBackground = true }.UnsafeStart();
+        }
+        catch (OutOfMemoryException) when (active > 1)
+        {
+            // The system allows no further thread. The next check tries again.
+            Interlocked.Decrement(ref _activeThreads);
+        }
+    }
+
+    /// <summary>Threads that sleep until they are needed. The last one is woken first, so that the others can time out.</summary>
+    private sealed class Sleepers
+    {
+        private readonly List<ManualResetEventSlim> _alarms = [];
+
+        /// <summary>False after the timeout.</summary>
+        public bool TrySleep(TimeSpan timeout) => TrySleep(() => true, timeout);
+
+        /// <summary>A thread that makes the condition false and then calls <see cref="TryWakeOne"/> cannot be missed.</summary>
+        public void SleepIf(Func<bool> condition) => TrySleep(condition, Timeout.InfiniteTimeSpan);
+
+        private bool TrySleep(Func<bool> condition, TimeSpan timeout)
+        {
+            using var alarm = new ManualResetEventSlim(false, spinCount: 0);
+            lock (_alarms)
+                _alarms.Add(alarm);
+            if (condition())
+                alarm.Wait(timeout);
+            lock (_alarms)
+                return !_alarms.Remove(alarm);
+        }
+
+        public bool TryWakeOne()
+        {
+            lock (_alarms)
+            {
+                if (_alarms.Count == 0)
+                    return false;
+                _alarms[^1].Set();
+                _alarms.RemoveAt(_alarms.Count - 1);
+                return true;
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+using System.Buffers;
+using LogCluster.Core.Wire;
+using Microsoft.Win32.SafeHandles;
+
+namespace LogCluster.Networking.Tcp;
+
+/// <summary>
+/// Sends the memory and the file regions of frames in order, one frame at a time. Small parts and small frames leave together, so that the receiver wakes up once.
+/// Large regions are sent by sendfile(2), without a copy. Unusable after a failure.
+/// </summary>
+internal sealed class FrameSender(PolledSocket socket)
+{
+    /// <summary>Large enough to make system calls cheap, small enough to stay in the processor's cache between read and send.</summary>
+    private const int ChunkBytesMax = 256 * 1024;
+
+    /// <summary>Room for many responses to producers.</summary>
+    private const int ChunkBytesMin = 16 * 1024;
+
+    /// <summary>For smaller regions, two copies cost less than the setup of sendfile.</summary>
+    private const int SendFileBytesMin = 32 * 1024;
+
+    /// <summary>Small parts that wait for the next ones. Rented until they are sent: a slow reader of a large region must not hold it.</summary>
+    private byte[] _chunk = [];
+    private int _chunkBytes;
+    private int _filled;
+    private long _sentBytes;
+
+    /// <summary>Can be read from any thread.</summary>
+    public long SentBytes => Volatile.Read(ref _sentBytes);
+
+    /// <param name="hasMore">The end of the frame may wait for the next one.</param>
+    public ValueTask SendAsync(WireWriter frame, bool hasMore) =>
+        frame.TotalLength == frame.Position && _filled == 0 && !hasMore ? SendMemoryAsync(frame.WrittenMemory, hasMore) : GatherAsync(frame, hasMore);
+
+    private async ValueTask GatherAsync(WireWriter frame, bool hasMore)
+    {
+        _chunkBytes = (int)Math.Clamp(frame.TotalLength, ChunkBytesMin, ChunkBytesMax);
+        var taken = 0;
+        for (var (i, regions) = (0, frame.Regions); i < regions.Count; i++)
+        {
+            var (at, region) = regions[i];
+            await AddAsync(frame.WrittenMemory[taken..at]);
+            taken = at;
+            await AddAsync(region);
+        }
+
+        await AddAsync(frame.WrittenMemory[taken..]);
+        if (!hasMore)
+            await FlushAsync();
+    }
+
+    private async ValueTask AddAsync(ReadOnlyMemory<byte> memory)
+    {
+        while (memory.Length > 0)
+        {
+            var count = Math.Min(memory.Length, Room.Length);
+            memory.Span[..count].CopyTo(Room);
+            memory = memory[count..];
+            await AdvanceAsync(count);
+        }
+    }
+
+    private async ValueTask AddAsync(IByteRegion region)
+    {
+        if (region.Length >= SendFileBytesMin && region.LendFile(out var position) is { } file)
+        {
+            try
+            {
+                await FlushAsync(hasMore: true);
+                await SendFileAsync(file, position, region.Length);
+            }
+            finally
+            {
+                region.ReturnFile();
+            }
+
+            return;
+        }
+
+        for (var offset = 0; offset < region.Length;)
+        {
+            var count = Math.Min(region.Length - offset, Room.Length);
+            region.CopyTo(offset, Room[..count]);
+            offset += count;
+            await AdvanceAsync(count);
+        }
+    }
+
+    /// <summary>The free bytes of the chunk, at least one.</summary>
+    private Span<byte> Room => (_chunk.Length > 0 ? _chunk : _chunk = ArrayPool<byte>.Shared.Rent(_chunkBytes)).AsSpan(_filled);
+
+    private ValueTask AdvanceAsync(int count) => (_filled += count) == _chunk.Length ? FlushAsync() : default;
+
+    private async ValueTask FlushAsync(bool hasMore = false)
+    {
+        if (_filled == 0)
+            return;
+        await SendMemoryAsync(_chunk.AsMemory(0, _filled), hasMore);
+        ArrayPool<byte>.Shared.Return(_chunk);
+        (_chunk, _filled) = ([], 0);
+    }
+
+    private async ValueTask SendFileAsync(SafeFileHandle file, long position, int length)
+    {
+        for (var end = position + length; position < end;)
+        {
+            var sent = socket.Send(file, position, (int)(end - position));
+            if (sent == 0)
+                throw new EndOfStreamException("A file ends before the bytes that a response has announced.");
+            if (sent == PolledSocket.NotReady)
+                await socket.Writable.WaitAsync();
+            else
+                position += Count(sent);
+        }
+    }
+
+    private async ValueTask SendMemoryAsync(ReadOnlyMemory<byte> memory, bool hasMore)
+    {
+        while (memory.Length > 0)
+        {
+            var sent = socket.Send(memory.Span, hasMore);
+            if (sent == PolledSocket.NotReady)
+                await socket.Writable.WaitAsync();
+            else
+                memory = memory[Count(sent)..];
+        }
+    }
+
+    private int Count(int sentBytes)
+    {
+        Volatile.Write(ref _sentBytes, _sentBytes + sentBytes);
+        return sentBytes;
+    }
+}

@@ -1,0 +1,52 @@
+using System.Threading.Tasks.Sources;
+
+namespace LogCluster.Networking.Tcp;
+
+/// <summary>
+/// Lets the one reader, or the one writer, of a socket wait until another attempt is worthwhile. A signal without a waiter ends the next wait. Waiters continue on
+/// their own scheduler, and a wait allocates nothing. Thread-safe.
+/// </summary>
+internal sealed class Readiness : IValueTaskSource
+{
+    private const int Idle = 0;
+    private const int Signalled = 1;
+    private const int Awaited = 2;
+
+    private ManualResetValueTaskSourceCore<bool> _wait = new() { RunContinuationsAsynchronously = true };
+    private int _state;
+    private volatile bool _isClosed;
+
+    /// <summary>Always gives up the thread, also after a signal, so that a busy socket cannot keep it from the others.</summary>
+    public ValueTask WaitAsync()
+    {
+        _wait.Reset();
+        return new ValueTask(this, _wait.Version);
+    }
+
+    public void Signal()
+    {
+        if (Interlocked.Exchange(ref _state, Signalled) != Awaited)
+            return;
+        // A signal that this overwrites is not lost: the waiter's attempt comes after it.
+        Volatile.Write(ref _state, Idle);
+        _wait.SetResult(true);
+    }
+
+    /// <summary>Ends all future waits, too: the system reports the end of a connection only once, maybe together with its last bytes.</summary>
+    public void Close()
+    {
+        _isClosed = true;
+        Signal();
+    }
+
+    ValueTaskSourceStatus IValueTaskSource.GetStatus(short token) => _wait.GetStatus(token);
+
+    void IValueTaskSource.GetResult(short token) => _wait.GetResult(token);
+
+    void IValueTaskSource.OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags)
+    {
+        _wait.OnCompleted(continuation, state, token, flags);
+        if (Interlocked.Exchange(ref _state, Awaited) == Signalled || _isClosed)
+            Signal();
+    }
+}
