@@ -50,11 +50,11 @@ internal sealed class Latencies
             _microseconds.RecordValue((long)Math.Clamp(latency.TotalMicroseconds, 0, Max.TotalMicroseconds));
     }
 
-    /// <summary>The given percentile in milliseconds.</summary>
+    /// <summary>The given percentile in milliseconds; not a number without any duration.</summary>
     public double At(double share)
     {
         lock (_lock)
-            return _microseconds.GetValueAtPercentile(share * 100) / MicrosecondsPerMillisecond;
+            return _microseconds.TotalCount == 0 ? double.NaN : _microseconds.GetValueAtPercentile(share * 100) / MicrosecondsPerMillisecond;
     }
 
     public override string ToString() => Count == 0

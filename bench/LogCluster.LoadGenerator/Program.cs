@@ -11,12 +11,12 @@ using LogCluster.LoadGenerator.Workloads;
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] groups [GROUPS [MEMBERS]]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] controllers [TOPICS [KILLS]]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] cluster [GIGABYTES]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER] small [RECORDS A SECOND [PRODUCERS]]
+//        LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER,...] small [NODES [RECORDS A SECOND]]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] transactions [ROUNDS]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] compaction [KEYS]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] crash [GIGABYTES]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] flushes [ROUNDS]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER] workloads [NAME,... | all] [--rounds N] [--seconds S] [--rate R] [--nodes 1|3]
+//        LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER,...] workloads [NAME,... | all] [--rounds N] [--seconds S] [--rate R] [--nodes 1|3]
 if (Array.IndexOf(args, "groups") is var groups and > 0)
     return await GroupSuite.RunAsync(args[0], args[(groups + 1)..]);
 if (Array.IndexOf(args, "controllers") is var controllers and > 0)

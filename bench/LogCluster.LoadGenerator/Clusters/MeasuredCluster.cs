@@ -32,17 +32,6 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
     /// <summary>The CPU time of all nodes so far.</summary>
     public double CpuSeconds => Ids.Sum(id => FiguresOf(id).CpuSeconds);
 
-    /// <summary>LogCluster, and the cluster to compare it with: an earlier LogCluster, or Kafka if there is one.</summary>
-    public static List<Func<MeasuredCluster>> Pair(SuiteOptions options, int port, int otherPort, int count, params string[] settings)
-    {
-        List<Func<MeasuredCluster>> clusters = [() => new NodeCluster(options.Server, port, count, settings: settings)];
-        if (options.Earlier is { } earlier)
-            clusters.Add(() => new NodeCluster(earlier, otherPort, count, "earlier", settings));
-        else if (options.KafkaDirectory is { } kafka)
-            clusters.Add(() => new KafkaCluster(kafka, otherPort, count, settings));
-        return clusters;
-    }
-
     public IAdminClient Admin() => new AdminClientBuilder(new AdminClientConfig { BootstrapServers = Bootstrap }).SetLogHandler((_, _) => { }).Build();
 
     /// <summary>Creates topics as soon as all nodes are ready.</summary>

@@ -20,6 +20,9 @@ internal sealed record Workload(string Name, int RecordsPerSecond)
         new("1k-topic-1kb-4p-4c-10k", 10_000) { Topics = 1_000, Partitions = 1, Producers = 4, ConsumersPerGroup = 4 },
         new("1-topic-16-partitions-1kb-50p-10c-10k", 10_000) { Producers = 50, ConsumersPerGroup = 10 },
         new("max-rate-1-topic-16-partitions-50p-10c-1kb", 0) { Producers = 50, ConsumersPerGroup = 10 },
+        new("max-rate-64-topics-1-partition-0c-100b", 0) { Topics = 64, Partitions = 1, RecordBytes = 100, Groups = 0, LingerMs = 5 },
+        new("max-rate-1k-topics-1-partition-0c-100b", 0) { Topics = 1_000, Partitions = 1, RecordBytes = 100, Groups = 0, LingerMs = 5 },
+        new("1-topic-16-partitions-1kb-4p-no-linger-2k", 2_000) { Producers = 4, LingerMs = 0 },
         new("1-topic-16-partitions-1kb-random-keys-20k", 20_000) { HasRandomKeys = true },
         new("1-topic-16-partitions-1kb-acks-1", 50_000) { Acks = Acks.Leader },
         new("1-topic-16-partitions-1kb-10-groups-5k", 5_000) { Groups = 10 },
@@ -44,6 +47,8 @@ internal sealed record Workload(string Name, int RecordsPerSecond)
     public int Producers { get; init; } = 1;
 
     public Acks Acks { get; init; } = Acks.All;
+
+    public int LingerMs { get; init; } = 1;
 
     public bool HasRandomKeys { get; init; }
 

@@ -48,7 +48,7 @@ internal static class WorkloadRun
         var load = new SteadyLoad((double)workload.RecordsPerSecond / workload.Producers, workload.Acks)
         {
             RecordBytes = workload.RecordBytes,
-            LingerMs = 1,
+            LingerMs = workload.LingerMs,
             UnacknowledgedMax = UnacknowledgedMax / workload.Producers,
             HasRandomKeys = workload.HasRandomKeys,
         };

@@ -4,16 +4,27 @@ using LogCluster.LoadGenerator.Clusters;
 namespace LogCluster.LoadGenerator.Workloads;
 
 /// <summary>
-/// Runs workloads on LogCluster and on Kafka in turn, in rounds whose order changes. Both run all the time, so that the JVM has compiled its code. Writes a
-/// table and plots to <c>artifacts/bench</c>.
+/// Runs workloads on LogCluster and on Kafka in turn, in rounds whose order changes. Writes a table and plots to <c>artifacts/bench</c>.
 /// </summary>
 internal static class WorkloadSuite
 {
     private const int Port = 24_092;
     private const int OtherPort = 24_392;
+    private static readonly TimeSpan JvmWarmUpTime = TimeSpan.FromSeconds(30);
 
-    /// <summary>The defaults are 30 seconds and 5 minutes, which is longer than a run.</summary>
-    private static readonly string[] Settings = ["log.initial.task.delay.ms=1000", "log.retention.check.interval.ms=1000"];
+    /// <summary>The defaults are too long for runs of seconds.</summary>
+    private static readonly string[] Settings = ["log.initial.task.delay.ms=1000", "log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=1000", "group.initial.rebalance.delay.ms=500"];
+
+    private static readonly RoundTable<WorkloadFigures> Table = new(
+        ("records/s in", "F0", figures => figures.RecordsIn),
+        ("records/s out", "F0", figures => figures.RecordsOut),
+        ("CPU s/GB in", "F2", figures => figures.CpuPerGigabyte),
+        ("resident MB", "F0", figures => figures.ResidentMegabytes),
+        ("acknowledged, median ms", "F2", figures => figures.Acknowledged.At(0.5)),
+        ("99 %", "F2", figures => figures.Acknowledged.At(0.99)),
+        ("end to end, median ms", "F2", figures => figures.EndToEnd.At(0.5)),
+        ("99 %", "F2", figures => figures.EndToEnd.At(0.99)),
+        ("99.9 %", "F2", figures => figures.EndToEnd.At(0.999)));
 
     /// <param name="args">See <see cref="WorkloadOptions"/>.</param>
     public static async Task<int> RunAsync(SuiteOptions suite, string[] args)
@@ -21,47 +32,24 @@ internal static class WorkloadSuite
         var options = WorkloadOptions.Parse(args);
         var output = Directory.CreateDirectory("artifacts/bench").FullName;
         await using var table = new StreamWriter(Path.Combine(output, "workloads.md")) { AutoFlush = true };
-        var clusters = new List<MeasuredCluster>();
-        try
+        await using var clusters = await ComparedClusters.StartAsync(suite, Port, OtherPort, options.Nodes, Settings);
+        foreach (var kafka in clusters.All.OfType<KafkaCluster>())
+            await WorkloadRun.MeasureAsync(kafka, options.Workloads[0], run: 0, JvmWarmUpTime);
+        Print(table, [
+            Text($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}, nodes: {options.Nodes}, {options.Rounds} rounds of {options.Time.TotalSeconds} s"),
+            "",
+            .. Table.Head,
+        ]);
+        foreach (var workload in options.Workloads)
         {
-            foreach (var start in MeasuredCluster.Pair(suite, Port, OtherPort, options.Nodes, Settings))
-                clusters.Add(start());
-            foreach (var cluster in clusters)
-                await WorkloadRun.MeasureAsync(cluster, options.Workloads[0], run: 0, options.Time);
-            Print(table, [
-                Text($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}, nodes: {options.Nodes}, {options.Rounds} rounds of {options.Time.TotalSeconds} s"),
-                "",
-                .. WorkloadTable.Head,
-            ]);
-            foreach (var workload in options.Workloads)
-            {
-                var rounds = await MeasureAsync(clusters, workload, options);
-                Print(table, WorkloadTable.Rows(workload, rounds));
-                // At the full rate, latencies only tell how long the queue of the client is.
-                if (workload.RecordsPerSecond > 0)
-                    LatencyPlot.Save(workload, rounds, output);
-            }
-        }
-        finally
-        {
-            foreach (var cluster in clusters)
-                await cluster.DisposeAsync();
+            var rounds = await clusters.MeasureAsync(options.Rounds, (cluster, round) => WorkloadRun.MeasureAsync(cluster, workload, round, options.Time));
+            Print(table, Table.Rows(workload.Name, rounds));
+            // At the full rate, latencies only tell how long the queue of the client is.
+            if (workload is { RecordsPerSecond: > 0, Groups: > 0 })
+                LatencyPlot.Save(workload, rounds, output);
         }
 
         return 0;
-    }
-
-    /// <summary>Returns the rounds of each cluster, by its name.</summary>
-    private static async Task<Dictionary<string, List<WorkloadFigures>>> MeasureAsync(List<MeasuredCluster> clusters, Workload workload, WorkloadOptions options)
-    {
-        var rounds = clusters.ToDictionary(cluster => cluster.Name, _ => new List<WorkloadFigures>(), StringComparer.Ordinal);
-        for (var round = 1; round <= options.Rounds; round++)
-        {
-            foreach (var cluster in round % 2 == 1 ? clusters : Enumerable.Reverse(clusters))
-                rounds[cluster.Name].Add(await WorkloadRun.MeasureAsync(cluster, workload, round, options.Time));
-        }
-
-        return rounds;
     }
 
     private static void Print(StreamWriter table, IEnumerable<string> lines)
