@@ -39,9 +39,9 @@ internal sealed class FetchReader(
     }
 
     /// <summary>Reads all targets once. The first pass of a replica's fetch reports its progress to the leader.</summary>
-    public FetchRound Read(IEnumerable<FetchTarget> targets, bool isFirst)
+    public FetchRound Read(List<FetchTarget> targets, bool isFirst)
     {
-        var round = new FetchRound();
+        var round = new FetchRound(targets.Count);
         var bytesLeft = bytesMax;
         foreach (var target in targets)
         {
@@ -49,7 +49,7 @@ internal sealed class FetchReader(
             var partition = usesTopicIds ? broker.Partitions.Find(key.TopicId, key.Partition) : broker.Partitions.Find(key.TopicName, key.Partition);
             var read = partition is null
                 ? PartitionRead.Failed(broker.MissingPartition(usesTopicIds, key.TopicId, key.TopicName, key.Partition))
-                : Read(partition, target, Math.Max(Math.Min(target.BytesMax, bytesLeft), 0), minOneBatch: round.TotalBytes == 0, isFirst);
+                : Read(partition, target, Math.Max(Math.Min(target.Wanted.PartitionMaxBytes, bytesLeft), 0), minOneBatch: round.TotalBytes == 0, isFirst);
             round.Add(target, partition, read, isUrgent: SendsHighWatermark && target.SentHighWatermark >= 0 && read.HighWatermark > target.SentHighWatermark);
             bytesLeft -= read.LengthBytes;
         }
@@ -63,7 +63,7 @@ internal sealed class FetchReader(
             return partition.Reading.Redirect(target.CurrentEpoch, preferred);
         if (!IsReplica)
             return partition.Reading.Read(target.FetchOffset, target.CurrentEpoch, limitBytes, minOneBatch, readCommitted, alsoFromFollower);
-        var fetch = new ReplicaFetch(replica, replicaEpoch, target.CurrentEpoch, target.LastFetchedEpoch, target.FetchOffset, target.LogStartOffset);
+        var fetch = new ReplicaFetch(replica, replicaEpoch, target.CurrentEpoch, new(target.Wanted.LastFetchedEpoch), target.FetchOffset, target.Wanted.LogStartOffset);
         var isThrottled = partition.Settings.ThrottledAsLeader.Contains(partition.TopicPartition.Partition);
         if (isThrottled && broker.Quotas.Leader.IsExceeded && !partition.Reading.IsInSync(replica))
             (limitBytes, minOneBatch) = (0, false);
@@ -78,17 +78,29 @@ internal sealed class FetchReader(
             ? RackAwareReplicas.Choose(rack, partition.Reading.ReplicasWith(target.FetchOffset), broker.Self, broker.Metadata.Current)
             : null;
 
-    /// <summary>Ends the wait when the partition has more than was read, or another leader.</summary>
-    public void WakeOnNews(FetchWait wait, Partition partition, in PartitionRead read)
+    /// <summary>Wakes the target when the partition has more than was read, or another leader.</summary>
+    public void WakeOnNews(FetchTarget target, Partition partition, in PartitionRead read)
     {
         if (partition.Reading.MonitorFor(IsReplica) is { } monitor)
         {
-            wait.Add(monitor, (IsReplica ? read.LogEndOffset : read.HighWatermark) + 1);
+            target.WatchRecords(monitor, (IsReplica ? read.LogEndOffset : read.HighWatermark) + 1);
             if (SendsHighWatermark)
-                wait.Add(partition.HighWatermark, read.HighWatermark + 1);
+                target.WatchHighWatermark(partition.HighWatermark, read.HighWatermark + 1);
         }
         else
-            wait.Signal(WaitOutcome.Interrupted);
+            target.Signal(WaitOutcome.Interrupted);
+    }
+
+    /// <summary>After the response in a session: lets the partitions rest whose next read would tell neither side anything new.</summary>
+    public void RestFinished(FetchRound round)
+    {
+        foreach (var (target, partition, read) in round.Reads)
+        {
+            target.IsResting = read is { Error: ErrorCode.None, LengthBytes: 0, Diverging: null, PreferredReplica: null } && target.FetchOffset == read.HighWatermark &&
+                (!IsReplica || (read.LogEndOffset == read.HighWatermark && partition!.Reading.IsInSync(replica)));
+            if (target.IsResting)
+                WakeOnNews(target, partition!, read);
+        }
     }
 
     /// <summary>True if a replica's fetch that found nothing would find nothing again.</summary>
@@ -97,11 +109,11 @@ internal sealed class FetchReader(
 }
 
 /// <summary>One pass over the partitions of a fetch. Disposing it releases the slices that no response took.</summary>
-internal sealed class FetchRound : IDisposable
+internal sealed class FetchRound(int targets) : IDisposable
 {
     private bool _taken;
 
-    public List<(FetchTarget Target, Partition? Partition, PartitionRead Read)> Reads { get; } = [];
+    public List<(FetchTarget Target, Partition? Partition, PartitionRead Read)> Reads { get; } = new(targets);
 
     public long TotalBytes { get; private set; }
 
@@ -125,34 +137,5 @@ internal sealed class FetchRound : IDisposable
             return;
         foreach (var (_, _, read) in Reads)
             read.Slice?.Dispose();
-    }
-}
-
-/// <summary>A fetch that waits for records of several partitions. The first of them that has more ends the wait, or the timeout. Used once.</summary>
-internal sealed class FetchWait : IOffsetWaiter, IDisposable
-{
-    private readonly TaskCompletionSource _woken = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly List<IDisposable> _registrations = [];
-    private readonly ITimer _deadline;
-
-    public FetchWait(TimeProvider time, TimeSpan timeout) =>
-        _deadline = time.CreateTimer(static self => ((FetchWait)self!).Signal(WaitOutcome.TimedOut), this, timeout, Timeout.InfiniteTimeSpan);
-
-    public Task Woken => _woken.Task;
-
-    /// <summary>Ends the wait when the monitor reaches <paramref name="offset"/>; at once if it has.</summary>
-    public void Add(OffsetMonitor monitor, long offset)
-    {
-        if (monitor.Register(offset, this) is { } registration)
-            _registrations.Add(registration);
-    }
-
-    public void Signal(WaitOutcome outcome) => _woken.TrySetResult();
-
-    public void Dispose()
-    {
-        _deadline.Dispose();
-        foreach (var registration in _registrations)
-            registration.Dispose();
     }
 }

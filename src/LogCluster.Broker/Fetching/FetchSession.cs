@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -11,8 +10,9 @@ namespace LogCluster.Broker.Fetching;
 /// </summary>
 internal sealed class FetchSession(int id, bool usesTopicIds, TimeProvider time)
 {
-    private readonly LinkedList<FetchTarget> _order = new();
-    private readonly Dictionary<FetchKey, LinkedListNode<FetchTarget>> _byKey = [];
+    private readonly Dictionary<FetchKey, FetchTarget> _byKey = [];
+    private volatile bool _isOvertaken;
+    private bool _isClosed;
 
     public int Id { get; } = id;
 
@@ -33,84 +33,77 @@ internal sealed class FetchSession(int id, bool usesTopicIds, TimeProvider time)
     public long Fetches { get; private set; }
 
     /// <summary>The next fetch has arrived.</summary>
-    public bool IsOvertaken => Received.Current > Fetches;
-
-    /// <summary>The number of the last fetch that arrived. It ends the long poll of the fetch before it.</summary>
-    public OffsetMonitor Received { get; } = new(time);
+    public bool IsOvertaken => _isOvertaken;
 
     /// <summary>The number of the last fetch that ended.</summary>
     public OffsetMonitor Released { get; } = new(time);
 
-    public int Count => _order.Count;
-
-    /// <summary>In the order in which to read them.</summary>
-    public IEnumerable<FetchTarget> Targets => _order;
+    public FetchTargets Targets { get; } = new(time);
 
     public void Advance() => NextEpoch = NextEpoch == int.MaxValue ? 1 : NextEpoch + 1;
 
-    public void BeginFetch(Connection connection)
+    /// <summary>Applies the changes of the request.</summary>
+    public void BeginFetch(FetchRequest request, Connection connection)
     {
-        UsedBy = connection;
-        Received.Advance(++Fetches);
+        (UsedBy, _isOvertaken) = (connection, false);
+        Fetches++;
+        if (request.ForgottenTopicsData.Count > 0)
+            Forget(request.ForgottenTopicsData);
+        foreach (var topic in request.Topics)
+        {
+            foreach (var partition in topic.Partitions)
+                Set(new FetchKey(topic.TopicId, topic.Topic, partition.Partition), partition);
+        }
+
+        Targets.BeginFetch();
+    }
+
+    /// <summary>Ends the long poll of the current fetch, because the next one has arrived.</summary>
+    public void Overtake()
+    {
+        _isOvertaken = true;
+        Targets.Wake();
     }
 
     public void EndFetch()
     {
         UsedBy = null;
+        Targets.EndFetch();
+        if (_isClosed)
+            Targets.Dispose();
         Released.Advance(Fetches);
     }
 
-    public void Set(FetchKey key, FetchRequest.FetchPartition wanted)
+    /// <summary>Stops watching the partitions, as soon as no fetch uses them.</summary>
+    public void Close()
+    {
+        _isClosed = true;
+        if (!IsInUse)
+            Targets.Dispose();
+    }
+
+    private void Set(FetchKey key, FetchRequest.FetchPartition wanted)
     {
         if (_byKey.TryGetValue(key, out var known))
-            known.Value.Update(wanted);
+        {
+            known.Wanted = wanted;
+            Targets.MakeDue(known);
+        }
         else
-            _byKey[key] = _order.AddLast(new FetchTarget(key, wanted));
+        {
+            _byKey[key] = Targets.Add(key, wanted);
+        }
     }
 
-    public void Forget(FetchKey key)
+    private void Forget(List<FetchRequest.ForgottenTopic> topics)
     {
-        if (_byKey.Remove(key, out var node))
-            _order.Remove(node);
-    }
+        HashSet<FetchTarget> forgotten = [];
+        foreach (var key in topics.SelectMany(topic => topic.Partitions.Select(partition => new FetchKey(topic.TopicId, topic.Topic, partition))))
+        {
+            if (_byKey.Remove(key, out var target))
+                forgotten.Add(target);
+        }
 
-    public void MoveToEnd(FetchTarget target)
-    {
-        var node = _byKey[target.Key];
-        _order.Remove(node);
-        _order.AddLast(node);
+        Targets.Remove(forgotten);
     }
 }
-
-/// <summary>What a client wants of one partition, and in a session what it was last sent. Belongs to one fetch at a time.</summary>
-internal sealed class FetchTarget(FetchKey key, FetchRequest.FetchPartition wanted)
-{
-    public FetchKey Key { get; } = key;
-
-    public long FetchOffset { get; private set; } = wanted.FetchOffset;
-
-    public int BytesMax { get; private set; } = wanted.PartitionMaxBytes;
-
-    public LeaderEpoch CurrentEpoch { get; private set; } = new(wanted.CurrentLeaderEpoch);
-
-    public LeaderEpoch LastFetchedEpoch { get; private set; } = new(wanted.LastFetchedEpoch);
-
-    /// <summary>The log start offset of a replica; -1 from a consumer.</summary>
-    public long LogStartOffset { get; private set; } = wanted.LogStartOffset;
-
-    public long SentHighWatermark { get; set; } = -1;
-
-    public long SentLogStartOffset { get; set; } = -1;
-
-    public void Update(FetchRequest.FetchPartition changed)
-    {
-        FetchOffset = changed.FetchOffset;
-        BytesMax = changed.PartitionMaxBytes;
-        CurrentEpoch = new LeaderEpoch(changed.CurrentLeaderEpoch);
-        LastFetchedEpoch = new LeaderEpoch(changed.LastFetchedEpoch);
-        LogStartOffset = changed.LogStartOffset;
-    }
-}
-
-/// <summary>The partition of a fetch: named by topic id from version 13 on, by topic name before.</summary>
-internal readonly record struct FetchKey(Uuid TopicId, string TopicName, int Partition);

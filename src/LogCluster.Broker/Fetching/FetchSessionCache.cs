@@ -39,7 +39,7 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
             session = null;
             if (request.SessionEpoch is FinalEpoch or InitialEpoch)
             {
-                _sessions.Remove(request.SessionId);
+                TryRemove(request.SessionId);
                 if (request.SessionEpoch == InitialEpoch)
                     session = TryAdd(usesTopicIds);
             }
@@ -54,10 +54,9 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
                 session.Advance();
             }
 
-            if (session is not null)
-                Change(session, request, connection);
+            session?.BeginFetch(request, connection);
             // A session without partitions ends: otherwise its client would wait for nothing.
-            if (session is { Count: 0 } && request.SessionEpoch > InitialEpoch)
+            if (session is { Targets.Count: 0 } && request.SessionEpoch > InitialEpoch)
             {
                 _sessions.Remove(session.Id);
                 session = null;
@@ -80,7 +79,7 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
             if (!_sessions.TryGetValue(request.SessionId, out session) || session.UsedBy != connection || session.NextEpoch != request.SessionEpoch)
                 return;
             fetch = session.Fetches;
-            session.Received.Advance(fetch + 1);
+            session.Overtake();
         }
 
         await session.Released.WaitForAsync(fetch, Timeout.InfiniteTimeSpan);
@@ -95,20 +94,12 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
         }
     }
 
-    private static void Change(FetchSession session, FetchRequest request, Connection connection)
+    private bool TryRemove(int id)
     {
-        session.BeginFetch(connection);
-        foreach (var topic in request.ForgottenTopicsData)
-        {
-            foreach (var partition in topic.Partitions)
-                session.Forget(new FetchKey(topic.TopicId, topic.Topic, partition));
-        }
-
-        foreach (var topic in request.Topics)
-        {
-            foreach (var partition in topic.Partitions)
-                session.Set(new FetchKey(topic.TopicId, topic.Topic, partition.Partition), partition);
-        }
+        if (!_sessions.Remove(id, out var session))
+            return false;
+        session.Close();
+        return true;
     }
 
     private FetchSession? TryAdd(bool usesTopicIds)
@@ -127,6 +118,6 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
     private bool TryEvict()
     {
         var oldest = _sessions.Values.Where(session => !session.IsInUse).MinBy(session => session.LastUsed);
-        return oldest is not null && time.GetElapsedTime(oldest.LastUsed) > EvictAfter && _sessions.Remove(oldest.Id);
+        return oldest is not null && time.GetElapsedTime(oldest.LastUsed) > EvictAfter && TryRemove(oldest.Id);
     }
 }

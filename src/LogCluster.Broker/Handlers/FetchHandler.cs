@@ -44,7 +44,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         var error = _sessions.Begin(request, usesTopicIds, context.Connection, out var session);
         if (error != ErrorCode.None)
             return new FetchResponse { ErrorCode = error };
-        var targets = session is null ? TargetsOf(request) : null;
+        using var targets = session is null ? TargetsOf(request) : null;
         context.ReleaseRequest();
         try
         {
@@ -57,6 +57,8 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
             var response = Respond(round, session, isFull: session is null || request.SessionEpoch == 0);
             if (context.Version >= CurrentLeaderVersion)
                 HintAtLeaders(response, context);
+            if (session is not null)
+                reader.RestFinished(round);
             round.TakeSlices();
             return response;
         }
@@ -67,26 +69,31 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         }
     }
 
-    private static List<FetchTarget> TargetsOf(FetchRequest request) =>
-    [
-        .. from topic in request.Topics
-           from partition in topic.Partitions
-           select new FetchTarget(new FetchKey(topic.TopicId, topic.Topic, partition.Partition), partition),
-    ];
+    private FetchTargets TargetsOf(FetchRequest request)
+    {
+        var targets = new FetchTargets(_broker.Time);
+        foreach (var topic in request.Topics)
+        {
+            foreach (var partition in topic.Partitions)
+                targets.Add(new FetchKey(topic.TopicId, topic.Topic, partition.Partition), partition);
+        }
 
-    private async ValueTask<FetchRound> ReadEnoughAsync(FetchRequest request, FetchReader reader, FetchSession? session, IEnumerable<FetchTarget> targets)
+        return targets;
+    }
+
+    private async ValueTask<FetchRound> ReadEnoughAsync(FetchRequest request, FetchReader reader, FetchSession? session, FetchTargets targets)
     {
         var started = _broker.Time.GetTimestamp();
         var maxWait = TimeSpan.FromMilliseconds(Math.Max(request.MaxWaitMs, 0));
         for (var isFirst = true; ; isFirst = false)
         {
-            var round = reader.Read(targets, isFirst);
+            var round = reader.Read(targets.CollectDue(), isFirst);
             var left = maxWait - _broker.Time.GetElapsedTime(started);
-            if (round.TotalBytes >= request.MinBytes || round.IsUrgent || round.Reads.Count == 0 || left <= TimeSpan.Zero || session is { IsOvertaken: true })
+            if (round.TotalBytes >= request.MinBytes || round.IsUrgent || targets.Count == 0 || left <= TimeSpan.Zero || session is { IsOvertaken: true })
                 return round;
             try
             {
-                await WaitAsync(reader, round, session, left);
+                await WaitAsync(reader, round, targets, left);
             }
             catch
             {
@@ -96,21 +103,21 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
 
             // A replica that is caught up fetches without end. Do not read again only to find nothing.
             var isOver = session is { IsOvertaken: true } || _broker.Time.GetElapsedTime(started) >= maxWait;
-            if (isOver && reader.IsUnchangedSince(round))
+            if (isOver && round.Reads.Count == targets.Count && reader.IsUnchangedSince(round))
                 return round;
+            if (isOver)
+                targets.MakeAllDue();
             round.Dispose();
         }
     }
 
-    private async ValueTask WaitAsync(FetchReader reader, FetchRound round, FetchSession? session, TimeSpan timeout)
+    private async ValueTask WaitAsync(FetchReader reader, FetchRound round, FetchTargets targets, TimeSpan timeout)
     {
-        using var wait = new FetchWait(_broker.Time, timeout);
-        if (session is not null)
-            wait.Add(session.Received, session.Fetches + 1);
-        foreach (var (_, partition, read) in round.Reads)
-            reader.WakeOnNews(wait, partition!, read);
+        using var deadline = _broker.Time.CreateTimer(static waiting => ((FetchTargets)waiting!).Wake(), targets, timeout, Timeout.InfiniteTimeSpan);
+        foreach (var (target, partition, read) in round.Reads)
+            reader.WakeOnNews(target, partition!, read);
         _broker.Metrics?.Records.FetchesWaiting(1);
-        await wait.Woken;
+        await targets.WaitAsync();
         _broker.Metrics?.Records.FetchesWaiting(-1);
     }
 
@@ -132,7 +139,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
 
             topic.Partitions.Add(Describe(target, partition, read));
             if (read.LengthBytes > 0)
-                session?.MoveToEnd(target);
+                session?.Targets.MoveToEnd(target);
         }
 
         return response;

@@ -42,6 +42,21 @@ public sealed class FetchSessionTests
     }
 
     [Fact]
+    public void A_resting_partition_is_read_again_when_the_client_goes_back()
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            var id = await connection.CreateTopicAsync("t", partitions: 2);
+            await connection.ProduceAsync("t", Batches.Of("a"), partition: 1);
+            var first = await connection.CallAsync(Begin(id, (0, 0), (1, 1)), version: 13);
+            var back = Next(first.SessionId, 1);
+            back.Topics = [Topic(13, "t", id, (1, 0))];
+            Assert.Equal((int[])[1], Told(await connection.CallAsync(back, version: 13)));
+        });
+    }
+
+    [Fact]
     public void Partitions_are_forgotten_and_added()
     {
         using var broker = new TestBroker();
