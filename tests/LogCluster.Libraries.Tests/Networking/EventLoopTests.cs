@@ -1,0 +1,129 @@
+using System.Net.Sockets;
+using LogCluster.Core.Wire;
+using LogCluster.Networking.Tcp;
+
+namespace LogCluster.Networking.Tests;
+
+public sealed class EventLoopTests
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+
+    private readonly TcpNetwork _network = new(new TcpNetworkOptions());
+
+    private static async Task EchoAsync(IFrameChannel channel, byte value)
+    {
+        await channel.SendAsync(TestServer.FrameOf([value]));
+        using var echo = await channel.ReceiveAsync().AsTask().WaitAsync(Patience);
+        Assert.Equal([value], echo!.Span.ToArray());
+    }
+
+    [Fact]
+    public async Task Connections_are_served_while_more_calls_block_than_there_are_processors()
+    {
+        using var disk = new ManualResetEventSlim();
+        Task[] blocked = [.. Enumerable.Range(0, Environment.ProcessorCount + 20).Select(_ => _network.RunOnLoopAsync(() => Task.FromResult(disk.Wait(2 * Patience))))];
+        await using var server = new TestServer();
+        using var channel = await server.ConnectAsync();
+        await EchoAsync(channel, 1);
+        Assert.DoesNotContain(blocked, call => call.IsCompleted);
+        disk.Set();
+        await Task.WhenAll(blocked);
+    }
+
+    [Fact]
+    public Task Work_that_a_thread_queued_before_it_blocked_runs_on_another_one() => _network.RunOnLoopAsync(() =>
+    {
+        // By the second time another thread waits for the sockets.
+        for (var i = 0; i < 3; i++)
+        {
+            var queued = _network.RunOnLoopAsync(() => Task.CompletedTask);
+            Assert.True(SpinWait.SpinUntil(() => queued.IsCompleted, Patience));
+        }
+
+        return Task.CompletedTask;
+    });
+
+    [Fact]
+    public async Task Work_that_never_ends_does_not_keep_the_loop_from_its_sockets()
+    {
+        using var stop = new CancellationTokenSource(2 * Patience);
+        var busy = Task.WhenAll(Enumerable.Range(0, 1_000).Select(_ => _network.RunOnLoopAsync(async () =>
+        {
+            while (!stop.IsCancellationRequested)
+                await Task.Yield();
+        })));
+        await using var server = new TestServer();
+        using var channel = await server.ConnectAsync();
+        await EchoAsync(channel, 1);
+        Assert.False(busy.IsCompleted);
+        await stop.CancelAsync();
+        await busy;
+    }
+
+    [Fact]
+    public Task A_failure_reaches_the_caller_and_not_the_loop() =>
+        Assert.ThrowsAsync<InvalidOperationException>(() => _network.RunOnLoopAsync(() => throw new InvalidOperationException()));
+
+    [Fact]
+    public async Task No_wake_up_is_lost_between_many_connections_and_other_threads()
+    {
+        await using var server = new TestServer { Handler = bytes => Task.Run<WireWriter?>(() => TestServer.FrameOf(bytes)) };
+        await Task.WhenAll(Enumerable.Range(0, 16).Select(_ => Task.Run(async () =>
+        {
+            using var channel = await server.ConnectAsync();
+            for (var i = 0; i < 500; i++)
+                await EchoAsync(channel, (byte)i);
+        })));
+    }
+
+    [Fact]
+    public async Task Frames_that_arrive_together_with_the_end_of_their_connection_are_all_received()
+    {
+        using var listener = _network.Listen(new PeerAddress("127.0.0.1", 0));
+        using (var client = new Socket(SocketType.Stream, ProtocolType.Tcp))
+        {
+            await client.ConnectAsync("127.0.0.1", listener.Address.Port);
+            // More than one buffer, whose end divides a frame.
+            await client.SendAsync(Enumerable.Range(0, 4_000).SelectMany(i => new byte[] { 0, 0, 0, 1, (byte)i }).ToArray());
+        }
+
+        using var channel = (await listener.AcceptAsync())!;
+        for (var i = 0; i < 4_000; i++)
+        {
+            using var frame = await channel.ReceiveAsync();
+            Assert.Equal((byte)i, frame!.Span[0]);
+        }
+
+        Assert.Null(await channel.ReceiveAsync().AsTask().WaitAsync(Patience));
+    }
+
+    [Fact]
+    public async Task A_frame_waits_for_the_next_one_only_if_that_was_announced()
+    {
+        await using var server = new TestServer();
+        using var channel = await server.ConnectAsync();
+        await channel.SendAsync(TestServer.FrameOf([1]), hasMore: true);
+        Assert.Equal(0, channel.SentBytes);
+        await channel.SendAsync(TestServer.FrameOf([2]));
+        Assert.Equal(10, channel.SentBytes);
+    }
+
+    [Fact]
+    public async Task A_response_does_not_wait_for_a_request_that_has_none()
+    {
+        await using var server = new TestServer { Handler = bytes => Task.FromResult(bytes[0] == 0 ? null : TestServer.FrameOf(bytes)) };
+        using var client = await server.ConnectSocketAsync();
+        await client.SendAsync(new byte[] { 0, 0, 0, 1, 7, 0, 0, 0, 1, 0 });
+        Assert.Equal(5, await client.ReceiveAsync(new byte[10]).WaitAsync(Patience));
+    }
+
+    [Fact]
+    public async Task A_refused_connection_says_so()
+    {
+        using var bound = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        bound.Bind(new System.Net.IPEndPoint(System.Net.IPAddress.Loopback, 0));
+        var address = new PeerAddress("127.0.0.1", ((System.Net.IPEndPoint)bound.LocalEndPoint!).Port);
+        var failure = await Assert.ThrowsAsync<IOException>(async () => await _network.ConnectAsync(address, CancellationToken.None));
+        Assert.Equal($"Cannot connect to {address}: Connection refused.", failure.Message);
+    }
+}
