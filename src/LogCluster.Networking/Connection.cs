@@ -122,7 +122,8 @@ public sealed partial class Connection : IDisposable
         while (await _channel.ReceiveAsync() is { } frame)
         {
             Volatile.Write(ref _lastActivity, _time.GetTimestamp());
-            await WaitForMemoryAsync(frame);
+            if (_responseBudget.AwaitedBytes > 0)
+                await WaitForMemoryAsync(frame);
             await _processor.ReadyAsync();
             var run = _processor.Start(frame, this);
             Volatile.Write(ref _started, _started + 1);
@@ -130,7 +131,8 @@ public sealed partial class Connection : IDisposable
             if (!_responses.TryPost(_lastResponse))
                 return;
             await run.Ordered;
-            await WaitForCapacityAsync();
+            if (!HasCapacity)
+                await WaitForCapacityAsync();
         }
     }
 
@@ -139,8 +141,7 @@ public sealed partial class Connection : IDisposable
     {
         try
         {
-            if (_responseBudget is { AwaitedBytes: > 0 } exhausted)
-                await exhausted.AcquireAsync(0, cancellation: _closing.Token);
+            await _responseBudget.AcquireAsync(0, cancellation: _closing.Token);
         }
         catch (OperationCanceledException e)
         {
@@ -149,6 +150,8 @@ public sealed partial class Connection : IDisposable
         }
     }
 
+    private bool HasCapacity => InFlight < _limits.InFlightMax && Volatile.Read(ref _unsentBytes) <= _limits.UnsentBytesMax;
+
     /// <summary>Waits while the connection is at its limit of running requests or unsent bytes.</summary>
     private async ValueTask WaitForCapacityAsync()
     {
@@ -156,7 +159,7 @@ public sealed partial class Connection : IDisposable
         {
             // Read before the conditions, so that a response sent meanwhile ends the wait at once.
             var completed = _completed.Current;
-            if (_completed.IsClosed || (_started - completed < _limits.InFlightMax && Volatile.Read(ref _unsentBytes) <= _limits.UnsentBytesMax))
+            if (_completed.IsClosed || HasCapacity)
                 return;
             await _completed.WaitForAsync(completed + 1, Timeout.InfiniteTimeSpan);
         }

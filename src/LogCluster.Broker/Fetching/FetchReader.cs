@@ -46,7 +46,9 @@ internal sealed class FetchReader(
         foreach (var target in targets)
         {
             var key = target.Key;
-            var partition = usesTopicIds ? broker.Partitions.Find(key.TopicId, key.Partition) : broker.Partitions.Find(key.TopicName, key.Partition);
+            if (target.Partition is not { IsClosed: false })
+                target.Partition = usesTopicIds ? broker.Partitions.Find(key.TopicId, key.Partition) : broker.Partitions.Find(key.TopicName, key.Partition);
+            var partition = target.Partition;
             var read = partition is null
                 ? PartitionRead.Failed(broker.MissingPartition(usesTopicIds, key.TopicId, key.TopicName, key.Partition))
                 : Read(partition, target, Math.Max(Math.Min(target.Wanted.PartitionMaxBytes, bytesLeft), 0), minOneBatch: round.TotalBytes == 0, isFirst);

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
 
 namespace LogCluster.Broker.Fetching;
 
@@ -129,6 +130,9 @@ internal sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchRequest
 
     /// <summary>From the last request that named the partition.</summary>
     public FetchRequest.FetchPartition Wanted { get; set; } = wanted;
+
+    /// <summary>As the last read found it, which saves the next one the look-up.</summary>
+    public Partition? Partition { get; set; }
 
     public long FetchOffset => Wanted.FetchOffset;
 

@@ -134,7 +134,7 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         BaseOffset = outcome.BaseOffset,
         LogAppendTimeMs = outcome.LogAppendTimeMs,
         LogStartOffset = outcome.LogStartOffset,
-        RecordErrors = [.. outcome.RecordErrors.Select(error => new ProduceResponse.BatchIndexAndErrorMessage
+        RecordErrors = outcome.Error == ErrorCode.None ? [] : [.. outcome.RecordErrors.Select(error => new ProduceResponse.BatchIndexAndErrorMessage
         {
             BatchIndex = error.BatchIndex,
             BatchIndexErrorMessage = error.Message,

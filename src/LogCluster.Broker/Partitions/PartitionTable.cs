@@ -71,9 +71,9 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
     /// <summary>For counts and sums: sorting 10,000 partitions takes milliseconds.</summary>
     public IEnumerable<Partition> Unordered => _byName.Select(entry => entry.Value);
 
-    public Partition? Find(Uuid topicId, int partition) => _byId.GetValueOrDefault((topicId, partition));
+    public Partition? Find(Uuid topicId, int partition) => _byId.TryGetValue((topicId, partition), out var found) ? found : null;
 
-    public Partition? Find(string topic, int partition) => _byName.GetValueOrDefault(new TopicPartition(topic, partition));
+    public Partition? Find(string topic, int partition) => _byName.TryGetValue(new TopicPartition(topic, partition), out var found) ? found : null;
 
     /// <summary>Applies the topics that changed; all topics when the dynamic configuration of this node changed.</summary>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)

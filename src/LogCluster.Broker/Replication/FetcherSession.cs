@@ -11,9 +11,10 @@ internal sealed class FetcherSession
 {
     private const int FullEpoch = 0;
 
-    private readonly SortedDictionary<(Uuid TopicId, int Partition), FetchRequest.FetchPartition> _wanted = [];
-    private readonly SortedSet<(Uuid TopicId, int Partition)> _changed = [];
-    private readonly SortedSet<(Uuid TopicId, int Partition)> _forgotten = [];
+    private readonly Dictionary<PartitionId, FetchRequest.FetchPartition> _wanted = [];
+    private readonly HashSet<PartitionId> _changed = [];
+    private readonly List<PartitionId> _sent = [];
+    private readonly SortedSet<PartitionId> _forgotten = [];
     private int _id;
     private int _epoch = FullEpoch;
     private bool _isDenied;
@@ -29,16 +30,16 @@ internal sealed class FetcherSession
     /// <summary>There are changes that the leader does not know.</summary>
     public bool HasChanges => _changed.Count > 0 || _forgotten.Count > 0;
 
-    public bool Contains((Uuid TopicId, int Partition) key) => _wanted.ContainsKey(key);
+    public bool Contains(PartitionId key) => _wanted.ContainsKey(key);
 
-    public void Set((Uuid TopicId, int Partition) key, FetchRequest.FetchPartition position)
+    public void Set(PartitionId key, FetchRequest.FetchPartition position)
     {
         _wanted[key] = position;
         _changed.Add(key);
         _forgotten.Remove(key);
     }
 
-    public void Forget((Uuid TopicId, int Partition) key)
+    public void Forget(PartitionId key)
     {
         if (!_wanted.Remove(key))
             return;
@@ -50,18 +51,30 @@ internal sealed class FetcherSession
     public void Write(FetchRequest request)
     {
         (request.SessionId, request.SessionEpoch) = (_id, _epoch);
-        var sent = IsFull ? _wanted : _changed.Select(key => KeyValuePair.Create(key, _wanted[key]));
-        foreach (var topic in sent.GroupBy(entry => entry.Key.TopicId))
-            request.Topics.Add(new() { TopicId = topic.Key, Partitions = [.. topic.Select(entry => entry.Value)] });
-        if (!IsFull)
+        WriteWanted(request.Topics);
+        if (!IsFull && _forgotten.Count > 0)
         {
             foreach (var topic in _forgotten.GroupBy(key => key.TopicId))
                 request.ForgottenTopicsData.Add(new() { TopicId = topic.Key, Partitions = [.. topic.Select(key => key.Partition)] });
-            _epoch = _epoch == int.MaxValue ? 1 : _epoch + 1;
         }
 
+        if (!IsFull)
+            _epoch = _epoch == int.MaxValue ? 1 : _epoch + 1;
         _changed.Clear();
         _forgotten.Clear();
+    }
+
+    private void WriteWanted(List<FetchRequest.FetchTopic> topics)
+    {
+        _sent.Clear();
+        _sent.AddRange(IsFull ? _wanted.Keys : _changed);
+        _sent.Sort();
+        foreach (var key in _sent)
+        {
+            if (topics.Count == 0 || topics[^1].TopicId != key.TopicId)
+                topics.Add(new() { TopicId = key.TopicId });
+            topics[^1].Partitions.Add(_wanted[key]);
+        }
     }
 
     /// <summary>After the response to a complete request. A leader may decline to keep a session; then every request is complete.</summary>

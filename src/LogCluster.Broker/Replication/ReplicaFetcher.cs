@@ -33,8 +33,9 @@ internal sealed partial class ReplicaFetcher(
     private readonly Lock _lock = new();
     private readonly List<(Partition Partition, LeaderEpoch? Epoch)> _assignments = [];
     private readonly OffsetMonitor _wakes = new(time);
-    private readonly SortedDictionary<(Uuid TopicId, int Partition), FollowedPartition> _followed = [];
-    private readonly SortedSet<(Uuid TopicId, int Partition)> _outdated = [];
+    private readonly Dictionary<PartitionId, FollowedPartition> _followed = [];
+    private readonly PartitionQueue _outdated = new();
+    private readonly List<Partition> _unsynced = [];
     private readonly FetcherSession _session = new();
     private readonly Backoff _backoff = new(time, settings.BackoffMax);
     private volatile bool _isStopping;
@@ -93,7 +94,7 @@ internal sealed partial class ReplicaFetcher(
         {
             foreach (var (partition, epoch) in _assignments)
             {
-                var key = (partition.TopicId, partition.TopicPartition.Partition);
+                var key = new PartitionId(partition.TopicId, partition.TopicPartition.Partition);
                 if (epoch is { } known)
                     _followed[key] = new FollowedPartition(partition, known, new Backoff(time, settings.BackoffMax));
                 else
@@ -110,19 +111,24 @@ internal sealed partial class ReplicaFetcher(
     private TimeSpan UpdateSession(bool onlyNew = false)
     {
         var pause = Timeout.InfiniteTimeSpan;
-        foreach (var key in _outdated.ToList())
+        for (var count = _outdated.Count; count > 0; count--)
         {
+            var key = _outdated.Take();
             if (onlyNew && _session.Contains(key))
+            {
+                _outdated.Add(key);
                 continue;
-            var followed = _followed.GetValueOrDefault(key);
+            }
+
+            _followed.TryGetValue(key, out var followed);
             if (followed is not null && PauseOf(followed) is var left && left > TimeSpan.Zero)
             {
                 pause = pause == Timeout.InfiniteTimeSpan || left < pause ? left : pause;
                 _session.Forget(key);
+                _outdated.Add(key);
                 continue;
             }
 
-            _outdated.Remove(key);
             // Another leader epoch comes with another assignment.
             if (followed is { HasFailed: false } && followed.Partition.FollowerPosition is { } position && position.Epoch == followed.Epoch)
             {
@@ -147,15 +153,16 @@ internal sealed partial class ReplicaFetcher(
     }
 
     /// <summary>Waits for what the response brought. One flush covers all partitions of a log directory, so they hardly wait longer than one.</summary>
-    private async Task WaitUntilSyncedAsync(FetchResponse response)
+    private async Task WaitUntilSyncedAsync()
     {
         var startedAt = time.GetTimestamp();
-        var answered = response.Responses.SelectMany(topic => topic.Partitions.Select(answer => _followed.GetValueOrDefault((topic.TopicId, answer.PartitionIndex))?.Partition));
-        foreach (var partition in answered.Where(partition => partition is { IsSynced: false }).ToList())
+        foreach (var partition in _unsynced)
         {
             var left = SyncMax - time.GetElapsedTime(startedAt);
-            await partition!.WaitUntilSyncedAsync(partition.Log.LogEndOffset, left > TimeSpan.Zero ? left : TimeSpan.Zero);
+            await partition.WaitUntilSyncedAsync(partition.Log.LogEndOffset, left > TimeSpan.Zero ? left : TimeSpan.Zero);
         }
+
+        _unsynced.Clear();
     }
 
     private static bool IsThrottled(Partition partition) => partition.Settings.ThrottledAsFollower.Contains(partition.TopicPartition.Partition);
@@ -230,7 +237,8 @@ internal sealed partial class ReplicaFetcher(
                 LogLeaderReachable(source.Source, new Duration(time.GetElapsedTime(since)));
             _unreachableSince = null;
             await HandleAsync(response.Body);
-            await WaitUntilSyncedAsync(response.Body);
+            if (_unsynced.Count > 0)
+                await WaitUntilSyncedAsync();
         }
         catch (IOException e)
         {
@@ -250,11 +258,13 @@ internal sealed partial class ReplicaFetcher(
         {
             foreach (var answer in topic.Partitions)
             {
-                var key = (topic.TopicId, answer.PartitionIndex);
+                var key = new PartitionId(topic.TopicId, answer.PartitionIndex);
                 if (_isStopping || !_followed.TryGetValue(key, out var followed))
                     continue;
                 _outdated.Add(key);
                 await TryAppendAsync(followed, answer);
+                if (!followed.Partition.IsSynced)
+                    _unsynced.Add(followed.Partition);
                 if (++taken % PartitionsPerTurnMax == 0)
                     await Task.Yield();
             }

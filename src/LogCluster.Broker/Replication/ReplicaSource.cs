@@ -17,7 +17,7 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
     public NodeId Source => source;
 
     /// <summary>Throws <see cref="IOException"/>. The caller disposes the response.</summary>
-    public async Task<BrokerResponse<FetchResponse>> FetchAsync(FetcherSession session)
+    public Task<BrokerResponse<FetchResponse>> FetchAsync(FetcherSession session)
     {
         var request = new FetchRequest
         {
@@ -27,7 +27,7 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
             MaxBytes = settings.ResponseBytesMax,
         };
         session.Write(request);
-        return await client.SendAsync(Address, request, FetchVersion, settings.WaitMax + settings.Timeout);
+        return client.SendAsync(Address, request, FetchVersion, settings.WaitMax + settings.Timeout);
     }
 
     /// <summary>

@@ -1,3 +1,4 @@
+using System.Collections.Frozen;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
@@ -14,7 +15,7 @@ namespace LogCluster.Broker.Requests;
 /// </summary>
 internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics? metrics) : IRequestProcessor
 {
-    private readonly SortedDictionary<short, IApiHandler> _handlers = new(handlers.ToDictionary(handler => (short)handler.Key));
+    private readonly FrozenDictionary<short, IApiHandler> _handlers = handlers.ToDictionary(handler => (short)handler.Key).ToFrozenDictionary();
 
     /// <summary>Requests wait here before they start. Null lets all pass.</summary>
     public FencingGate? Gate { get; init; }
@@ -22,7 +23,7 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics
     public ValueTask ReadyAsync() => Gate?.PassAsync() ?? default;
 
     /// <summary>In the order of their keys.</summary>
-    public IEnumerable<ApiInfo> Offered => _handlers.Values.Select(handler => ApiVersions.Get(handler.Key));
+    public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
 
     public RequestRun Start(PooledBuffer frame, Connection connection)
     {

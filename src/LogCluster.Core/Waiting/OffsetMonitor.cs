@@ -28,17 +28,17 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
     /// <summary>Raises the offset. Ignores a smaller or equal one, so that concurrent callers need no order.</summary>
     public void Advance(long offset)
     {
-        List<Registration>? reached = null;
+        Registration? first = null, last = null;
         lock (_lock)
         {
             if (offset <= _current)
                 return;
             Volatile.Write(ref _current, offset);
-            while (_waiting.TryPeek(out var first, out var key) && (key.Offset <= offset || !first.IsWaiting))
-                (reached ??= []).Add(_waiting.Dequeue());
+            while (_waiting.TryPeek(out var next, out var place) && (place.Offset <= offset || !next.IsWaiting))
+                Append(ref first, ref last, _waiting.Dequeue());
         }
 
-        Complete(reached, WaitOutcome.Reached);
+        Complete(first, WaitOutcome.Reached);
     }
 
     /// <summary>Lowers the offset after a truncation. Waiters remain.</summary>
@@ -56,21 +56,28 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
 
     private void EndWaits(WaitOutcome outcome)
     {
-        List<Registration> all = [];
+        Registration? first = null, last = null;
         lock (_lock)
         {
             _closed |= outcome == WaitOutcome.Closed;
             while (_waiting.TryDequeue(out var registration, out _))
-                all.Add(registration);
+                Append(ref first, ref last, registration);
             _abandoned = 0;
         }
 
-        Complete(all, outcome);
+        Complete(first, outcome);
     }
 
-    private static void Complete(List<Registration>? registrations, WaitOutcome outcome)
+    private static void Append(ref Registration? first, ref Registration? last, Registration next)
     {
-        foreach (var registration in registrations ?? [])
+        first ??= next;
+        last?.Next = next;
+        last = next;
+    }
+
+    private static void Complete(Registration? first, WaitOutcome outcome)
+    {
+        for (var registration = first; registration is not null; registration = registration.Next)
             registration.Signal(outcome);
     }
 
@@ -85,8 +92,9 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
         if (timeout <= TimeSpan.Zero && timeout != Timeout.InfiniteTimeSpan)
             return new(WaitOutcome.TimedOut);
         var waiter = new TaskWaiter();
-        var registration = Register(offset, waiter);
-        return registration is null ? new(waiter.Task) : new(waiter.WithTimeout(registration, time, timeout));
+        if (Register(offset, waiter) is { } registration && timeout != Timeout.InfiniteTimeSpan)
+            waiter.EndAfter(timeout, registration, time);
+        return new(waiter.Task);
     }
 
     /// <summary>
@@ -118,9 +126,16 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
         {
             if (++_abandoned * 2 <= _waiting.Count)
                 return;
-            var alive = _waiting.UnorderedItems.Where(item => item.Element.IsWaiting).ToArray();
+            List<(Registration, (long, long))>? alive = null;
+            foreach (var item in _waiting.UnorderedItems)
+            {
+                if (item.Element.IsWaiting)
+                    (alive ??= []).Add(item);
+            }
+
             _waiting.Clear();
-            _waiting.EnqueueRange(alive.Select(item => (item.Element, item.Priority)));
+            if (alive is not null)
+                _waiting.EnqueueRange(alive);
             _abandoned = 0;
         }
     }
@@ -128,6 +143,9 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
     private sealed class Registration(OffsetMonitor monitor, IOffsetWaiter waiter) : IDisposable
     {
         private IOffsetWaiter? _waiter = waiter;
+
+        /// <summary>The next one that is signalled at the same time.</summary>
+        public Registration? Next { get; set; }
 
         public bool IsWaiting => _waiter is not null;
 
@@ -140,22 +158,30 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
         }
     }
 
-    private sealed class TaskWaiter : TaskCompletionSource<WaitOutcome>, IOffsetWaiter
+    private sealed class TaskWaiter() : TaskCompletionSource<WaitOutcome>(TaskCreationOptions.RunContinuationsAsynchronously), IOffsetWaiter
     {
-        public TaskWaiter()
-            : base(TaskCreationOptions.RunContinuationsAsynchronously)
+        private IDisposable? _registration;
+        private ITimer? _deadline;
+
+        public void Signal(WaitOutcome outcome)
         {
+            TrySetResult(outcome);
+            Interlocked.Exchange(ref _deadline, null)?.Dispose();
         }
 
-        public void Signal(WaitOutcome outcome) => TrySetResult(outcome);
-
-        public async Task<WaitOutcome> WithTimeout(IDisposable registration, TimeProvider time, TimeSpan timeout)
+        public void EndAfter(TimeSpan timeout, IDisposable registration, TimeProvider time)
         {
-            await using var timer = time.CreateTimer(
-                static self => ((TaskWaiter)self!).Signal(WaitOutcome.TimedOut), this, timeout, Timeout.InfiniteTimeSpan);
-            var outcome = await Task;
-            registration.Dispose();
-            return outcome;
+            _registration = registration;
+            Interlocked.Exchange(ref _deadline, time.CreateTimer(static self => ((TaskWaiter)self!).OnTimeout(), this, timeout, Timeout.InfiniteTimeSpan));
+            // Another thread may have signalled before there was a timer.
+            if (Task.IsCompleted)
+                Interlocked.Exchange(ref _deadline, null)?.Dispose();
+        }
+
+        private void OnTimeout()
+        {
+            _registration!.Dispose();
+            Signal(WaitOutcome.TimedOut);
         }
     }
 }

@@ -76,7 +76,16 @@ internal sealed class InSyncLeader
         }
     }
 
-    public FollowerProgress? Find(NodeId broker) => Array.Find(_followers, follower => follower.Broker == broker);
+    public FollowerProgress? Find(NodeId broker)
+    {
+        foreach (var follower in _followers)
+        {
+            if (follower.Broker == broker)
+                return follower;
+        }
+
+        return null;
+    }
 
     /// <summary>How far the log is committed, given its end; -1 while the ISR is too small for anything to be committed.</summary>
     public long CommittedUpTo(long logEndOffset, int minInSyncReplicas, long nowMs)

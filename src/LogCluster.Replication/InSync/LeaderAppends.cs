@@ -71,15 +71,15 @@ public sealed class LeaderAppends
     {
         // The checksum covers timestamps. The log sets offsets and epoch, which it does not cover.
         batch.StampTime(nowMs);
-        var appended = _partition.AppendAsLeader(batch.Bytes, epoch, AppendOrigin.Client, nowMs, AdmissionOf(batch.Header, confirmed));
+        var appended = _partition.AppendAsLeader(batch.Bytes, epoch, AppendOrigin.Client, nowMs, batch.Header.IsTransactional ? AdmissionOf(batch.Header, confirmed) : null);
         if (!appended.Succeeded)
             return Refuse(appended.Error);
         var appendTimeMs = validation.TimestampType == TimestampType.LogAppendTime ? appended.MaxTimestampMs : -1;
         return new ProduceResult(ErrorCode.None, null, appended.BaseOffset, appended.LastOffset, appendTimeMs, _partition.Log.LogStartOffset) { LeaderEpoch = epoch };
     }
 
-    /// <summary>Null for a batch outside of transactions.</summary>
-    private Func<ErrorCode>? AdmissionOf(RecordBatchHeader batch, TransactionGuard? confirmed) => batch.IsTransactional ? () => Admit(batch, confirmed) : null;
+    /// <summary>A method of its own, so that other batches allocate no closure.</summary>
+    private Func<ErrorCode> AdmissionOf(RecordBatchHeader batch, TransactionGuard? confirmed) => () => Admit(batch, confirmed);
 
     private ErrorCode Admit(in RecordBatchHeader batch, TransactionGuard? confirmed)
     {
@@ -145,10 +145,11 @@ public sealed class LeaderAppends
     /// Waits until a response with these acks may be sent. With acks=1 only flush.policy=group waits, for the disk of this node. Errors as of
     /// <see cref="WaitForReplicasAsync"/>.
     /// </summary>
-    public async ValueTask<ErrorCode> WaitAsync(ProduceResult appended, short acks, TimeSpan timeout)
+    public ValueTask<ErrorCode> WaitAsync(ProduceResult appended, short acks, TimeSpan timeout) =>
+        acks == -1 ? WaitForReplicasAsync(appended, timeout) : WaitForDiskAsync(appended, timeout);
+
+    private async ValueTask<ErrorCode> WaitForDiskAsync(ProduceResult appended, TimeSpan timeout)
     {
-        if (acks == -1)
-            return await WaitForReplicasAsync(appended, timeout);
         return await _partition.WaitUntilSyncedAsync(appended.LastOffset + 1, timeout) switch
         {
             WaitOutcome.Reached => ErrorCode.None,
