@@ -9,11 +9,14 @@ namespace LogCluster.Networking.Tcp;
 /// </summary>
 internal sealed class EventLoop : SynchronizationContext
 {
-    /// <summary>The time between two checks of the supervisor. Work waits one or two of them for another thread.</summary>
-    private const int CheckIntervalMs = 2;
+    /// <summary>The time between two checks of the supervisor while one thread keeps up. More checks would cost a twentieth of the CPU of small batches.</summary>
+    private const int CalmIntervalMs = 8;
+
+    /// <summary>The time until the next check otherwise. The supervisor helps when work waits at two checks in a row.</summary>
+    private const int AlertIntervalMs = 2;
 
     /// <summary>After so many checks of an idle loop, the supervisor sleeps until there is work.</summary>
-    private const int IdleChecksMax = 5;
+    private const int IdleChecksMax = 2;
 
     /// <summary>A thread polls after so many callbacks, even if more are queued.</summary>
     private const int CallbacksPerPollMax = 128;
@@ -106,7 +109,7 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void Supervise()
     {
-        for (var (idleChecks, wasBehind) = (0, false); ; Thread.Sleep(CheckIntervalMs))
+        for (var (idleChecks, wasBehind) = (0, false); ; Thread.Sleep(wasBehind || Volatile.Read(ref _activeThreads) > 1 ? AlertIntervalMs : CalmIntervalMs))
         {
             var hasProgressed = Interlocked.Exchange(ref _hasProgressed, false);
             var isBehind = !_isPolling || !_queue.IsEmpty;
