@@ -25,8 +25,10 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
     /// <summary>Kafka's message for no error, in the versions with a single key.</summary>
     private const string NoErrorMessage = "NONE";
 
-    private readonly CoordinatorTopic _offsetsTopic = TopicOf(CoordinatorTopicKind.Offsets, broker, broker.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
+    private readonly CoordinatorTopic _offsetsTopic = OffsetsTopicOf(broker);
     private readonly CoordinatorTopic _transactionTopic = TopicOf(CoordinatorTopicKind.Transactions, broker, broker.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing);
+
+    public static CoordinatorTopic OffsetsTopicOf(BrokerEnvironment broker) => TopicOf(CoordinatorTopicKind.Offsets, broker, broker.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
 
     private static CoordinatorTopic TopicOf(CoordinatorTopicKind kind, BrokerEnvironment broker, Action<string> reportMissing) =>
         new(kind, broker.Metadata, broker.ControllerClient, broker.Config, broker.IsOnlyNode, reportMissing);

@@ -121,9 +121,12 @@ internal sealed class AddOffsetsToTxnHandler(BrokerEnvironment broker) : ApiHand
 {
     private const short FencedVersion = 2;
 
+    private readonly CoordinatorTopic _offsetsTopic = FindCoordinatorHandler.OffsetsTopicOf(broker);
+
     protected override async ValueTask<AddOffsetsToTxnResponse?> HandleAsync(AddOffsetsToTxnRequest request, RequestContext context)
     {
-        if (broker.Metadata.Current.FindTopic(CoordinatorTopicKind.Offsets.Name) is not { } topic)
+        // A producer looks for the coordinator of the group only after this request, so the topic may not exist yet.
+        if (await _offsetsTopic.FindOrCreateAsync() is not { } topic)
             return new AddOffsetsToTxnResponse { ErrorCode = ErrorCode.CoordinatorNotAvailable };
         var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);

@@ -22,8 +22,7 @@ public sealed class TransactionOffsetsVersionsTests
                 new AddOffsetsToTxnRequest { TransactionalId = producer.TransactionalId, ProducerId = producer.ProducerId, ProducerEpoch = producer.ProducerEpoch, GroupId = "g" }, version)).ErrorCode);
 
             var producer = await connection.InitAsync("tx");
-            await Expect(ErrorCode.CoordinatorNotAvailable, producer);
-            await connection.FindCoordinatorAsync("g");
+            // No client has looked for the coordinator of a group yet.
             await Expect(ErrorCode.None, producer);
             Assert.Equal("Ongoing", await connection.StateAsync("tx"));
             await Expect(version < 2 ? ErrorCode.InvalidProducerEpoch : ErrorCode.ProducerFenced, producer with { ProducerEpoch = 3 });
