@@ -35,7 +35,7 @@ public sealed class PeerClient(INetwork network, string clientId, TimeProvider t
 
     private async Task<BrokerClient> ConnectedAsync(PeerAddress address, TimeSpan timeout)
     {
-        var abandoned = _attempt.Token;
+        var (abandoned, startedAt) = (_attempt.Token, time.GetTimestamp());
         using var turn = await _connecting.AcquireAsync();
         if (_client is { } open)
         {
@@ -45,6 +45,9 @@ public sealed class PeerClient(INetwork network, string clientId, TimeProvider t
             _client = null;
         }
 
+        // Otherwise each request in the queue would wait for the attempts of all earlier ones.
+        if (time.GetElapsedTime(startedAt) > ConnectTimeoutMax)
+            throw new IOException($"Cannot connect to {address} within {ConnectTimeoutMax.TotalMilliseconds} ms.");
         _address = address;
         var client = await BrokerClient.ConnectAsync(network, address, clientId, time, timeout < ConnectTimeoutMax ? timeout : ConnectTimeoutMax, abandoned);
         _client = client;

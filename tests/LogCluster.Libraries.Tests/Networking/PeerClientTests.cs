@@ -1,5 +1,6 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Protocol;
+using LogCluster.Simulation;
 
 namespace LogCluster.Networking.Tests;
 
@@ -21,6 +22,26 @@ public sealed class PeerClientTests
         else
             client.Disconnect(Vanished);
         await Assert.ThrowsAsync<IOException>(() => request.WaitAsync(TimeSpan.FromSeconds(30)));
+    }
+
+    /// <summary>The markers of all transactions share one client, and go to the next leader only after their request has failed.</summary>
+    [Fact]
+    public void Many_requests_to_a_vanished_machine_fail_within_their_timeout()
+    {
+        var (world, timeout) = (new SimulatedWorld(seed: 1), TimeSpan.FromSeconds(10));
+        var node = world.AddNode("node");
+        using var client = new PeerClient(new SilentNetwork(), "test", node.Time);
+        var failedCount = 0;
+        for (var i = 0; i < 100; i++)
+            _ = node.Run(SendAsync);
+        world.RunFor(timeout);
+        Assert.Equal(100, failedCount);
+
+        async Task SendAsync()
+        {
+            await Assert.ThrowsAsync<IOException>(() => client.SendAsync(Vanished, new ApiVersionsRequest(), 0, timeout));
+            failedCount++;
+        }
     }
 
     /// <summary>No machine responds, not even with a refusal.</summary>
