@@ -60,6 +60,9 @@ internal sealed class TransactionFilter
     /// <summary>An expression runs in linear time, so a request cannot block the coordinator with it.</summary>
     private const RegexOptions PatternOptions = RegexOptions.NonBacktracking | RegexOptions.CultureInvariant;
 
+    /// <summary>A long expression with deep nesting needs hundreds of megabytes.</summary>
+    private const int PatternLengthMax = 1_000;
+
     /// <summary>Kafka's states that no record has.</summary>
     private static readonly string[] PassingStates = ["Dead", "PrepareEpochFence"];
 
@@ -69,9 +72,10 @@ internal sealed class TransactionFilter
     private readonly Regex? _pattern;
     private readonly bool _hasStates;
 
-    /// <summary>Throws <see cref="ArgumentException"/> when the pattern is no regular expression.</summary>
+    /// <summary>Throws <see cref="ArgumentException"/> when the pattern is too long or no regular expression.</summary>
     public TransactionFilter(ListTransactionsRequest request)
     {
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(request.TransactionalIdPattern?.Length ?? 0, PatternLengthMax, nameof(request));
         foreach (var name in request.StateFilters.Distinct(StringComparer.Ordinal))
         {
             if (Enum.GetNames<TransactionState>().Contains(name, StringComparer.Ordinal))

@@ -58,6 +58,10 @@ public sealed class TransactionListTests
         Assert.Equal(ErrorCode.InvalidRegularExpression, List(new() { TransactionalIdPattern = pattern }).ErrorCode);
 
     [Fact]
+    public void A_pattern_that_is_too_long_is_rejected() =>
+        Assert.Equal(ErrorCode.InvalidRegularExpression, List(new() { TransactionalIdPattern = $"{new string('(', 10_000)}a{new string(')', 10_000)}" }).ErrorCode);
+
+    [Fact]
     public void A_transaction_is_described_with_its_partitions()
     {
         var described = _transactions.Describe("open-new");
