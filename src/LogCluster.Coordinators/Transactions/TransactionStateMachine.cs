@@ -13,6 +13,11 @@ namespace LogCluster.Coordinators.Transactions;
 /// <param name="report">Receives an error for each unreadable record, which is then skipped.</param>
 internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, TransactionSettings settings, Action<Exception> report) : IStateMachine
 {
+    private const int ChangesPerTurnMax = 200;
+
+    /// <summary>A quarter of the smallest segment. The host refuses a decision that does not fit into a segment.</summary>
+    private const int TurnBytesMax = 256 << 10;
+
     private HostTimers? _timers;
 
     public TransactionTable Table { get; } = new();
@@ -62,14 +67,14 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
         {
             return init.FreshProducerId is { } first
                 ? Write(new Transaction(init.TransactionalId) { ProducerId = first, PreviousProducerId = first, ProducerEpoch = settings.FirstEpoch, TimeoutMs = init.TimeoutMs, UpdatedMs = NowMs }, ProducerGrant.OfNext)
-                : Refuse(null, ProducerGrant.NeedsProducerId);
+                : Reply(null, ProducerGrant.NeedsProducerId);
         }
 
         var current = entry.Transaction;
         if (ProducerInits.Check(entry, init) is var error and not ErrorCode.None)
-            return Refuse(entry, ProducerGrant.Rejected(error));
+            return Reply(entry, ProducerGrant.Rejected(error));
         if (!Rules.MayBegin(current))
-            return Refuse(entry, ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
+            return Reply(entry, ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
         // The client asks again after the abort.
         if (current.State == TransactionState.Ongoing)
             return Write(Fence(entry), _ => ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
@@ -77,7 +82,7 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
         if (ProducerInits.IsRetry(entry, init) && current.ProducerEpoch <= Transaction.EpochMax)
             return Write(ProducerInits.Same(current, init.TimeoutMs, NowMs), ProducerGrant.OfNext);
         if (isExhausted && init.FreshProducerId is null)
-            return Refuse(entry, ProducerGrant.NeedsProducerId);
+            return Reply(entry, ProducerGrant.NeedsProducerId);
         entry.ReplacedEpoch = init.Known?.ProducerEpoch ?? Transaction.NoEpoch;
         return Write(ProducerInits.Next(current, isExhausted ? init.FreshProducerId : null, init.TimeoutMs, NowMs), ProducerGrant.OfNext);
     }
@@ -87,13 +92,13 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     {
         var entry = Table.Find(producer.TransactionalId);
         if (CheckProducer(entry, producer) is var error and not ErrorCode.None)
-            return Refuse(entry, error);
+            return Reply(entry, error);
         var current = entry!.Transaction;
         if (!Rules.MayBegin(current))
-            return Refuse(entry, ErrorCode.ConcurrentTransactions);
+            return Reply(entry, ErrorCode.ConcurrentTransactions);
         var isOngoing = current.State == TransactionState.Ongoing;
         if (isOngoing && partitions.All(current.Partitions.Contains))
-            return Refuse(entry, ErrorCode.None);
+            return Reply(entry, ErrorCode.None);
         return Write(
             current.To(TransactionState.Ongoing, NowMs) with
             {
@@ -109,10 +114,10 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     {
         var entry = Table.Find(producer.TransactionalId);
         if (CheckProducer(entry, producer) is var error and not ErrorCode.None)
-            return Refuse(entry, (error, ImmutableSortedSet<TopicPartition>.Empty));
+            return Reply(entry, (error, ImmutableSortedSet<TopicPartition>.Empty));
         return entry!.Transaction.IsEnding
-            ? Refuse(entry, (ErrorCode.ConcurrentTransactions, ImmutableSortedSet<TopicPartition>.Empty))
-            : Refuse(entry, (ErrorCode.None, entry.Transaction.Partitions));
+            ? Reply(entry, (ErrorCode.ConcurrentTransactions, ImmutableSortedSet<TopicPartition>.Empty))
+            : Reply(entry, (ErrorCode.None, entry.Transaction.Partitions));
     }
 
     private ErrorCode CheckProducer(TransactionEntry? entry, TransactionalProducer producer)
@@ -129,15 +134,15 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     {
         var entry = Table.Find(end.Producer.TransactionalId);
         if (entry is null)
-            return Refuse(entry, ProducerGrant.Rejected(ErrorCode.InvalidProducerIdMapping));
+            return Reply(entry, ProducerGrant.Rejected(ErrorCode.InvalidProducerIdMapping));
         var current = entry.Transaction;
         var step = TransactionEnds.Decide(current, end, Rules);
         if (step.Error != ErrorCode.None)
-            return Refuse(entry, ProducerGrant.Rejected(step.Error));
+            return Reply(entry, ProducerGrant.Rejected(step.Error));
         if (!step.MustWrite)
-            return Refuse(entry, ProducerGrant.OfNext(current));
+            return Reply(entry, ProducerGrant.OfNext(current));
         if (end.HasOwnEpoch && Rules.IsExhausted(current.ProducerEpoch) && end.FreshProducerId is null)
-            return Refuse(entry, ProducerGrant.NeedsProducerId);
+            return Reply(entry, ProducerGrant.NeedsProducerId);
         if (end.HasOwnEpoch)
             entry.ReplacedEpoch = current.ProducerEpoch;
         return Write(TransactionEnds.Next(current, end, Rules, NowMs), ProducerGrant.OfNext);
@@ -148,10 +153,10 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     {
         var entry = Table.Find(ended.Producer.TransactionalId);
         if (entry is not { Transaction: { IsEnding: true } ending } || entry.EndOffset != ended.DecisionEndOffset)
-            return Refuse(entry, ErrorCode.None);
+            return Reply(entry, ErrorCode.None);
         entry.Unmarked.ExceptWith(partitions);
         if (!Rules.IsComplete(entry.Unmarked.Count))
-            return Refuse(entry, ErrorCode.None);
+            return Reply(entry, ErrorCode.None);
         return Write(ending.Completed(NowMs), _ => ErrorCode.None) with { Resolved = entry.ResolveWaiting() };
     }
 
@@ -159,14 +164,14 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     public Decision<bool> WaitForEnd(string transactionalId)
     {
         if (Table.Find(transactionalId) is not { Transaction.IsEnding: true } entry)
-            return Refuse(null, true);
+            return Reply(null, true);
         return new Decision<bool>([], false) { Deferred = entry.WaitForEnd(), Resolved = entry.ResolveTooMany() };
     }
 
     public Decision<DescribeTransactionsResponse.DescribedTransaction> Describe(string transactionalId)
     {
         var entry = Table.Find(transactionalId);
-        return Refuse(entry, TransactionDescriptions.Described(transactionalId, entry));
+        return Reply(entry, TransactionDescriptions.Described(transactionalId, entry));
     }
 
     /// <summary>The reply depends on everything that has been applied.</summary>
@@ -178,21 +183,32 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
 
     private Decision<NoReply> AbortTimedOut()
     {
-        var due = Table.All.Where(entry => entry.Transaction.State == TransactionState.Ongoing && Rules.HasTimedOut(entry.Transaction, NowMs)).Take(ChangesPerTurnMax + 1).ToList();
-        _timers!.Schedule(due.Count > ChangesPerTurnMax ? 1 : settings.TimeoutCheckIntervalMs, AbortTimedOut);
-        var aborted = due.Take(ChangesPerTurnMax).Select(Fence).ToList();
+        var (due, hasMore) = SelectForTurn(transaction => transaction.State == TransactionState.Ongoing && Rules.HasTimedOut(transaction, NowMs));
+        _timers!.Schedule(hasMore ? 1 : settings.TimeoutCheckIntervalMs, AbortTimedOut);
+        var aborted = due.ConvertAll(Fence);
         return new Decision<NoReply>(aborted.ConvertAll(RecordOf), default) { Committed = () => aborted.ForEach(transaction => OnEnding(transaction, TransactionResult.TimedOut)) };
     }
 
-    /// <summary>A turn of the host has to fit into one batch.</summary>
-    private const int ChangesPerTurnMax = 200;
-
     private Decision<NoReply> RemoveExpired()
     {
-        var expired = Table.All.Where(entry => entry.Transaction is { IsEnding: false, State: not TransactionState.Ongoing } idle && NowMs - idle.UpdatedMs >= settings.IdExpirationMs)
-            .Take(ChangesPerTurnMax + 1).Select(entry => entry.Transaction.Id).ToList();
-        _timers!.Schedule(expired.Count > ChangesPerTurnMax ? 1 : settings.ExpiryCheckIntervalMs, RemoveExpired);
-        return new Decision<NoReply>([.. expired.Take(ChangesPerTurnMax).Select(TransactionRecords.Tombstone)], default);
+        var (expired, hasMore) = SelectForTurn(transaction => transaction is { IsEnding: false, State: not TransactionState.Ongoing } && NowMs - transaction.UpdatedMs >= settings.IdExpirationMs);
+        _timers!.Schedule(hasMore ? 1 : settings.ExpiryCheckIntervalMs, RemoveExpired);
+        return new Decision<NoReply>(expired.ConvertAll(entry => TransactionRecords.Tombstone(entry.Transaction.Id)), default);
+    }
+
+    /// <summary>Selects as many due transactions as fit into the batch of one turn. The first one may have any size.</summary>
+    private (List<TransactionEntry> Selected, bool HasMore) SelectForTurn(Predicate<Transaction> isDue)
+    {
+        var (selected, bytes) = (new List<TransactionEntry>(), 0L);
+        foreach (var entry in Table.All.Where(entry => isDue(entry.Transaction)))
+        {
+            bytes += RecordOf(entry.Transaction).SizeBytesMax;
+            if (selected.Count == ChangesPerTurnMax || (selected.Count > 0 && bytes > TurnBytesMax))
+                return (selected, true);
+            selected.Add(entry);
+        }
+
+        return (selected, false);
     }
 
     /// <summary>
@@ -222,7 +238,9 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
         });
     }
 
-    private StateRecord RecordOf(Transaction transaction) => TransactionRecords.Of(transaction, hasTags: settings.Version() > 0);
+    /// <summary>A producer may go on with version 2 after the cluster was downgraded. Only the tags hold its version and its next producer id.</summary>
+    private StateRecord RecordOf(Transaction transaction) =>
+        TransactionRecords.Of(transaction, hasTags: settings.Version() > 0 || (transaction.ClientVersion >= Transaction.OwnEpochVersion && transaction.State != TransactionState.Empty));
 
     private Decision<TReply> Write<TReply>(Transaction next, Func<Transaction, TReply> reply) => new([RecordOf(next)], reply(next))
     {
@@ -237,5 +255,5 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     }
 
     /// <summary>A reply that changes nothing.</summary>
-    private Decision<TReply> Refuse<TReply>(TransactionEntry? entry, TReply reply) => new([], reply) { DependsOnOffset = entry?.EndOffset ?? Table.RemovalEndOffset };
+    private Decision<TReply> Reply<TReply>(TransactionEntry? entry, TReply reply) => new([], reply) { DependsOnOffset = entry?.EndOffset ?? Table.RemovalEndOffset };
 }

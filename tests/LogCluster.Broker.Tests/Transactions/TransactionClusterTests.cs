@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Protocol;
 using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Support.TransactionRequests;
 
@@ -35,6 +36,37 @@ public sealed class TransactionClusterTests : IDisposable
         Assert.Equal(["0", "2"], await leader.ReadCommittedAsync("t"));
         Assert.Equal(["t-0=102"], await group.CommittedAsync(_cluster.Group));
         Assert.Empty(_cluster.Nodes.Failures);
+    });
+
+    /// <summary>A client learns the level of the feature late or never, so only the version of its request counts.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Open_transactions_commit_while_the_transaction_version_changes(bool isOld) => _cluster.Run(async () =>
+    {
+        const sbyte Upgrade = 1, SafeDowngrade = 2;
+        using var coordinator = await _cluster.Nodes.ConnectAsync(_cluster.Coordinator);
+        var producer = await coordinator.InitAsync(_cluster.Id);
+        for (short level = 0; level <= 2; level++)
+        {
+            await _cluster.BeginAsync(coordinator, isOld, $"{level}", level, producer, sequence: isOld ? level : 0);
+            var update = new UpdateFeaturesRequest.FeatureUpdateKey { Feature = "transaction.version", MaxVersionLevel = level, UpgradeType = level == 0 ? SafeDowngrade : Upgrade };
+            Assert.Equal(ErrorCode.None, (await coordinator.CallAsync(new UpdateFeaturesRequest { FeatureUpdates = [update] }, version: 2)).ErrorCode);
+            await _cluster.Nodes.Delay(TimeSpan.FromSeconds(1));
+            var ended = await coordinator.CallAsync(End(producer), isOld ? (short)4 : EndVersion);
+            Assert.Equal(ErrorCode.None, ended.ErrorCode);
+            // The response may get lost, and the producer retries.
+            var repeated = await coordinator.CallAsync(End(producer), isOld ? (short)4 : EndVersion);
+            Assert.Equal((ErrorCode.None, ended.ProducerEpoch), (repeated.ErrorCode, repeated.ProducerEpoch));
+            if (!isOld)
+                producer = producer with { ProducerEpoch = ended.ProducerEpoch };
+        }
+
+        await _cluster.UntilAsync(coordinator, "CompleteCommit");
+        using var leader = await _cluster.Nodes.ConnectAsync(_cluster.Leader);
+        using var group = await _cluster.Nodes.ConnectAsync(_cluster.GroupNode);
+        Assert.Equal(["0", "1", "2"], await leader.ReadCommittedAsync("t"));
+        Assert.Equal(["t-0=2"], await group.CommittedAsync(_cluster.Group));
     });
 
     [Fact]

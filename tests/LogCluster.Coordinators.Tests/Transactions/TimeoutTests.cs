@@ -90,4 +90,17 @@ public sealed class TimeoutTests
         _transactions.Pass(ExpirationMs + (2 * CheckMs));
         Assert.All([0, 199, 200, 449], i => Assert.Equal("none", _transactions.State($"tx-{i}")));
     }
+
+    [Fact]
+    public void Transactions_time_out_and_expire_although_their_records_exceed_a_segment()
+    {
+        _transactions.Log.BatchBytesMax = 1 << 20;
+        var ids = Enumerable.Range(0, 100).Select(i => $"{i}".PadRight(32_000, 'x')).ToList();
+        foreach (var id in ids)
+            _transactions.Add(_transactions.Init(id: id), 0);
+        _transactions.Pass(TimeoutMs + (3 * CheckMs));
+        Assert.Equal(["CompleteAbort 1"], ids.Select(_transactions.State).Distinct(StringComparer.Ordinal));
+        _transactions.Pass(ExpirationMs + (2 * CheckMs));
+        Assert.Equal(["none"], ids.Select(_transactions.State).Distinct(StringComparer.Ordinal));
+    }
 }

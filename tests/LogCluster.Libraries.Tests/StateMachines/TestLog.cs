@@ -28,6 +28,8 @@ internal sealed class TestLog : IReplicatedLog
     /// <summary>The next append throws it.</summary>
     public IOException? NextFailure { get; set; }
 
+    public int BatchBytesMax { get; set; } = int.MaxValue;
+
     public long LogStartOffset { get; set; }
 
     public long LogEndOffset { get; private set; }
