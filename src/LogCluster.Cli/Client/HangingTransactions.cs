@@ -10,7 +10,7 @@ internal static class HangingTransactions
     public static readonly TimeSpan Confirmation = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The open transactions of partitions that their coordinator does not know, or whose producer has written nothing for longer than <paramref name="longestTimeout"/>. Fails
+    /// The open transactions of partitions that their coordinator does not know, or that began longer ago than <paramref name="longestTimeout"/>. Fails
     /// the command while a coordinator is missing, because it might know them.
     /// </summary>
     public static async Task<IReadOnlyList<OpenTransaction>> FindHangingAsync(this Cluster cluster, IReadOnlyCollection<TopicPartition> partitions, TimeSpan longestTimeout)
@@ -27,7 +27,8 @@ internal static class HangingTransactions
     private static async Task<List<OpenTransaction>> FindSuspectsAsync(Cluster cluster, IReadOnlyCollection<TopicPartition> partitions, TimeSpan longestTimeout)
     {
         var open = await cluster.FindOpenTransactionsAsync(partitions);
-        return open.FindAll(transaction => transaction.TransactionalId is null || transaction.IdleSeconds > longestTimeout.TotalSeconds);
+        // The timestamps of records do not tell the age of a transaction: a copy of an old record keeps its timestamp.
+        return open.FindAll(transaction => transaction.Known is not { } known || known.OpenSeconds > longestTimeout.TotalSeconds);
     }
 
     /// <summary>The open transactions of partitions, as their leaders know them, with the ids that their coordinators know.</summary>
@@ -41,7 +42,7 @@ internal static class HangingTransactions
         var known = await cluster.DescribeTransactionsAsync(openFor: TimeSpan.Zero);
         return [.. open.OrderBy(transaction => transaction.Partition).ThenBy(transaction => transaction.StartOffset).Select(transaction => transaction with
         {
-            TransactionalId = known.FirstOrDefault(candidate => candidate.ProducerId == transaction.ProducerId && candidate.Partitions.Contains(transaction.Partition))?.Id,
+            Known = known.FirstOrDefault(candidate => candidate.ProducerId == transaction.ProducerId && candidate.Partitions.Contains(transaction.Partition)),
         })];
     }
 
@@ -115,7 +116,9 @@ internal static class HangingTransactions
 internal sealed record OpenTransaction(TopicPartition Partition, long StartOffset, long ProducerId, short ProducerEpoch, int CoordinatorEpoch, double IdleSeconds)
 {
     /// <summary>Null when its coordinator does not know that it has this partition.</summary>
-    public string? TransactionalId { get; init; }
+    public TransactionInfo? Known { get; init; }
+
+    public string? TransactionalId => Known?.Id;
 
     public bool IsSame(OpenTransaction other) => (Partition, StartOffset, ProducerId) == (other.Partition, other.StartOffset, other.ProducerId);
 }

@@ -1,3 +1,4 @@
+using LogCluster.Cli.Output;
 using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Client;
@@ -26,10 +27,12 @@ internal static class TransactionQueries
             .OrderBy(transaction => transaction.Id, StringComparer.Ordinal)];
     }
 
-    /// <summary>Fails the command when the transactional id does not exist.</summary>
+    /// <summary>Fails the command when the transactional id does not exist, or has no coordinator that could know it.</summary>
     public static async Task<TransactionInfo> DescribeTransactionAsync(this Cluster cluster, string id)
     {
         var found = await cluster.DescribeTransactionsAsync(other => other == id);
+        if (found.Count == 0 && await cluster.FindLostCoordinatorAsync(CoordinatorKind.Transaction, id) is { HasLeader: false } lost)
+            throw new LogctlException($"Transaction {id} has no coordinator: {lost}.");
         if (found.Count == 0)
             ErrorCode.TransactionalIdNotFound.ThrowIfError($"Transaction {id}");
         return found[0];

@@ -88,7 +88,7 @@ internal static class TransactionsFindHangingCommand
         var broker = new Option<int?>("--broker-id") { Description = "Only partitions that this broker leads.", HelpName = "ID" };
         var longest = new Option<int>("--max-transaction-timeout")
         {
-            Description = "The longest timeout of producers, in minutes. A transaction whose producer has written nothing for longer hangs, too.",
+            Description = "The longest timeout of producers, in minutes. A transaction that has been open for longer hangs, too.",
             HelpName = "MINUTES",
             DefaultValueFactory = _ => 15,
         };
@@ -103,6 +103,8 @@ internal static class TransactionsFindHangingCommand
             if (context.Get(broker) is { } id)
             {
                 var metadata = await context.Cluster.DescribeCachedAsync([.. selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal)]);
+                if (!metadata.Brokers.ContainsKey(id))
+                    throw new LogctlException($"The cluster has no active broker {id}. See: logctl cluster describe");
                 selected.RemoveWhere(partition => metadata.Require(partition.Topic).Find(partition.Partition)?.Leader.Value != id);
             }
 

@@ -47,11 +47,17 @@ internal static class TransactionsListCommand
                 {
                     rows.Write(
                         transaction.Id, transaction.State, TransactionsCommand.ShowAge(transaction), transaction.Partitions.Count,
-                        transaction.Partitions.Sum(partition => waiting.GetValueOrDefault(partition).Count), transaction.ProducerId, transaction.Coordinator.Value);
+                        CountWaiting(transaction, waiting), transaction.ProducerId, transaction.Coordinator.Value);
                 }
             });
         });
     }
+
+    /// <summary>Null when the offsets of a partition are unknown, because 0 would look healthy.</summary>
+    private static long? CountWaiting(TransactionInfo transaction, SortedDictionary<TopicPartition, WaitingRecords> waiting) =>
+        transaction.Partitions.All(partition => partition.Topic == CoordinatorKind.Group.Topic || waiting.ContainsKey(partition))
+            ? transaction.Partitions.Sum(partition => waiting.GetValueOrDefault(partition).Count)
+            : null;
 
     private static TimeSpan? ParseAge(string? text) => text is null ? null
         : TimeText.TryParseDuration(text) ?? (long.TryParse(text, out var milliseconds) && milliseconds >= 0 ? TimeSpan.FromMilliseconds(milliseconds)
