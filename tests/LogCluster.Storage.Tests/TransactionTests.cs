@@ -118,4 +118,25 @@ public sealed class TransactionTests
         Assert.Empty(Aborted(0, 1));
         Assert.DoesNotContain(_test.Files, name => name.EndsWith(".txnindex", StringComparison.Ordinal));
     }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_transaction_stays_open_when_retention_deletes_its_first_records(bool crashes)
+    {
+        Data(1, 0);
+        _test.Log.Roll(_test.NowMs);
+        _test.NowMs += LogConfig.Default.RetentionMs + 1;
+        Data(1, 1);
+        _test.Append();
+        Assert.Equal(1, _test.Log.DeleteOldSegments(3, _test.NowMs));
+        if (crashes)
+            _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+        Assert.Equal((1, 1), (_test.Log.LogStartOffset, _test.Log.LastStableOffset(highWatermark: 3)));
+
+        End(1, commit: false);
+        _test.Log.OnHighWatermarkAdvanced(4);
+        Assert.Equal(4, _test.Log.LastStableOffset(highWatermark: 4));
+        Assert.Equal([new AbortedTransaction(1, crashes ? 1 : 0, 3, 4)], Aborted(1, 4));
+    }
 }

@@ -56,6 +56,24 @@ public sealed class CompactionTests
         Assert.Single(test.ReadAll(), batch => batch.IsControl && batch.RecordCount == 1);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void An_open_transaction_replaces_no_value_before_it_commits(bool commits)
+    {
+        var test = new TestLog(CompactedLog.Config);
+        test.Append(TestBatch.Keyed([("a", "older"), ("a", "old")]));
+        test.Log.Roll(test.NowMs);
+        test.Append(TestBatch.Keyed([("a", "new")], TestBatch.StartMs, 1, 0, 0, transactional: true));
+        Compact(test);
+        Assert.Equal([("a", "old")], Records(test));
+
+        test.Append(TestBatch.Marker(commits, 1, 0), AppendOrigin.Coordinator);
+        test.Log.OnHighWatermarkAdvanced(test.Log.LogEndOffset);
+        Compact(test);
+        Assert.Equal([("a", commits ? "new" : "old")], Records(test));
+    }
+
     [Fact]
     public void A_damaged_key_removes_no_record_of_another_key()
     {
