@@ -14,6 +14,7 @@ public sealed class MixedRollTests
     {
         await using var cluster = await MixedCluster.StartAsync(NodeProgram.Kafka, NodeProgram.Kafka, NodeProgram.Kafka);
         await using var application = new RunningApplication(cluster.Bootstrap);
+        await using var producer = await StrictProducer.StartAsync(cluster.Bootstrap);
         await using var pipelines = await Pipelines.StartAsync(cluster.Bootstrap);
         foreach (var program in new[] { NodeProgram.LogCluster, NodeProgram.Kafka })
         {
@@ -30,5 +31,6 @@ public sealed class MixedRollTests
         await pipelines.CompleteAsync();
         await application.CompleteAsync();
         Assert.Equal(application.Sent, cluster.EndOffset());
+        await producer.CompleteAsync();
     }
 }
