@@ -19,6 +19,16 @@ internal static class TransactionSuite
 
     private static readonly TimeSpan RoundTime = TimeSpan.FromSeconds(3);
 
+    private static readonly string[] Settings = ["log.initial.task.delay.ms=1000", "log.retention.check.interval.ms=1000"];
+
+    /// <summary>Without retention a fast machine fills its disk.</summary>
+    private static readonly Dictionary<string, string> Retention = new(StringComparer.Ordinal)
+    {
+        ["segment.bytes"] = "268435456",
+        ["retention.bytes"] = "1",
+        ["file.delete.delay.ms"] = "1000",
+    };
+
     /// <summary>Null for a producer without transactions.</summary>
     private static readonly TimeSpan?[] Intervals = [null, TimeSpan.FromMilliseconds(10), TimeSpan.FromMilliseconds(100), TimeSpan.FromSeconds(1)];
 
@@ -27,11 +37,11 @@ internal static class TransactionSuite
     {
         var rounds = args.Length > 0 ? int.Parse(args[0], CultureInfo.InvariantCulture) : DefaultRounds;
         Console.WriteLine($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}");
-        await using var own = new NodeCluster(options.Server, Port, Nodes);
-        await using var kafka = options.KafkaDirectory is { } scripts ? new KafkaCluster(scripts, KafkaPort) : null;
+        await using var own = new NodeCluster(options.Server, Port, Nodes, settings: Settings);
+        await using var kafka = options.KafkaDirectory is { } scripts ? new KafkaCluster(scripts, KafkaPort, Nodes, Settings) : null;
         var clusters = new MeasuredCluster?[] { own, kafka }.OfType<MeasuredCluster>().ToList();
         foreach (var cluster in clusters)
-            await cluster.CreateAsync([Topic], Nodes);
+            await cluster.CreateAsync([Topic], Nodes, Retention);
         var rows = clusters.SelectMany(cluster => Intervals.Select(interval => new TransactionRow(cluster, interval))).ToList();
         // The first round warms up clients, JIT and JVM.
         for (var round = 0; round <= rounds; round++)
