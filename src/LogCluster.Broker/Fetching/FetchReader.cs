@@ -46,9 +46,9 @@ internal sealed class FetchReader(
         foreach (var target in targets)
         {
             var key = target.Key;
-            if (target.Partition is not { IsClosed: false })
-                target.Partition = usesTopicIds ? broker.Partitions.Find(key.TopicId, key.Partition) : broker.Partitions.Find(key.TopicName, key.Partition);
             var partition = target.Partition;
+            if (partition is not { IsClosed: false })
+                target.Partition = partition = usesTopicIds ? broker.Partitions.Find(key.TopicId, key.Partition) : broker.Partitions.Find(key.TopicName, key.Partition);
             var read = partition is null
                 ? PartitionRead.Failed(broker.MissingPartition(usesTopicIds, key.TopicId, key.TopicName, key.Partition))
                 : Read(partition, target, Math.Max(Math.Min(target.Wanted.PartitionMaxBytes, bytesLeft), 0), minOneBatch: round.TotalBytes == 0, isFirst);
@@ -83,18 +83,21 @@ internal sealed class FetchReader(
     /// <summary>Wakes the target when the partition has more than was read, or another leader.</summary>
     public void WakeOnNews(FetchTarget target, Partition partition, in PartitionRead read)
     {
-        if (partition.Reading.MonitorFor(IsReplica) is { } monitor)
+        var monitor = partition.Reading.MonitorFor(IsReplica);
+        if (monitor is not null)
         {
             target.WatchRecords(monitor, (IsReplica ? read.LogEndOffset : read.HighWatermark) + 1);
             if (SendsHighWatermark)
                 target.WatchHighWatermark(partition.HighWatermark, read.HighWatermark + 1);
         }
-        else
+
+        // A change of the leader between the read and the watch has woken nobody.
+        if (monitor is null || partition.Reading.Check(target.CurrentEpoch, alsoFromFollower) != ErrorCode.None)
             target.Signal(WaitOutcome.Interrupted);
     }
 
     /// <summary>After the response in a session: lets the partitions rest whose next read would tell neither side anything new.</summary>
-    public void RestFinished(FetchRound round)
+    public void RestCaughtUpTargets(FetchRound round)
     {
         foreach (var (target, partition, read) in round.Reads)
         {

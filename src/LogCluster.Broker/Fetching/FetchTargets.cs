@@ -14,11 +14,11 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
     /// <summary>
     /// After this time a fetch reads the resting partitions, too. That shows the leader that a follower is alive, and finds what wakes no target, such as a new log start offset.
     /// </summary>
-    private static readonly TimeSpan RestMax = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan FullReadInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly List<FetchTarget> _all = [];
     private readonly List<FetchTarget> _due = [];
-    private long _lastTurn;
+    private long _lastReadOrder;
     private long _allDueAt = time.GetTimestamp();
     private bool _isSorted = true;
 
@@ -32,7 +32,7 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
 
     public FetchTarget Add(FetchKey key, FetchRequest.FetchPartition wanted)
     {
-        var target = new FetchTarget(this, key, wanted) { Turn = ++_lastTurn };
+        var target = new FetchTarget(this, key, wanted) { ReadOrder = ++_lastReadOrder };
         _all.Add(target);
         _due.Add(target);
         return target;
@@ -52,7 +52,7 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
     }
 
     /// <summary>The others are read before this one from now on, so that each gets its turn within the limit of bytes.</summary>
-    public void MoveToEnd(FetchTarget target) => (target.Turn, _isSorted) = (++_lastTurn, false);
+    public void MoveToEnd(FetchTarget target) => (target.ReadOrder, _isSorted) = (++_lastReadOrder, false);
 
     public void MakeDue(FetchTarget target)
     {
@@ -66,7 +66,7 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
 
     public void BeginFetch()
     {
-        if (time.GetElapsedTime(_allDueAt) < RestMax)
+        if (time.GetElapsedTime(_allDueAt) < FullReadInterval)
             return;
         _allDueAt = time.GetTimestamp();
         MakeAllDue();
@@ -91,7 +91,7 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
         }
 
         if (!_isSorted)
-            _due.Sort(static (one, other) => one.Turn.CompareTo(other.Turn));
+            _due.Sort(static (one, other) => one.ReadOrder.CompareTo(other.ReadOrder));
         _isSorted = true;
         return _due;
     }
@@ -142,8 +142,8 @@ internal sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchRequest
 
     public long SentLogStartOffset { get; set; } = -1;
 
-    /// <summary>Targets are read in the order of their turns.</summary>
-    public long Turn { get; set; }
+    /// <summary>Lower ones are read first.</summary>
+    public long ReadOrder { get; set; }
 
     public bool IsResting { get; set; }
 
@@ -168,7 +168,13 @@ internal sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchRequest
         _records = _highWatermark = default;
     }
 
-    public void Signal(WaitOutcome outcome) => owner.Wake(this);
+    public void Signal(WaitOutcome outcome)
+    {
+        // A session may outlive its client, and must not keep a deleted partition in memory.
+        if (outcome == WaitOutcome.Closed)
+            Partition = null;
+        owner.Wake(this);
+    }
 
     private readonly record struct Watch(OffsetMonitor? Monitor, long Offset, IDisposable? Registration);
 }

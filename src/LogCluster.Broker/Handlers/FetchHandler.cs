@@ -58,7 +58,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
             if (context.Version >= CurrentLeaderVersion)
                 HintAtLeaders(response, context);
             if (session is not null)
-                reader.RestFinished(round);
+                reader.RestCaughtUpTargets(round);
             round.TakeSlices();
             return response;
         }

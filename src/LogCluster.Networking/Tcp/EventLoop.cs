@@ -18,11 +18,14 @@ internal sealed class EventLoop : SynchronizationContext
     /// <summary>After so many checks of an idle loop, the supervisor sleeps until there is work.</summary>
     private const int IdleChecksMax = 2;
 
+    /// <summary>After so many checks without a new callback, half a second, threads that compute count as blocked, too.</summary>
+    private const int StuckChecksMax = 250;
+
     /// <summary>A thread polls after so many callbacks, even if more are queued.</summary>
     private const int CallbacksPerPollMax = 128;
 
     /// <summary>One for each processor, and the rest for calls that block.</summary>
-    private static readonly int ThreadsMax = Environment.ProcessorCount + 256;
+    private static readonly int ThreadsMax = Environment.ProcessorCount + 64;
 
     private static readonly TimeSpan SpareThreadLifetime = TimeSpan.FromSeconds(20);
 
@@ -32,8 +35,9 @@ internal sealed class EventLoop : SynchronizationContext
     private readonly ConcurrentQueue<(SendOrPostCallback Callback, object? State)> _queue = new();
     private readonly Sleepers _spareThreads = new();
     private readonly Sleepers _supervisor = new();
+    private readonly ThreadStates _threads = new();
     private volatile bool _isPolling;
-    private volatile bool _hasProgressed;
+    private volatile bool _hasStartedCallback;
     private volatile bool _isSupervisorAsleep;
 
     /// <summary>The threads that poll or run callbacks.</summary>
@@ -77,6 +81,7 @@ internal sealed class EventLoop : SynchronizationContext
     {
         _isLoopThread = true;
         SetSynchronizationContext(this);
+        _threads.AddCurrent();
         do
         {
             while (TryPoll() || !_queue.IsEmpty)
@@ -84,13 +89,14 @@ internal sealed class EventLoop : SynchronizationContext
             Interlocked.Decrement(ref _activeThreads);
         }
         while (_spareThreads.TrySleep(SpareThreadLifetime));
+        _threads.RemoveCurrent();
     }
 
     private void RunCallbacks()
     {
         for (var i = 0; i < CallbacksPerPollMax && _queue.TryDequeue(out var next); i++)
         {
-            _hasProgressed = true;
+            _hasStartedCallback = true;
             next.Callback(next.State);
         }
     }
@@ -109,14 +115,15 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void Supervise()
     {
-        for (var (idleChecks, wasBehind) = (0, false); ; Thread.Sleep(wasBehind || Volatile.Read(ref _activeThreads) > 1 ? AlertIntervalMs : CalmIntervalMs))
+        for (var (idleChecks, stuckChecks, wasBehind) = (0, 0, false); ; Thread.Sleep(wasBehind || Volatile.Read(ref _activeThreads) > 1 ? AlertIntervalMs : CalmIntervalMs))
         {
-            var hasProgressed = Interlocked.Exchange(ref _hasProgressed, false);
+            var hasStartedCallback = Interlocked.Exchange(ref _hasStartedCallback, false);
             var isBehind = !_isPolling || !_queue.IsEmpty;
+            stuckChecks = isBehind && !hasStartedCallback ? stuckChecks + 1 : 0;
             if (isBehind && wasBehind)
-                Help(areAllBlocked: !hasProgressed);
+                WakeOrAddThread(stuckChecks);
             wasBehind = isBehind;
-            idleChecks = hasProgressed || !IsIdle ? 0 : idleChecks + 1;
+            idleChecks = hasStartedCallback || !IsIdle ? 0 : idleChecks + 1;
             if (idleChecks < IdleChecksMax)
                 continue;
             Interlocked.Exchange(ref _isSupervisorAsleep, true);
@@ -127,11 +134,13 @@ internal sealed class EventLoop : SynchronizationContext
 
     private bool IsIdle => Volatile.Read(ref _activeThreads) == 1 && _isPolling;
 
-    private void Help(bool areAllBlocked)
+    /// <summary>More threads than processors help only while the others are blocked. Otherwise they only cost memory: each may decompress a large batch.</summary>
+    private void WakeOrAddThread(int stuckChecks)
     {
+        var active = Volatile.Read(ref _activeThreads);
         if (_isPolling)
             Poller.Wake();
-        else if (Volatile.Read(ref _activeThreads) < (areAllBlocked ? ThreadsMax : Environment.ProcessorCount))
+        else if (active < Environment.ProcessorCount || (active < ThreadsMax && stuckChecks > 0 && (stuckChecks % StuckChecksMax == 0 || _threads.AreAllAsleep(active))))
             AddThread();
     }
 

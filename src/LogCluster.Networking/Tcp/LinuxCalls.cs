@@ -19,6 +19,9 @@ internal static unsafe partial class LinuxCalls
     /// <summary>Why the last call of this thread failed.</summary>
     public static string Error => Marshal.GetLastPInvokeErrorMessage();
 
+    [LibraryImport("libc", EntryPoint = "gettid")]
+    public static partial int ThreadId();
+
     [LibraryImport("libc", EntryPoint = "epoll_create1", SetLastError = true)]
     public static partial int EpollCreate(int flags);
 

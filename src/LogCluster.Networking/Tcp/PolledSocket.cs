@@ -62,7 +62,7 @@ internal sealed class PolledSocket : IDisposable
     {
         EventLoop.Shared.Poller.Remove(_key);
         _socket.Dispose();
-        Readable.Close();
-        Writable.Close();
+        Readable.SignalForever();
+        Writable.SignalForever();
     }
 }

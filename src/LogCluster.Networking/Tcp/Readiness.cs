@@ -14,7 +14,7 @@ internal sealed class Readiness : IValueTaskSource
 
     private ManualResetValueTaskSourceCore<bool> _wait = new() { RunContinuationsAsynchronously = true };
     private int _state;
-    private volatile bool _isClosed;
+    private volatile bool _isSignalledForever;
 
     /// <summary>Always gives up the thread, also after a signal, so that a busy socket cannot keep it from the others.</summary>
     public ValueTask WaitAsync()
@@ -33,9 +33,9 @@ internal sealed class Readiness : IValueTaskSource
     }
 
     /// <summary>Ends all future waits, too: the system reports the end of a connection only once, maybe together with its last bytes.</summary>
-    public void Close()
+    public void SignalForever()
     {
-        _isClosed = true;
+        _isSignalledForever = true;
         Signal();
     }
 
@@ -46,7 +46,7 @@ internal sealed class Readiness : IValueTaskSource
     void IValueTaskSource.OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags)
     {
         _wait.OnCompleted(continuation, state, token, flags);
-        if (Interlocked.Exchange(ref _state, Awaited) == Signalled || _isClosed)
+        if (Interlocked.Exchange(ref _state, Awaited) == Signalled || _isSignalledForever)
             Signal();
     }
 }

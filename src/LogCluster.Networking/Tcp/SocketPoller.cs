@@ -66,11 +66,11 @@ internal sealed class SocketPoller
                 continue;
             var events = _events[at];
             if ((events & (FailedOrClosed | PeerClosed)) != 0)
-                socket.Reading.Close();
+                socket.Reading.SignalForever();
             else if ((events & Readable) != 0)
                 socket.Reading.Signal();
             if ((events & FailedOrClosed) != 0)
-                socket.Writing.Close();
+                socket.Writing.SignalForever();
             else if ((events & Writable) != 0)
                 socket.Writing.Signal();
         }

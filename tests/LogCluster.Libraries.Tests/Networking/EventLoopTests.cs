@@ -4,6 +4,9 @@ using LogCluster.Networking.Tcp;
 
 namespace LogCluster.Networking.Tests;
 
+/// <summary>These tests run alone, because they hold up the loop that all others share.</summary>
+[CollectionDefinition(nameof(EventLoopTests), DisableParallelization = true)]
+[Collection(nameof(EventLoopTests))]
 public sealed class EventLoopTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
@@ -58,6 +61,23 @@ public sealed class EventLoopTests
         Assert.False(busy.IsCompleted);
         await stop.CancelAsync();
         await busy;
+    }
+
+    [Fact]
+    public async Task Work_that_computes_gets_hardly_more_threads_than_there_are_processors()
+    {
+        // Threads of the last test retire.
+        await Task.Delay(500);
+        var running = 0;
+        var together = new int[Environment.ProcessorCount + 48];
+        await Task.WhenAll(Enumerable.Range(0, together.Length).Select(i => _network.RunOnLoopAsync(() =>
+        {
+            together[i] = Interlocked.Increment(ref running);
+            for (var endMs = Environment.TickCount64 + 80; Environment.TickCount64 < endMs;)
+                Thread.SpinWait(100);
+            return Task.FromResult(Interlocked.Decrement(ref running));
+        })));
+        Assert.InRange(together.Max(), 1, Environment.ProcessorCount + 6);
     }
 
     [Fact]
