@@ -33,7 +33,7 @@ public sealed class TransactionChecks(PartitionLog log)
     /// The producer sends this first batch of a transaction again. A log without an earlier batch of the producer would take any sequence, so later batches must not begin the
     /// transaction meanwhile.
     /// </summary>
-    public void Await(long producerId, short producerEpoch, int baseSequence)
+    public void ExpectRetry(long producerId, short producerEpoch, int baseSequence)
     {
         if (_awaited.Count >= AwaitedMax)
             _awaited.Clear();

@@ -110,7 +110,7 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
             return (partition, ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition."));
         var outcome = Append(partition, data.Records.Memory, request.Acks, version, transaction?.AdmissionOf(partition.TopicPartition));
         if (outcome.Error != ErrorCode.None)
-            transaction?.Await(partition);
+            transaction?.ExpectRetry(partition);
         return (partition, outcome);
     }
 

@@ -98,10 +98,10 @@ internal sealed class ProducedTransaction
     /// <summary>
     /// The first batch for a partition was refused. The producer sends it again, or its records in smaller batches, and until then no later batch may take its place.
     /// </summary>
-    public void Await(Partition partition)
+    public void ExpectRetry(Partition partition)
     {
         foreach (var (_, _, baseSequence) in _first.Where(first => first.Partition == partition))
-            partition.Transactions.Await(_producer.ProducerId, _producer.ProducerEpoch, baseSequence);
+            partition.Transactions.ExpectRetry(_producer.ProducerId, _producer.ProducerEpoch, baseSequence);
     }
 
     /// <summary>Null for a partition that knows the transaction, or a batch outside of it.</summary>

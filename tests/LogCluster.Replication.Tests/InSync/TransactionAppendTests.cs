@@ -77,8 +77,8 @@ public sealed class TransactionAppendTests : IDisposable
     [Fact]
     public void A_transaction_waits_for_its_first_batch()
     {
-        _cluster[1].Partition.Transactions.Await(Producer, producerEpoch: 0, baseSequence: 3);
-        _cluster[1].Partition.Transactions.Await(Producer, producerEpoch: 0, baseSequence: 4);
+        _cluster[1].Partition.Transactions.ExpectRetry(Producer, producerEpoch: 0, baseSequence: 3);
+        _cluster[1].Partition.Transactions.ExpectRetry(Producer, producerEpoch: 0, baseSequence: 4);
         Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, Append(sequence: 4, confirmed: Guard(sequence: 4)));
         Assert.Equal(ErrorCode.None, Append(sequence: 3, confirmed: Guard(sequence: 3)));
         Assert.Equal(ErrorCode.None, Append(sequence: 4));
