@@ -12,7 +12,7 @@ namespace LogCluster.Server.Http;
 /// The pages: <c>/health/live</c>, <c>/health/ready</c> (503 with the reasons while the node should get no work), <c>/health/safe-to-stop</c> (503 with the
 /// reasons while its stop would harm the cluster), <c>/metrics</c>, <c>/log</c> with the last lines, and those of <see cref="GroupPages"/>. Thread-safe.
 /// </summary>
-internal sealed class HttpPages(BrokerNode node, MetricsCollector metrics, RecentLines log)
+internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, RecentLines log)
 {
     private const string WaitParameter = "?wait=";
     private const int WaitSecondsMax = 600;
@@ -45,7 +45,7 @@ internal sealed class HttpPages(BrokerNode node, MetricsCollector metrics, Recen
     private async Task<HttpPage> MetricsAsync()
     {
         await node.RefreshMetricsAsync();
-        return new HttpPage(200, PrometheusText.ContentType, PrometheusText.Of(metrics));
+        return new HttpPage(200, PrometheusBridge.ContentType, await metrics.ScrapeAsync());
     }
 
     /// <summary>

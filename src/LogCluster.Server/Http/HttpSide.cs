@@ -14,6 +14,7 @@ internal sealed class HttpSide : IAsyncDisposable
 {
     private readonly NodeConfig _config;
     private readonly ConsoleLog _log;
+    private PrometheusBridge? _bridge;
     private HttpServer? _server;
     private OtlpExporter? _exporter;
 
@@ -39,7 +40,8 @@ internal sealed class HttpSide : IAsyncDisposable
             _exporter = new OtlpExporter(node, Metrics, _config, _log.Loggers.CreateLogger(LogLevels.NameOf(LogArea.Node)));
         if (!IsSet(_config, HttpListenerAddress.Key))
             return;
-        _server = new HttpServer(HttpListenerAddress.Parse(_config.Text(HttpListenerAddress.Key)!), new HttpPages(node, Metrics, _log.Recent), _log.Loggers);
+        _bridge = new PrometheusBridge(Metrics);
+        _server = new HttpServer(HttpListenerAddress.Parse(_config.Text(HttpListenerAddress.Key)!), new HttpPages(node, _bridge, _log.Recent), _log.Loggers);
         await _server.StartAsync();
     }
 
@@ -49,6 +51,7 @@ internal sealed class HttpSide : IAsyncDisposable
             await _exporter.DisposeAsync();
         if (_server is not null)
             await _server.DisposeAsync();
+        _bridge?.Dispose();
         Metrics.Dispose();
     }
 }

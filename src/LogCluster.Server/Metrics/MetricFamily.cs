@@ -48,7 +48,10 @@ internal sealed class MetricFamily
             series.Count++;
             series.Value = _isAbsolute ? value : series.Value + value;
             if (Kind == MetricKind.Histogram)
-                series.Buckets[BucketOf(value)]++;
+            {
+                ref var bucket = ref series.Buckets[BucketOf(value)];
+                bucket = new MetricBucket(bucket.Count + 1, bucket.Sum + value);
+            }
         }
     }
 
@@ -56,7 +59,7 @@ internal sealed class MetricFamily
     {
         var labels = MetricLabels.Of(_series.Count < SeriesMax ? tags : []);
         if (!_series.TryGetValue(labels, out var series))
-            _series[labels] = series = new MetricSeries(labels, Kind == MetricKind.Histogram ? new long[Bounds.Length + 1] : []);
+            _series[labels] = series = new MetricSeries(labels, Kind == MetricKind.Histogram ? new MetricBucket[Bounds.Length + 1] : []);
         return series;
     }
 
@@ -104,13 +107,16 @@ internal enum MetricKind
     Histogram,
 }
 
+/// <summary>The measurements of a histogram between two bounds.</summary>
+internal readonly record struct MetricBucket(long Count, double Sum);
+
 /// <summary>The value of an instrument for one set of labels. Guarded by the lock of its <see cref="MetricFamily"/>.</summary>
-internal sealed class MetricSeries(MetricLabels labels, long[] buckets)
+internal sealed class MetricSeries(MetricLabels labels, MetricBucket[] buckets)
 {
     public MetricLabels Labels => labels;
 
     /// <summary>Measurements by bucket of a histogram.</summary>
-    public long[] Buckets => buckets;
+    public MetricBucket[] Buckets => buckets;
 
     /// <summary>The sum of a histogram.</summary>
     public double Value { get; set; }

@@ -1,22 +1,20 @@
-using System.Text;
-
 namespace LogCluster.Server.Metrics;
 
 /// <summary>The labels of a series. Immutable; equal to others with the same names and values in any order.</summary>
 internal sealed class MetricLabels
 {
+    private readonly int _hash;
+
     private MetricLabels(KeyValuePair<string, string>[] all)
     {
         All = all;
-        PrometheusText = Encoding.UTF8.GetBytes(string.Join(',', all.Select(label => $"{label.Key}=\"{Escape(label.Value)}\"")));
+        foreach (var (name, value) in all)
+            _hash += HashCode.Combine(name, value);
     }
 
     public static TagComparer Comparer { get; } = new();
 
     public IReadOnlyList<KeyValuePair<string, string>> All { get; }
-
-    /// <summary>In Prometheus' text format, without braces; made once, because each scrape needs it.</summary>
-    public ReadOnlyMemory<byte> PrometheusText { get; }
 
     public static MetricLabels Of(ReadOnlySpan<KeyValuePair<string, object?>> tags)
     {
@@ -28,22 +26,13 @@ internal sealed class MetricLabels
 
     private static string TextOf(object? value) => value as string ?? value?.ToString() ?? "";
 
-    private static string Escape(string value) =>
-        value.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal).Replace("\n", "\\n", StringComparison.Ordinal);
-
     /// <summary>Finds labels by the tags of a measurement, without creating any.</summary>
     internal sealed class TagComparer : IEqualityComparer<MetricLabels>, IAlternateEqualityComparer<ReadOnlySpan<KeyValuePair<string, object?>>, MetricLabels>
     {
         public bool Equals(MetricLabels? one, MetricLabels? other) =>
             ReferenceEquals(one, other) || (one is not null && other is not null && one.All.Count == other.All.Count && one.All.All(other.All.Contains));
 
-        public int GetHashCode(MetricLabels labels)
-        {
-            var hash = 0;
-            foreach (var (name, value) in labels.All)
-                hash += HashCode.Combine(name, value);
-            return hash;
-        }
+        public int GetHashCode(MetricLabels labels) => labels._hash;
 
         public bool Equals(ReadOnlySpan<KeyValuePair<string, object?>> tags, MetricLabels labels)
         {

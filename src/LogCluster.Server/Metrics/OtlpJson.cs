@@ -98,7 +98,7 @@ internal sealed class OtlpJson : IDisposable
             _json.WriteString("count", series.Count.ToString(CultureInfo.InvariantCulture));
             _json.WriteNumber("sum", series.Value);
             _json.WriteStartArray("bucketCounts");
-            foreach (var count in series.Buckets)
+            foreach (var count in series.Buckets.Select(bucket => bucket.Count))
                 _json.WriteStringValue(count.ToString(CultureInfo.InvariantCulture));
             _json.WriteEndArray();
             _json.WriteStartArray("explicitBounds");

@@ -1,0 +1,142 @@
+using Prometheus;
+
+namespace LogCluster.Server.Metrics;
+
+/// <summary>
+/// Serves the instruments of a node through prometheus-net, with Prometheus' names: snake case with the unit last, and <c>_total</c> for counters. The values reach
+/// its registry only at a scrape, so a request pays nothing for it (decision 0014). Thread-safe: scrapes run one after the other.
+/// </summary>
+internal sealed class PrometheusBridge : IDisposable
+{
+    private readonly MetricsCollector _metrics;
+    private readonly CollectorRegistry _registry = Prometheus.Metrics.NewCustomRegistry();
+    private readonly MetricFactory _factory;
+    private readonly Dictionary<MetricFamily, BridgedFamily> _families = [];
+    private readonly SemaphoreSlim _scraping = new(1);
+    private int _lastScrapeBytes;
+
+    public PrometheusBridge(MetricsCollector metrics)
+    {
+        _metrics = metrics;
+        _factory = Prometheus.Metrics.WithCustomRegistry(_registry);
+        _factory.ExemplarBehavior = ExemplarBehavior.NoExemplars();
+    }
+
+    public static string ContentType => PrometheusConstants.TextContentTypeWithVersionAndEncoding;
+
+    /// <summary>The text goes to memory first, so that a client that does not read delays no other scrape.</summary>
+    public async Task<ReadOnlyMemory<byte>> ScrapeAsync()
+    {
+        await _scraping.WaitAsync();
+        try
+        {
+            _metrics.Collect(Update);
+            // With some room to spare, the buffer rarely has to grow.
+            using var text = new MemoryStream(_lastScrapeBytes + (_lastScrapeBytes / 8));
+            await _registry.CollectAndExportAsTextAsync(text);
+            _lastScrapeBytes = (int)text.Length;
+            return text.GetBuffer().AsMemory(0, _lastScrapeBytes);
+        }
+        finally
+        {
+            _scraping.Release();
+        }
+    }
+
+    private void Update(MetricFamily family)
+    {
+        if (!_families.TryGetValue(family, out var bridged))
+            _families[family] = bridged = new BridgedFamily(family, _factory);
+        bridged.Update();
+    }
+
+    public void Dispose() => _scraping.Dispose();
+
+    /// <summary>The series of one instrument in the registry.</summary>
+    private sealed class BridgedFamily(MetricFamily family, MetricFactory factory)
+    {
+        private readonly string _name = family.Instrument.Name.Replace('.', '_')
+            + (family.Instrument.Unit switch { "s" => "_seconds", "By" => "_bytes", _ => "" })
+            + (family.Kind == MetricKind.Counter ? "_total" : "");
+
+        private readonly Dictionary<MetricLabels, BridgedSeries> _series = new(MetricLabels.Comparer);
+        private long _scrape;
+
+        /// <summary>Copies the present values, and removes the series that have ended.</summary>
+        public void Update()
+        {
+            _scrape++;
+            family.Read(Copy);
+            foreach (var (labels, bridged) in _series)
+            {
+                if (bridged.Scrape == _scrape)
+                    continue;
+                bridged.Child.Remove();
+                _series.Remove(labels);
+            }
+        }
+
+        private void Copy(MetricSeries series)
+        {
+            if (!_series.TryGetValue(series.Labels, out var bridged))
+                bridged = Register(series);
+            if (bridged.Child is Counter.Child former && series.Value < former.Value)
+            {
+                // An observed counter began again, and one of prometheus-net cannot decrease.
+                former.Remove();
+                bridged = Register(series);
+            }
+
+            bridged.Scrape = _scrape;
+            switch (bridged.Child)
+            {
+                case Counter.Child counter:
+                    counter.IncTo(series.Value);
+                    break;
+                case Gauge.Child gauge:
+                    gauge.Set(series.Value);
+                    break;
+                case Histogram.Child histogram:
+                    CopyBuckets(series.Buckets, bridged.CopiedBuckets, histogram);
+                    break;
+            }
+        }
+
+        /// <summary>prometheus-net accepts only measurements, so the new ones of a bucket arrive as their mean. That gives the same counts and the same sum.</summary>
+        private void CopyBuckets(MetricBucket[] buckets, MetricBucket[] copied, Histogram.Child histogram)
+        {
+            for (var i = 0; i < buckets.Length; i++)
+            {
+                var count = buckets[i].Count - copied[i].Count;
+                if (count == 0)
+                    continue;
+                // Rounding must not move the mean into another bucket.
+                var lowest = i > 0 ? Math.BitIncrement(family.Bounds[i - 1]) : double.MinValue;
+                var highest = i < family.Bounds.Length ? family.Bounds[i] : double.MaxValue;
+                histogram.Observe(Math.Clamp((buckets[i].Sum - copied[i].Sum) / count, lowest, highest), count);
+                copied[i] = buckets[i];
+            }
+        }
+
+        private BridgedSeries Register(MetricSeries series)
+        {
+            string[] names = [.. series.Labels.All.Select(label => label.Key)];
+            string[] values = [.. series.Labels.All.Select(label => label.Value)];
+            var help = family.Instrument.Description ?? family.Instrument.Name;
+            // Without SuppressInitialValue, a series without labels would return as 0 after its end.
+            ChildBase child = family.Kind switch
+            {
+                MetricKind.Counter => factory.CreateCounter(_name, help, names, new() { SuppressInitialValue = true }).WithLabels(values),
+                MetricKind.Histogram => factory.CreateHistogram(_name, help, names, new() { SuppressInitialValue = true, Buckets = family.Bounds }).WithLabels(values),
+                _ => factory.CreateGauge(_name, help, names, new() { SuppressInitialValue = true }).WithLabels(values),
+            };
+            return _series[series.Labels] = new BridgedSeries(child, new MetricBucket[series.Buckets.Length]);
+        }
+    }
+
+    private sealed record BridgedSeries(ChildBase Child, MetricBucket[] CopiedBuckets)
+    {
+        /// <summary>The last scrape that found the series.</summary>
+        public long Scrape { get; set; }
+    }
+}
