@@ -56,7 +56,8 @@ public readonly record struct Uuid(ulong High, ulong Low) : IComparable<Uuid>
     public static bool TryParse(string? text, out Uuid id)
     {
         id = default;
-        if (text is not { Length: 22 })
+        // The decoder throws for characters that are not Base64.
+        if (text is not { Length: 22 } || !Base64Url.IsValid(text))
             return false;
         Span<byte> bytes = stackalloc byte[SizeBytes + 2];
         if (!Base64Url.TryDecodeFromChars(text, bytes, out var written) || written != SizeBytes)

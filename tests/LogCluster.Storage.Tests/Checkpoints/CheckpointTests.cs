@@ -74,6 +74,20 @@ public sealed class CheckpointTests
     }
 
     [Fact]
+    public void Partition_metadata_with_any_changed_bit_names_no_other_topic()
+    {
+        const string Path = $"{Root}/{PartitionMetadata.FileName}";
+        var id = Uuid.Random(new Random(1));
+        PartitionMetadata.Write(_disk, Root, id, durable: true);
+        for (var bit = 0; bit < _disk.Stat(Path).LengthBytes * 8; bit++)
+        {
+            _disk.CorruptByte(Path, bit / 8, (byte)(1 << (bit % 8)));
+            Assert.True(PartitionMetadata.Read(_disk, Root) is not { } found || found == id || PartitionMetadata.IsDamaged(found, id));
+            _disk.CorruptByte(Path, bit / 8, (byte)(1 << (bit % 8)));
+        }
+    }
+
+    [Fact]
     public void A_crash_while_replacing_a_file_leaves_the_old_or_the_new_content()
     {
         for (var seed = 0; seed < 40; seed++)
