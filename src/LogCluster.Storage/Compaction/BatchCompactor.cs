@@ -18,6 +18,8 @@ internal sealed class BatchCompactor(LatestOffsets latest, long deleteRetentionM
         var needsHorizon = header.IsControl && isObsolete && !header.HasDeleteHorizon;
         // An empty marker would not tell the epoch of its producer.
         var dropsAll = isObsolete && (!header.IsControl || (isOver && !mustStay));
+        // A tombstone whose key was not read yet has removed no older value, so its time must not begin (KAFKA-4529).
+        var mayGetHorizon = !header.IsControl && !header.HasDeleteHorizon && header.LastOffset < latest.EndOffset;
         var retained = 0;
         using (var records = new RecordReader(view))
         {
@@ -26,7 +28,7 @@ internal sealed class BatchCompactor(LatestOffsets latest, long deleteRetentionM
                 if (!dropsAll && (header.IsControl || Remains(records.Current, isOver)))
                 {
                     retained++;
-                    needsHorizon |= !header.IsControl && !header.HasDeleteHorizon && records.Current.Value.IsNull;
+                    needsHorizon |= mayGetHorizon && records.Current.Value.IsNull;
                 }
             }
 

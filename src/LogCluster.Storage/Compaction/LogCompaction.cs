@@ -121,7 +121,11 @@ public sealed class LogCompaction
             while (records.MoveNext())
             {
                 if (!records.Current.Key.IsNull && records.Current.Offset >= _range.FirstDirtyOffset && !_latest.TryAdd(records.Current.Key.Span, records.Current.Offset))
+                {
+                    // The next run begins within the batch, which may have more keys than the memory ever takes.
+                    _latest.EndOffset = records.Current.Offset;
                     return false;
+                }
             }
         }
 

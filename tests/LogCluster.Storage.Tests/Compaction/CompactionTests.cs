@@ -155,11 +155,85 @@ public sealed class CompactionTests
         Assert.True(Compaction(test).Run().Sum(_ => test.Log.PurgeDeleted(test.NowMs)) > 0);
     }
 
-    private static LogCompaction Compaction(TestLog test, Action<long>? damaged = null)
+    [Fact]
+    public void A_batch_with_more_keys_than_the_memory_takes_is_compacted_in_several_runs()
+    {
+        var test = new TestLog(CompactedLog.Config with { SegmentBytes = 1 << 20 });
+        test.Append(ManyKeys("old"));
+        test.Append(ManyKeys("new"));
+        for (var run = 0; run < 3; run++)
+            _ = Compaction(test, keysBytesMax: 0).Run().Sum();
+        Assert.Equal(test.Log.LogEndOffset, test.Log.CompactedOffset);
+        Assert.Equal(Enumerable.Repeat("new", 1_000), Records(test).Select(record => record.Value));
+    }
+
+    /// <summary>KAFKA-4529: the memory for keys is full before the tombstone, but its segment is rewritten.</summary>
+    [Fact]
+    public void A_tombstone_does_not_go_together_with_the_value_that_it_deletes()
+    {
+        var test = new TestLog(CompactedLog.Config with { SegmentBytes = 1 << 20 });
+        test.Append(TestBatch.Keyed([("deleted", "v")]));
+        test.Append(ManyKeys("v"));
+        test.Append(TestBatch.Keyed([("deleted", null)]));
+        _ = Compaction(test, keysBytesMax: 0).Run().Sum();
+        Assert.Contains(("deleted", "v"), Records(test));
+        test.NowMs += CompactedLog.Config.DeleteRetentionMs;
+        Compact(test);
+        Assert.Equal([("deleted", null)], Records(test).Where(record => record.Key == "deleted"));
+    }
+
+    /// <summary>KAFKA-8522: neither the age of the record nor that of its file counts, which each merge renews.</summary>
+    [Fact]
+    public void A_tombstone_keeps_its_first_horizon_through_merges_and_restarts()
+    {
+        var test = new TestLog(CompactedLog.Config);
+        test.Append(TestBatch.Keyed([("deleted", null)]));
+        test.NowMs += 10 * CompactedLog.Config.DeleteRetentionMs;
+        for (var horizonMs = test.NowMs + CompactedLog.Config.DeleteRetentionMs; test.NowMs <= horizonMs; test.NowMs++)
+        {
+            test.Append(TestBatch.Keyed([("k", "v")], test.NowMs));
+            Compact(test);
+            test.Reopen();
+            Assert.Equal(test.NowMs < horizonMs, Records(test).Contains(("deleted", null)));
+        }
+    }
+
+    /// <summary>KAFKA-8351: no two of these segments fit into one, so the marker is rewritten apart from its records.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_transaction_over_several_groups_of_segments_keeps_its_outcome(bool commit)
+    {
+        var (test, filler) = (new TestLog(CompactedLog.Config), new string('x', 400));
+        test.Append(TestBatch.Keyed([("a", "old"), ("b", "old")]));
+        foreach (var (sequence, key) in ((string[])["a", "b"]).Index())
+        {
+            test.Append(TestBatch.Keyed([(key, "new")], TestBatch.StartMs, 1, 0, sequence, transactional: true));
+            test.Append(TestBatch.Keyed([($"after {key}", filler)]));
+            test.Log.Roll(test.NowMs);
+        }
+
+        test.Append(TestBatch.Marker(commit, 1, 0), AppendOrigin.Coordinator);
+        test.Append(TestBatch.Keyed([("after the marker", filler)]));
+        test.Log.OnHighWatermarkAdvanced(test.Log.LogEndOffset);
+        for (var round = 0; round < 3; round++, test.NowMs += CompactedLog.Config.DeleteRetentionMs)
+        {
+            test.Append(TestBatch.Keyed([("c", "v")]));
+            Compact(test);
+            Assert.True(test.Log.SegmentCount > 3);
+            Assert.Equal(Enumerable.Repeat(commit ? "new" : "old", 2), Records(test).Where(record => record.Key is "a" or "b").Select(record => record.Value));
+            Assert.Single(test.ReadAll(), batch => batch.IsControl && batch.RecordCount == 1);
+        }
+    }
+
+    /// <summary>More than the smallest memory for keys takes.</summary>
+    private static byte[] ManyKeys(string? value) => TestBatch.Keyed([.. Enumerable.Range(0, 1_000).Select(key => ($"{key}", value))]);
+
+    private static LogCompaction Compaction(TestLog test, Action<long>? damaged = null, long keysBytesMax = 1 << 20)
     {
         test.Log.Roll(test.NowMs);
         test.Log.Flush(test.NowMs);
-        return new LogCompaction(test.Log, CompactionRange.Find(test.Log, test.Log.LogEndOffset, test.NowMs)!.Value, (1, 2), 1 << 20, test.NowMs) { Damaged = damaged };
+        return new LogCompaction(test.Log, CompactionRange.Find(test.Log, test.Log.LogEndOffset, test.NowMs)!.Value, (1, 2), keysBytesMax, test.NowMs) { Damaged = damaged };
     }
 
     private static void Compact(TestLog test)
