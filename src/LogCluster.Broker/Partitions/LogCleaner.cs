@@ -3,6 +3,7 @@ using LogCluster.Broker.Logging;
 using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Settings;
 using LogCluster.Core;
+using LogCluster.Core.Waiting;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage.Compaction;
 using Microsoft.Extensions.Logging;
@@ -11,7 +12,7 @@ namespace LogCluster.Broker.Partitions;
 
 /// <summary>
 /// Compacts the logs of topics with <c>cleanup.policy=compact</c>, those with the largest new part first. A log that cannot be compacted is reported and tried again later, and does
-/// not keep the others waiting. Started once; thread-safe.
+/// not keep the others waiting. Changes of <c>log.cleaner.*</c> need no restart. Started once; thread-safe.
 /// </summary>
 internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
 {
@@ -20,11 +21,20 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
 
     private const long FailureIntervalMs = 600_000;
 
+    /// <summary>No wait is longer, whatever the settings say. The cleaner then looks at them again.</summary>
+    private const double PauseMsMax = 3_600_000;
+
     private readonly Lock _lock = new();
     private readonly HashSet<Partition> _busy = [];
     private readonly Dictionary<Partition, long> _failed = [];
     private readonly CancellationTokenSource _stop = new();
     private readonly ILogger _logger = runtime.Logging.Of(LogArea.Storage);
+
+    /// <summary>Advances when the settings change or a compaction ends.</summary>
+    private readonly OffsetMonitor _wakes = new(runtime.Time);
+
+    /// <summary>Belongs to the loop.</summary>
+    private readonly List<Task> _compactions = [];
 
     private Task _running = Task.CompletedTask;
 
@@ -38,37 +48,43 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
         }
     }
 
-    /// <summary>The number of loops is read at the start only.</summary>
     public void Start()
     {
+        live.Changed += _ => Wake();
         if (live.Current.Flag("log.cleaner.enable"))
-            _running = Task.WhenAll(Enumerable.Range(0, live.Current.Int("log.cleaner.threads")).Select(_ => runtime.Loops.RunAsync("log cleaner", RunAsync)).ToList());
+            _running = runtime.Loops.RunAsync("log cleaner", RunAsync);
     }
 
     public Task StopAsync()
     {
         _stop.Cancel();
+        _wakes.Close();
         return _running;
     }
 
     public void Dispose() => _stop.Dispose();
 
+    private void Wake()
+    {
+        lock (_lock)
+            _wakes.Advance(_wakes.Current + 1);
+    }
+
+    private ValueTask<WaitOutcome> PauseAsync(long knownWakes, double pauseMs) => _wakes.WaitForAsync(knownWakes + 1, TimeSpan.FromMilliseconds(Math.Clamp(pauseMs, 1, PauseMsMax)));
+
     private async Task RunAsync()
     {
-        try
+        while (!_stop.IsCancellationRequested)
         {
-            while (!_stop.IsCancellationRequested)
-            {
-                if (TakeNext() is var (partition, range))
-                    await TryCompactAsync(partition, range);
-                else
-                    await Task.Delay(live.Current.Milliseconds("log.cleaner.backoff.ms"), runtime.Time, _stop.Token);
-            }
+            var known = _wakes.Current;
+            _compactions.RemoveAll(compaction => compaction.IsCompleted);
+            if (TakeNext() is var (partition, range))
+                _compactions.Add(TryCompactAsync(partition, range));
+            else
+                await PauseAsync(known, live.Current.Long("log.cleaner.backoff.ms"));
         }
-        catch (OperationCanceledException)
-        {
-            // The node is stopping.
-        }
+
+        await Task.WhenAll(_compactions);
     }
 
     private (Partition Partition, CompactionRange Range)? TakeNext()
@@ -78,6 +94,8 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
             var nowMs = runtime.NowMs;
             foreach (var over in _failed.Where(failed => failed.Value <= nowMs || failed.Key.IsClosed).Select(failed => failed.Key).ToList())
                 _failed.Remove(over);
+            if (_busy.Count >= live.Current.Int("log.cleaner.threads"))
+                return null;
             var due = from partition in partitions.All
                       where partition.Log.Config.Compacts && !partition.IsClosed && !partition.IsOffline && !_busy.Contains(partition) && !_failed.ContainsKey(partition)
                       let range = FindRange(partition, nowMs)
@@ -118,9 +136,15 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
     {
         try
         {
+            // The loop goes on, and may start another one.
+            await Task.Yield();
             await CompactAsync(partition, range);
         }
-        catch (Exception e) when (e is not OperationCanceledException)
+        catch (OperationCanceledException)
+        {
+            // The node is stopping.
+        }
+        catch (Exception e)
         {
             OnFailed(partition, e);
         }
@@ -128,6 +152,7 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
         {
             lock (_lock)
                 _busy.Remove(partition);
+            Wake();
         }
     }
 
@@ -136,26 +161,36 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
         var startedAt = runtime.Time.GetTimestamp();
         var config = live.Current;
         var keysBytesMax = config.Long("log.cleaner.dedupe.buffer.size") / Math.Max(1, config.Int("log.cleaner.threads"));
-        var bytesPerSecond = double.Parse(config.Text("log.cleaner.io.max.bytes.per.second")!, CultureInfo.InvariantCulture);
         var seeds = ((ulong)runtime.Random.NextInt64(), (ulong)runtime.Random.NextInt64());
         var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.NowMs) { Damaged = partition.ReportDamage };
-        var (bytes, total) = (0, 0L);
+        var (bytes, stepStartedAt) = (0, startedAt);
         foreach (var step in compaction.Run())
         {
             bytes += step;
             if (bytes < StepBytes)
                 continue;
-            total += bytes;
-            bytes = 0;
-            var ahead = TimeSpan.FromSeconds(Math.Min(total / bytesPerSecond, TimeSpan.MaxValue.TotalSeconds / 2)) - runtime.Time.GetElapsedTime(startedAt);
-            if (ahead > TimeSpan.Zero)
-                await Task.Delay(ahead, runtime.Time, _stop.Token);
-            else
-                await Task.Yield();
-            _stop.Token.ThrowIfCancellationRequested();
+            await ThrottleAsync(bytes, stepStartedAt);
+            (bytes, stepStartedAt) = (0, runtime.Time.GetTimestamp());
         }
 
         LogCompacted(partition.TopicPartition, compaction.BytesRead, compaction.BytesWritten, new Duration(runtime.Time.GetElapsedTime(startedAt)));
+    }
+
+    /// <summary>Waits until these bytes fit the rate, which all running compactions share.</summary>
+    private async Task ThrottleAsync(int bytes, long startedAt)
+    {
+        await Task.Yield();
+        while (true)
+        {
+            _stop.Token.ThrowIfCancellationRequested();
+            var known = _wakes.Current;
+            var bytesPerSecond = double.Parse(live.Current.Text("log.cleaner.io.max.bytes.per.second")!, CultureInfo.InvariantCulture);
+            lock (_lock)
+                bytesPerSecond /= _busy.Count;
+            if ((bytes / bytesPerSecond * 1_000) - runtime.Time.GetElapsedTime(startedAt).TotalMilliseconds is not (>= 1 and var aheadMs))
+                return;
+            await PauseAsync(known, aheadMs);
+        }
     }
 
     [LoggerMessage(EventId = EventIds.Compacted, Level = LogLevel.Debug, Message = "Compacted {Partition} from {Bytes} to {Remaining} bytes in {Duration}")]

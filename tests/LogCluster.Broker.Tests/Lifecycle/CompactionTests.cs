@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Protocol;
 using LogCluster.Records;
 using static LogCluster.Broker.Tests.Support.Requests;
 
@@ -88,6 +89,31 @@ public sealed class CompactionTests
             Assert.EndsWith($"{Segment} is damaged at offset 1.", Assert.Single(broker.Log, entry => entry.EventId == EventIds.OnlyReplicaDamaged).Message, StringComparison.Ordinal);
         });
         broker.Failures.Clear();
+    }
+
+    [Theory]
+    [InlineData("log.cleaner.threads", "0", "2")]
+    [InlineData("log.cleaner.backoff.ms", "1000000", "1000")]
+    [InlineData("log.cleaner.io.max.bytes.per.second", "1", "1e9")]
+    [InlineData("log.cleaner.min.compaction.lag.ms", "1000000", "0")]
+    public void A_change_of_a_cleaner_setting_needs_no_restart(string key, string hindering, string value)
+    {
+        using var broker = new TestBroker(("log.initial.task.delay.ms", "1000"), ("message.max.bytes", "3000000"), (key, hindering));
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t", 1, Compacted);
+            // Large enough for the rate to matter.
+            await connection.ProduceAsync("t", Batches.Keyed(broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(), "a", new string('x', 2_000_000)));
+            await ProduceAsync(broker, connection, "t");
+            await broker.Delay(TimeSpan.FromMinutes(1));
+            Assert.Equal(11, (await ReadAllAsync(connection, "t")).Length);
+
+            var request = new IncrementalAlterConfigsRequest { Resources = [new() { ResourceType = 4, ResourceName = "", Configs = [new() { Name = key, Value = value }] }] };
+            Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, version: 1)).Responses[0].ErrorCode);
+            await broker.Delay(TimeSpan.FromSeconds(20));
+            Assert.Equal(["a8", "b9"], await ReadAllAsync(connection, "t"));
+            Assert.DoesNotContain(broker.Log, entry => entry.EventId == EventIds.SettingsWithoutEffect);
+        });
     }
 
     /// <summary>Ten values of two keys, each in a segment of its own, and one more so that none of them is active.</summary>
