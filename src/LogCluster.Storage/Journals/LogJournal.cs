@@ -14,8 +14,8 @@ public sealed class LogJournal : IDisposable
     /// <summary>With more bytes in memory an appender writes them itself, so a slow disk slows producers down.</summary>
     private const int FrameBytesMax = 16 << 20;
 
-    /// <summary>Larger frames are rare, so the next one does not start with their capacity.</summary>
-    private const int CapacityBytesMax = 1 << 20;
+    /// <summary>A frame starts with twice the size of the last one, up to this: when it has to grow, all appenders wait for the copy.</summary>
+    private const int CapacityBytesMax = 4 << 20;
 
     private readonly Lock _adding = new();
 
@@ -99,7 +99,7 @@ public sealed class LogJournal : IDisposable
         {
             if (_next.IsEmpty)
                 return false;
-            (_current, _next) = (_next, new JournalFrame(_next.Number + 1, Math.Min(_next.SizeBytes, CapacityBytesMax)));
+            (_current, _next) = (_next, new JournalFrame(_next.Number + 1, (int)Math.Min(2L * _next.SizeBytes, CapacityBytesMax)));
             return true;
         }
     }
