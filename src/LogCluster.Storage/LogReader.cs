@@ -9,6 +9,12 @@ namespace LogCluster.Storage;
 /// </summary>
 internal static class LogReader
 {
+    /// <summary>Large enough that a disk spends more time reading than seeking between partitions.</summary>
+    private const int PrefetchBytes = 2 << 20;
+
+    /// <summary>This much of the end of a log was written so recently that it is hardly ever cold.</summary>
+    private const int TailBytes = 16 << 20;
+
     /// <summary>See <see cref="PartitionLog.Read"/>.</summary>
     public static ReadResult Read(PartitionLog log, long offset, int maxBytes, long upToOffset, bool minOneBatch, bool committedOnly)
     {
@@ -72,6 +78,7 @@ internal static class LogReader
                 var aborted = committedOnly ? TryCollectAborted(view, index, offset, range.NextOffset) : null;
                 if (committedOnly && aborted is null)
                     return null;
+                PrefetchAfter(view, index, range);
                 var slice = new LogSlice(segment, range.Position, range.Length);
                 leased = false;
                 return new ReadResult(ErrorCode.None, slice, range.NextOffset, aborted);
@@ -84,6 +91,18 @@ internal static class LogReader
         }
 
         return ReadResult.Empty(offset);
+    }
+
+    /// <summary>When a reader enters a piece of a segment, the disk reads the next one. So later fetches of a reader that catches up do not wait for it.</summary>
+    private static void PrefetchAfter(LogView view, int index, in SegmentRange range)
+    {
+        var piece = (range.Position + range.Length) / PrefetchBytes;
+        if (range.Position > 0 && range.Position / PrefetchBytes == piece)
+            return;
+        var from = (piece + 1L) * PrefetchBytes;
+        var coldBytes = view.SizeOf(index) - (index == view.Segments.Length - 1 ? TailBytes : 0) - from;
+        if (coldBytes > 0)
+            view.Segments[index].File.Prefetch(from, (int)Math.Min(PrefetchBytes, coldBytes));
     }
 
     private static SegmentRange FindRange(LogView view, int index, long offset, int maxBytes, long upToOffset, bool minOneBatch)

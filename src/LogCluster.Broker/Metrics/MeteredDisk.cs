@@ -53,6 +53,8 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : IDisk
 
         public void ReturnHandle() => file.ReturnHandle();
 
+        public void Prefetch(long offset, int lengthBytes) => file.Prefetch(offset, lengthBytes);
+
         public int Read(long offset, Span<byte> destination) => file.Read(offset, destination);
 
         public void Write(long offset, ReadOnlySpan<byte> source) => file.Write(offset, source);

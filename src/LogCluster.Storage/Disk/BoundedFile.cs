@@ -54,6 +54,12 @@ internal sealed class BoundedFile : IDiskFile
         }
     }
 
+    public void Prefetch(long offset, int lengthBytes) => Use(file =>
+    {
+        file.Prefetch(offset, lengthBytes);
+        return 0;
+    });
+
     public void Write(long offset, ReadOnlySpan<byte> source)
     {
         var file = Acquire();

@@ -65,6 +65,9 @@ public interface IDiskFile : IDisposable
     /// <summary>Fills <paramref name="destination"/> from <paramref name="offset"/> on and returns the number of bytes, which is smaller only at the end of the file.</summary>
     int Read(long offset, Span<byte> destination);
 
+    /// <summary>Asks the system to read these bytes into its cache, and does not wait for them. Only a hint.</summary>
+    void Prefetch(long offset, int lengthBytes);
+
     /// <summary>Writes all bytes, or throws having written any part of them.</summary>
     void Write(long offset, ReadOnlySpan<byte> source);
 

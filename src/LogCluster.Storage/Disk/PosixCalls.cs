@@ -10,6 +10,19 @@ internal static partial class PosixCalls
 {
     private const int ReadOnly = 0;
     private const int CloseOnExec = 0x80000;
+    private const int WillNeed = 3;
+
+    /// <summary>For one call Linux reads no more than the device takes in one request, and drops the rest.</summary>
+    private const int AdviceBytesMax = 256 << 10;
+
+    /// <summary>posix_fadvise(2). A refused hint costs only time. Other systems than Linux rely on their own read-ahead.</summary>
+    public static void Prefetch(SafeFileHandle handle, long offset, int lengthBytes)
+    {
+        if (!OperatingSystem.IsLinux())
+            return;
+        for (var done = 0; done < lengthBytes; done += AdviceBytesMax)
+            _ = Advise(handle, offset + done, Math.Min(AdviceBytesMax, lengthBytes - done), WillNeed);
+    }
 
     /// <summary>fdatasync(2): flushes content and length, but not metadata such as the modification time.</summary>
     public static void FlushData(SafeFileHandle handle, string path)
@@ -66,6 +79,9 @@ internal static partial class PosixCalls
         var message = $"{what} failed: {Marshal.GetPInvokeErrorMessage(error)} ({error})";
         return new IOException(message, error);
     }
+
+    [LibraryImport("libc", EntryPoint = "posix_fadvise")]
+    private static partial int Advise(SafeFileHandle handle, long offset, long length, int advice);
 
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     private static partial int FDataSync(SafeFileHandle handle);

@@ -116,6 +116,8 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
         return total;
     }
 
+    public void Prefetch(long offset, int lengthBytes) => PosixCalls.Prefetch(handle, offset, lengthBytes);
+
     public void Write(long offset, ReadOnlySpan<byte> source)
     {
         try
@@ -132,7 +134,9 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
     {
         try
         {
-            RandomAccess.SetLength(handle, length);
+            // ext4 writes a file when it is closed after a truncation to 0, even a new one. Thousands of single writes made a clean stop slow.
+            if (Length != length)
+                RandomAccess.SetLength(handle, length);
         }
         catch (Exception fault) when (DiskFaults.IsFileFault(fault))
         {

@@ -61,6 +61,8 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes) : IDisk
 
         public void ReturnHandle() => file.ReturnHandle();
 
+        public void Prefetch(long offset, int lengthBytes) => file.Prefetch(offset, lengthBytes);
+
         public int Read(long offset, Span<byte> destination) => file.Read(offset, destination);
 
         public void Write(long offset, ReadOnlySpan<byte> source)

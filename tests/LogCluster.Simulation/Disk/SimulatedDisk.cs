@@ -30,6 +30,9 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
     /// <summary>Called when a planned crash happens, before the caller gets the exception.</summary>
     public Action? WentDown { get; init; }
 
+    /// <summary>Called with the position and the length of each part of a file that is prefetched.</summary>
+    public Action<long, int>? Prefetched { get; set; }
+
     /// <summary>The number of changes so far (of content, length, names or durability). A crash can happen at each.</summary>
     public int ChangeCount { get; private set; }
 
@@ -251,6 +254,7 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
 
     internal void Flush(SimulatedDiskFile file, string path)
     {
+        Faults.Flushing?.Invoke(path);
         lock (Sync)
         {
             Change();

@@ -42,6 +42,9 @@ public sealed class SimulatedDiskFaults
     /// <summary>Opening these files fails with EMFILE.</summary>
     public Predicate<string>? WithoutHandle { get; set; }
 
+    /// <summary>Called with the path of a file before it is flushed. The flush takes as long as this call.</summary>
+    public Action<string>? Flushing { get; set; }
+
     internal void CheckOpen(string path)
     {
         if (Unreadable?.Invoke(path) == true)

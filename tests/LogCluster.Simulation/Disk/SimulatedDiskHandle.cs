@@ -31,6 +31,12 @@ internal sealed class SimulatedDiskHandle(SimulatedDisk disk, SimulatedDiskFile 
         }
     }
 
+    public void Prefetch(long offset, int lengthBytes)
+    {
+        Check();
+        disk.Prefetched?.Invoke(offset, lengthBytes);
+    }
+
     public void Write(long offset, ReadOnlySpan<byte> source)
     {
         Check(write: true);

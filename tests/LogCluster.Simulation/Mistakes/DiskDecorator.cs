@@ -55,6 +55,8 @@ internal class DiskDecorator(IDisk disk) : IDisk
 
         public void ReturnHandle() => file.ReturnHandle();
 
+        public void Prefetch(long offset, int lengthBytes) => file.Prefetch(offset, lengthBytes);
+
         public int Read(long offset, Span<byte> destination) => disk.Read(path, file, offset, destination);
 
         public void Write(long offset, ReadOnlySpan<byte> source) => disk.Write(path, file, offset, source);

@@ -53,6 +53,8 @@ internal sealed class SlowFlushes(IDisk disk, string slowFile) : IDisk, IDisposa
     {
         public long Length => file.Length;
 
+        public void Prefetch(long offset, int lengthBytes) => file.Prefetch(offset, lengthBytes);
+
         public int Read(long offset, Span<byte> destination) => file.Read(offset, destination);
 
         public void Write(long offset, ReadOnlySpan<byte> source) => file.Write(offset, source);
