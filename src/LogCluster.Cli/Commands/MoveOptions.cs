@@ -90,7 +90,9 @@ internal sealed record MoveSettings(bool Execute, long? BytesPerSecond, TimeSpan
         var throttle = new MoveThrottle(context.Cluster, BytesPerSecond);
         var execution = new MoveExecution(context.Cluster, throttle, Patience, context.Cancellation);
         var (layout, underWay) = await context.Cluster.ReadLayoutAsync();
-        await throttle.ReplaceLimitsAsync(underWay);
+        await throttle.ReplaceLimitsAsync(underWay, underWay.Where(isResumed));
+        if (throttle.HasLiftedLimits)
+            CommandContext.Errors.WriteLine("The moves of the earlier run now go on at full speed, because this run has no --throttle.");
         while (true)
         {
             var moves = plan(layout);

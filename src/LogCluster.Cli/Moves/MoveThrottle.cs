@@ -17,16 +17,41 @@ internal sealed class MoveThrottle(Cluster cluster, long? bytesPerSecond)
 
     private static readonly string[] RateKeys = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 
-    public async Task ReplaceLimitsAsync(IReadOnlyList<MoveUnderWay> underWay)
+    /// <summary>True if this command removed the limits of moves that it resumed.</summary>
+    public bool HasLiftedLimits { get; private set; }
+
+    /// <param name="resumed">The moves under way that this command waits for. Without a rate they lose their limits, and the other moves keep theirs.</param>
+    public async Task ReplaceLimitsAsync(IReadOnlyList<MoveUnderWay> underWay, IEnumerable<MoveUnderWay> resumed)
     {
         if (bytesPerSecond is not { } rate)
         {
+            await LiftLimitsAsync(resumed);
             await RemoveLimitsAsync(underWay);
             return;
         }
 
         await ChangeBrokersAsync(key => new ConfigChange(key, ConfigChange.SetOperation, rate.ToString(CultureInfo.InvariantCulture)));
         await LimitAsync([], underWay);
+    }
+
+    private async Task LiftLimitsAsync(IEnumerable<MoveUnderWay> moves)
+    {
+        var partitions = moves.ToLookup(move => move.Partition.Topic, move => $"{move.Partition.Partition}", StringComparer.Ordinal);
+        if (partitions.Count == 0)
+            return;
+        foreach (var key in new[] { LeaderReplicas, FollowerReplicas })
+        {
+            foreach (var setting in await ConfigClient.ReadTopicsAsync(cluster, partitions.Select(topic => topic.Key), key))
+            {
+                var pairs = setting.Value.Split(',', StringSplitOptions.TrimEntries);
+                var kept = pairs.Where(pair => !partitions[setting.Topic].Contains(pair.Split(':')[0], StringComparer.Ordinal)).ToList();
+                if (kept.Count == pairs.Length)
+                    continue;
+                var change = kept.Count > 0 ? new ConfigChange(key, ConfigChange.SetOperation, string.Join(',', kept)) : new ConfigChange(key, ConfigChange.DeleteOperation, null);
+                await ConfigClient.ApplyAsync(cluster, ResourceName.Topic(setting.Topic), [change], validateOnly: false);
+                HasLiftedLimits = true;
+            }
+        }
     }
 
     /// <summary>Limits the moves that begin now, and those that are under way.</summary>
@@ -69,7 +94,7 @@ internal sealed class MoveThrottle(Cluster cluster, long? bytesPerSecond)
                 cluster, ResourceName.Topic(topic), [new(LeaderReplicas, ConfigChange.DeleteOperation, null), new(FollowerReplicas, ConfigChange.DeleteOperation, null)], validateOnly: false);
         }
 
-        if (bytesPerSecond is not null || limited.Count > 0)
+        if (bytesPerSecond is not null || HasLiftedLimits || limited.Count > 0)
             await ChangeBrokersAsync(key => new ConfigChange(key, ConfigChange.DeleteOperation, null));
     }
 

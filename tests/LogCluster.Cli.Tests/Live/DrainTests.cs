@@ -80,6 +80,25 @@ public sealed class DrainTests
     }
 
     [Fact]
+    public async Task A_drain_that_goes_on_without_a_throttle_lifts_only_that_of_its_own_moves()
+    {
+        await using var cluster = await BrokerCluster.StartAsync("replica.fetch.max.bytes=20000");
+        var logctl = new Logctl(cluster.Bootstrap);
+        (await logctl.RunAsync("topics create orders --assignment 3,2")).Succeeded();
+        // With the throttle, each partition needs half an hour.
+        for (var partition = 0; partition < 2; partition++)
+            (await logctl.RunAsync($"produce orders --partition {partition}", string.Concat(Enumerable.Repeat(new string('x', 300_000) + "\n", 6)))).Succeeded();
+        foreach (var node in new[] { 3, 2 })
+            Assert.Contains("1 are moving", (await logctl.RunAsync($"cluster drain {node} --execute --throttle 1KB --wait 3s")).EndedWith(1).Errors, StringComparison.Ordinal);
+
+        Assert.Contains("at full speed", (await logctl.RunAsync("cluster drain 2 --execute --wait 20s")).Succeeded().Errors, StringComparison.Ordinal);
+        Assert.Contains("0:3", (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output, StringComparison.Ordinal);
+        (await logctl.RunAsync("cluster drain 3 --execute --wait 20s")).Succeeded();
+        Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe broker/1")).Succeeded().Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_stopped_cluster_can_be_passed_over()
     {
         var logctl = new Logctl("127.0.0.1:1,no..name:1");
