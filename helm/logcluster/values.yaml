@@ -64,6 +64,8 @@ metrics:
   dashboard: false
   # Labels of these three objects, by which the operator selects them.
   labels: {}
+  # The certificates of cert-manager whose expiry raises an alert, as a regular expression for their names; empty for RELEASE and RELEASE-*. See "Alerts" below.
+  certificates: ""
 
 networkPolicy:
   # Allows connections to the nodes only from each other, and from the peers below.

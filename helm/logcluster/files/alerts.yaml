@@ -66,6 +66,20 @@ groups:
           description: "The consumers of this group are connected, but have not committed any offset for ten minutes."
           command: "logctl offsets lag {{ $labels.group }} --watch"
 
+      # Nodes have no TLS yet, so this watches what cert-manager issues for a gateway in front of them. A certificate that was never issued expires at 0, and one
+      # whose renewal is not due yet is only short-lived.
+      - alert: LogClusterCertificateExpiring
+        expr: >-
+          (certmanager_certificate_expiration_timestamp_seconds{name=~"logcluster(-.+)?"} > 0) < time() + 14 * 86400
+          unless certmanager_certificate_renewal_timestamp_seconds > time()
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Certificate {{ $labels.name }} is valid only until {{ $value | humanizeTimestamp }}"
+          description: "cert-manager has not renewed this certificate in time. Clients that connect through TLS fail once it has expired."
+          command: "kubectl describe certificate {{ $labels.name }} -n {{ or $labels.exported_namespace $labels.namespace }}"
+
       - alert: LogClusterFailures
         expr: sum by (job, instance, domain) (increase(logcluster_failures_total[10m])) > 0
         labels:

@@ -125,13 +125,16 @@ localhost:9093
 {{- if and $isController (ne (include "logcluster.isAlone" $root) "true") -}}
 {{- $_ := set $own "controller.quorum.auto.join.enable" "true" -}}
 {{- end -}}
-{{- range $key, $_ := $root.Values.config -}}
-{{- if or (hasKey $own $key) (eq $key "controller.quorum.bootstrap.servers") (eq $key "broker.rack") -}}
-{{- fail (printf "config has %s, which the chart sets itself. See the values listeners, controllers and topologySpread." $key) -}}
+{{- range $key, $value := $root.Values.config -}}
+{{- if kindIs "map" $value -}}
+{{- fail (printf `config.%s is a map, but the dots are part of a property's name. Write --set 'config.log\.retention\.hours=72', or "log.retention.hours: 72" in a file.` $key) -}}
+{{- end -}}
+{{- if or (hasKey $own $key) (has $key (list "controller.quorum.bootstrap.servers" "controller.quorum.voters" "broker.rack" "broker.id" "log.dir" "metadata.log.dir")) -}}
+{{- fail (printf "config has %s, which the chart sets itself. See the values listeners, controllers, persistence and topologySpread." $key) -}}
 {{- end -}}
 {{- end -}}
 {{- range $key, $value := merge $own $root.Values.config $defaults -}}
-{{- $key }}={{ if kindIs "float64" $value }}{{ toJson $value }}{{ else }}{{ $value }}{{ end }}
+{{- $key }}={{ if kindIs "float64" $value }}{{ toJson $value }}{{ else }}{{ toString $value | trim | replace `\` `\\` | replace "\n" `\n` }}{{ end }}
 {{ end -}}
 {{- end }}
 

@@ -1,4 +1,6 @@
 {{- $name := include "logcluster.name" . -}}
+{{- /* Alerts and dashboard take one job for one cluster, and releases in two namespaces may have the same name. */}}
+{{- $job := printf "%s/%s" .Release.Namespace $name }}
 {{- if .Values.metrics.serviceMonitor }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -9,7 +11,9 @@ metadata:
 spec:
   selector:
     matchLabels: {{- include "logcluster.selector" . | nindent 6 }}
-  endpoints: [{port: http}]
+  endpoints:
+    - port: http
+      relabelings: [{action: replace, targetLabel: job, replacement: {{ $job }}}]
 {{- end }}
 {{- if .Values.metrics.prometheusRule }}
 ---
@@ -20,7 +24,13 @@ metadata:
   labels: {{- include "logcluster.labels" . | nindent 4 }}
     {{- with .Values.metrics.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
-  {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
+  {{- $certificates := .Values.metrics.certificates | default (printf "%s(-.+)?" $name) }}
+  {{- $rules := .Files.Get "files/alerts.yaml" }}
+  {{- if .Values.metrics.serviceMonitor }}
+  {{- /* Only the nodes of this release count. Otherwise each alert comes once for every release, and a cluster that runs hides one that is gone. */}}
+  {{- $rules = regexReplaceAll `logcluster_\w+` $rules (printf "${0}{job=%q}" $job) | replace `"}{` `",` }}
+  {{- end }}
+  {{- $rules | replace `"logcluster(-.+)?"` (quote $certificates) | nindent 2 }}
 {{- end }}
 {{- if .Values.metrics.dashboard }}
 ---

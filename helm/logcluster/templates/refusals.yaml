@@ -2,7 +2,23 @@
 {{- $name := include "logcluster.name" . }}
 {{- $ports := list }}
 {{- $names := list }}
-{{- range .Values.listeners }}
+{{- $nodePorts := list }}
+{{- range $listener := .Values.listeners }}
+{{- if has .name (list "controller" "http" "nodes" "replication") }}
+{{- fail (printf "A listener cannot have the name %s: the chart uses controller, http, nodes and replication itself." .name) }}
+{{- end }}
+{{- if has (int .port) (list 9091 9093 9464) }}
+{{- fail (printf "Listener %s cannot have the port %v: the nodes use 9091 for replication, 9093 for controllers and 9464 for HTTP." .name .port) }}
+{{- end }}
+{{- if .nodePort }}
+{{- $last := add .nodePort $.Values.replicas }}
+{{- range untilStep (int .nodePort) (int (add1 $last)) 1 }}
+{{- if has . $nodePorts }}
+{{- fail (printf "Listener %s needs the node ports %v to %v for %v nodes, but another listener has %v." $listener.name $listener.nodePort $last $.Values.replicas .) }}
+{{- end }}
+{{- $nodePorts = append $nodePorts . }}
+{{- end }}
+{{- end }}
 {{- if or (has .port $ports) (has .name $names) }}
 {{- fail (printf "Two listeners have the name %s or the port %v." .name .port) }}
 {{- end }}
@@ -22,6 +38,11 @@
 {{- if gt (int .replicas) (int $.Values.replicas) }}
 {{- fail (printf "Topic %s cannot have %v replicas on %v nodes." .name .replicas $.Values.replicas) }}
 {{- end }}
+{{- end }}
+
+{{- $factor := get .Values.config "default.replication.factor" }}
+{{- if gt (int $factor) (int .Values.replicas) }}
+{{- fail (printf "config has default.replication.factor=%v, but a topic cannot have so many replicas on %v nodes." $factor .Values.replicas) }}
 {{- end }}
 
 {{- $apart := .Values.controllers.replicas }}
@@ -56,6 +77,8 @@
 {{- fail "No node is ready, so the nodes that leave could not move their partitions to the others. Reduce replicas when the cluster runs." }}
 {{- end }}
 {{- end }}
+{{- else if and (lt (int .Values.replicas) 3) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-%v" $name .Values.replicas)) }}
+{{- fail (printf "The volume data-%s-%v shows that this cluster had more nodes, and it needs their data. Install with as many replicas as before." $name .Values.replicas) }}
 {{- else if not .Values.persistence.ignoreFormerRelease }}
 {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
 {{- $labels := .metadata.labels | default dict }}

@@ -20,6 +20,14 @@ public sealed class ChartTests
     [InlineData("listeners[0].name=out,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100", "one of the type internal")]
     [InlineData("topics[0].name=wide,topics[0].replicas=5", "Topic wide cannot have 5 replicas on 3 nodes")]
     [InlineData("config.listeners=PLAINTEXT://:1", "listeners, which the chart sets itself")]
+    [InlineData(@"config.metadata\.log\.dir=/tmp", "metadata.log.dir, which the chart sets itself")]
+    [InlineData("config.log.retention.hours=72", "config.log is a map")]
+    [InlineData(@"config.default\.replication\.factor=4", "so many replicas on 3 nodes")]
+    [InlineData("listeners[0].name=http,listeners[0].port=9092,listeners[0].type=internal", "cannot have the name http")]
+    [InlineData("listeners[0].name=tls,listeners[0].port=9093,listeners[0].type=internal", "9093 for controllers")]
+    [InlineData(
+        "listeners[0].name=one,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100,listeners[1].name=two,listeners[1].port=9095,listeners[1].type=nodePort,listeners[1].nodePort=32103",
+        "another listener has 32103")]
     public async Task A_wrong_value_is_rejected_by_name(string value, string mentioned)
     {
         var (exitCode, _, errors) = await Helm.Run("template", "mine", Helm.Chart, "--set", value).TryAsync();
@@ -84,6 +92,14 @@ public sealed class ChartTests
         Assert.True(containers >= pods);
         Assert.Equal((containers, containers, containers), (Count("allowPrivilegeEscalation: false"), Count("readOnlyRootFilesystem: true"), Count("capabilities: {drop: [ALL]}")));
     }
+
+    [HelmFact]
+    public async Task A_value_of_the_config_cannot_change_another_line() => Assert.Contains(
+        @" some.key=a\nnode.id=7\\" + "\n", await Helm.TemplateAsync("--set-json", """config={"some.key": "a\nnode.id=7\\"}"""), StringComparison.Ordinal);
+
+    [HelmFact]
+    public async Task Helm_test_uses_the_address_of_applications() =>
+        Assert.Contains("- mine.shop.svc:9092", await Helm.TemplateAsync("--namespace", "shop", "--show-only", "templates/tests/records.yaml"), StringComparison.Ordinal);
 
     /// <summary>logctl waits an hour at most.</summary>
     [HelmFact]

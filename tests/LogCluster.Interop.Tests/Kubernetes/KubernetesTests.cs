@@ -135,6 +135,26 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         Assert.Equal(6, JsonDocument.Parse(await release.LogctlAsync("topics", "describe", "six", "-o", "json")).RootElement.GetArrayLength());
     }
 
+    /// <summary>Both tags have the same programs. A first start has no order, because no node is ready before a majority runs.</summary>
+    [KubernetesFact]
+    public async Task Pods_become_ready_in_order_in_a_rolling_upgrade_under_load()
+    {
+        await using var release = await Release.InstallAsync("newer", 32130, "--set-json", $$$"""topics=[{"name": "{{{MixedCluster.Topic}}}", "partitions": {{{MixedCluster.Partitions}}}}]""");
+        await using var application = new RunningApplication(release.Bootstrap);
+        await release.UpgradeAsync("--set", "image.tag=next");
+        await application.CompleteAsync();
+        var times = new List<DateTimeOffset>();
+        for (var id = 2; id >= 0; id--)
+        {
+            var pod = await release.PodAsync(id);
+            Assert.Equal("logcluster:next", pod.GetProperty("spec").GetProperty("containers")[0].GetProperty("image").GetString());
+            var ready = pod.GetProperty("status").GetProperty("conditions").EnumerateArray().Single(condition => condition.GetProperty("type").GetString() == "Ready");
+            times.AddRange(pod.GetProperty("metadata").GetProperty("creationTimestamp").GetDateTimeOffset(), ready.GetProperty("lastTransitionTime").GetDateTimeOffset());
+        }
+
+        Assert.Equal(times.Order(), times);
+    }
+
     /// <summary>Two nodes leave while the other three restart with the former configuration.</summary>
     [KubernetesFact]
     public async Task A_rollback_of_five_nodes_to_three_disturbs_no_application()
@@ -174,7 +194,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
     }
 
     [KubernetesFact]
-    public async Task Five_nodes_become_of_three_and_three_of_five()
+    public async Task Scaling_from_three_nodes_to_five_and_back_keeps_the_data()
     {
         await using var release = await Release.InstallAsync("scaled", 32120);
         using var load = await RecordLoad.StartAsync(release.Bootstrap, Topic);
@@ -183,6 +203,9 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         await VotersAsync(release, 0, 1, 2, 3, 4);
         Assert.Equal(before.Order(), before.Intersect(await release.PodIdsAsync()).Order());
         await release.LogctlAsync("topics", "create", "spread", "--partitions", "10");
+        await release.LogctlAsync("topics", "create", "wide", "--replicas", "5");
+        Assert.Contains("too few for the 5 replicas of wide", await release.FailToUpgradeAsync("--set", "replicas=3"), StringComparison.Ordinal);
+        await release.LogctlAsync("topics", "delete", "wide", "--execute");
         // The nodes that stay restart at the same time.
         await release.UpgradeAsync("--set", "replicas=3", "--set", "config.num\\.partitions=6");
         await VotersAsync(release, 0, 1, 2);
@@ -192,6 +215,8 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         Assert.Equal([0, 1, 2], replicas.Distinct().Order());
         await load.VerifyAsync();
         Assert.Contains("replicas", await release.FailToUpgradeAsync("--set", "replicas=1"), StringComparison.Ordinal);
+        await release.UninstallAsync();
+        Assert.Contains("No node uses the volume data-scaled-3", await Helm.Run("install", "scaled", Helm.Chart, "--dry-run=server").OutputAsync(), StringComparison.Ordinal);
     }
 
     [KubernetesFact]
@@ -238,6 +263,8 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         await using var release = await Release.InstallAsync("former", 32140, "--set-json", """topics=[{"name": "orders"}]""");
         await new Tool("kcat", "-b", release.Bootstrap, "-P", "-t", "orders").RunAsync(async input => await input.WriteAsync("kept\n"u8.ToArray()));
         await release.UninstallAsync();
+        var (_, _, errors) = await Helm.Run("install", "former", Helm.Chart, "--set", "replicas=1").TryAsync();
+        Assert.Contains("this cluster had more nodes", errors, StringComparison.Ordinal);
         await release.InstallAsync();
         Assert.Equal("kept\n", await new Tool("kcat", "-b", release.Bootstrap, "-C", "-t", "orders", "-o", "beginning", "-e", "-q").OutputAsync());
     }

@@ -3,6 +3,7 @@ using System.Text.RegularExpressions;
 using Confluent.Kafka;
 using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
+using LogCluster.Interop.Kubernetes;
 using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Monitoring;
@@ -26,7 +27,8 @@ public sealed partial class AlertTests
         int[] ports = [BrokerProcess.FreePort(), BrokerProcess.FreePort(), BrokerProcess.FreePort()];
         await using var cluster = await BrokerCluster.StartAsync(3, id =>
             [$"logcluster.http.listener=127.0.0.1:{ports[id - 1]}", "group.initial.rebalance.delay.ms=0", .. id == Survivor ? [$"log.dirs={{data}},{disk.Path}"] : Array.Empty<string>()]);
-        await using var prometheus = await PrometheusProcess.StartAsync(ports, Shorten(rules));
+        await using var certificates = new CertificateMetrics();
+        await using var prometheus = await PrometheusProcess.StartAsync([.. ports, certificates.Port], Shorten(rules));
         await CreateTopicsAsync(cluster);
 
         using var stop = new CancellationTokenSource();
@@ -50,9 +52,32 @@ public sealed partial class AlertTests
         await cluster.Nodes[2].KillAsync();
         await prometheus.UntilDataAsync([Fired("LogClusterPartitionsOffline"), Fired("LogClusterPartitionsUnderMinIsr"), Fired("LogClusterBrokerFenced")]);
         await cluster.Nodes[1].KillAsync();
+        certificates.Add("logcluster-gateway", expiresInDays: 10, renewsInDays: -20);
         await prometheus.UntilDataAsync(AlertName().Matches(rules).Select(alert => Fired(alert.Groups["name"].Value)));
         await again.CancelAsync();
         await Task.WhenAll(running);
+    }
+
+    [HelmFact]
+    public async Task The_alerts_of_a_release_look_only_at_its_own_nodes_and_certificates()
+    {
+        var manifest = await Helm.TemplateAsync("--namespace", "shop", "--show-only", "templates/monitoring.yaml", "--set", "metrics.serviceMonitor=true,metrics.prometheusRule=true");
+        Assert.Contains("targetLabel: job, replacement: shop/mine", manifest, StringComparison.Ordinal);
+        var rules = manifest[manifest.IndexOf("  groups:", StringComparison.Ordinal)..].Split("\n---")[0];
+        await using var certificates = new CertificateMetrics();
+        certificates.Add("mine", expiresInDays: -1, renewsInDays: -31);
+        certificates.Add("mine-overdue", expiresInDays: 13, renewsInDays: -17);
+        certificates.Add("mine-just-due", expiresInDays: 29, renewsInDays: -1);
+        certificates.Add("mine-short-lived", expiresInDays: 6, renewsInDays: 4);
+        certificates.Add("mine-never-issued", expiresInDays: null, renewsInDays: null);
+        certificates.Add("other", expiresInDays: 1, renewsInDays: -29);
+        var port = BrokerProcess.FreePort();
+        await using var otherCluster = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}");
+        await using var prometheus = await PrometheusProcess.StartAsync([port, certificates.Port], Shorten(rules));
+
+        await prometheus.UntilDataAsync(["logcluster_controller_active == 1", Fired("LogClusterNoController", "job=\"shop/mine\""), Fired("LogClusterCertificateExpiring")]);
+        var expiring = await prometheus.QueryAsync(Fired("LogClusterCertificateExpiring"));
+        Assert.Equal(["mine", "mine-overdue"], expiring.Select(alert => alert.GetProperty("metric").GetProperty("name").GetString()).Order());
     }
 
     /// <summary>Waits and ranges of seconds instead of minutes and hours.</summary>

@@ -1,4 +1,10 @@
-{{- /* "helm test" writes a record and reads it again, as an application would. */}}
+{{- /* "helm test" writes a record and reads it again, as an application would: through the service and an internal listener. */}}
+{{- $bootstrap := "" }}
+{{- range reverse .Values.listeners }}
+{{- if eq .type "internal" }}
+{{- $bootstrap = printf "%s.%s.svc:%v" (include "logcluster.name" $) $.Release.Namespace .port }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -12,6 +18,6 @@ metadata:
 spec:
   {{- include "logcluster.task" (dict "root" . "name" "consume" "files" (include "logcluster.name" .)
     "before" (list
-      (dict "name" "create" "command" (list "logctl" "topics" "create" "helm-test" "--if-absent"))
-      (dict "name" "produce" "command" (list "logctl" "produce" "helm-test" "--partition" "0" "--file" "/etc/logcluster/topics.json" "--whole" "--report")))
-    "command" (list "logctl" "consume" "helm-test" "--partition" "0" "--from" "-1" "--count" "1" "--follow" "--format" `record %o: %v\n`)) | nindent 2 }}
+      (dict "name" "create" "command" (list "logctl" "--bootstrap" $bootstrap "topics" "create" "helm-test" "--if-absent"))
+      (dict "name" "produce" "command" (list "logctl" "--bootstrap" $bootstrap "produce" "helm-test" "--partition" "0" "--file" "/etc/logcluster/topics.json" "--whole" "--report")))
+    "command" (list "logctl" "--bootstrap" $bootstrap "consume" "helm-test" "--partition" "0" "--from" "-1" "--count" "1" "--follow" "--format" `record %o: %v\n`)) | nindent 2 }}
