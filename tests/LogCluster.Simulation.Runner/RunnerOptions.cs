@@ -6,14 +6,14 @@ namespace LogCluster.Simulation.Runner;
 /// <summary>The command-line options.</summary>
 internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int FirstSeed, int? Seed, string? Mistake, bool IsQuiet, bool TriesMistakes)
 {
-    public const string Usage = "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries them all; [--scenario NAME] is node, groups, transactions, cluster, reassignments, journal or quorum";
+    public const string Usage = "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries them all; [--scenario NAME] is node, groups, transactions, durability, cluster, reassignments, journal or quorum";
 
     private const int DefaultSeedCount = 2_000;
 
     /// <summary>
     /// The scenarios that run besides one node if the user names none, and how many seeds of one node take as long as one of theirs.
     /// </summary>
-    private static readonly (string Scenario, int Cost)[] Others = [("groups", 5), ("transactions", 5), ("cluster", 20), ("reassignments", 40)];
+    private static readonly (string Scenario, int Cost)[] Others = [("groups", 5), ("transactions", 5), ("durability", 10), ("cluster", 20), ("reassignments", 40)];
 
     /// <summary>The scenarios that run if the user names none.</summary>
     public IReadOnlyList<RunnerOptions> Sweeps => IsNamed

@@ -85,7 +85,8 @@ public sealed record TopicPlan(
     CompressionCodec? Codec,
     bool IsStable)
 {
-    private const string Delete = "delete";
+    /// <summary>cleanup.policy=compact</summary>
+    public bool IsCompacted { get; init; }
 
     /// <summary>flush.policy=group</summary>
     public bool FlushesInGroups { get; init; }
@@ -100,7 +101,7 @@ public sealed record TopicPlan(
 
     public IEnumerable<(string Name, string Value)> Configs()
     {
-        yield return ("cleanup.policy", Delete);
+        yield return ("cleanup.policy", IsCompacted ? "compact" : "delete");
         yield return ("internal.segment.bytes", $"{SegmentBytes}");
         yield return ("index.interval.bytes", $"{IndexIntervalBytes}");
         yield return ("file.delete.delay.ms", "2000");

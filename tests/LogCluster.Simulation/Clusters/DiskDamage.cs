@@ -25,18 +25,22 @@ internal sealed class DiskDamage(SimulatedDisk disk, Random random, bool keepsQu
 
     /// <summary>
     /// Flips bits in a few files. In the metadata log it damages only the last segment, which a start after a crash reads completely, and spares
-    /// base offsets and leader epochs, which no checksum covers.
+    /// base offsets and leader epochs, which no checksum covers. Returns the damaged files.
     /// </summary>
-    public void FlipBits()
+    public IReadOnlyList<string> FlipBits()
     {
+        var damaged = new List<string>();
         for (var left = random.Next(1, FlipsMax); left > 0; left--)
         {
             if (Choose() is { } path && disk.Stat(path).LengthBytes is var length and > 0 && random.NextInt64(length) is var position && !IsUncovered(path, position))
             {
                 trace($"flipped a bit of {path} at {position}");
                 disk.CorruptByte(path, position, (byte)(1 << random.Next(8)));
+                damaged.Add(path);
             }
         }
+
+        return damaged;
     }
 
     private bool IsUncovered(string path, long position)

@@ -14,6 +14,9 @@ internal static class DataFiles
 
     public static bool IsLog(string path) => Has(path, ".log") && !IsMetadata(path);
 
+    /// <summary>The batches that a compaction or a repair is writing.</summary>
+    public static bool IsCleanedLog(string path) => Has(path, ".cleaned") && path.Contains(".log.", StringComparison.Ordinal);
+
     public static bool IsJournal(string path) => Path.GetFileName(path).StartsWith("journal-", StringComparison.Ordinal);
 
     public static bool Has(string path, string extension) => path.EndsWith(extension, StringComparison.Ordinal);

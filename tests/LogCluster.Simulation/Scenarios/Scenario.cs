@@ -1,4 +1,5 @@
 using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Durability;
 using LogCluster.Simulation.Groups;
 using LogCluster.Simulation.Mistakes;
 using LogCluster.Simulation.Quorum;
@@ -17,6 +18,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),
         new("transactions", TransactionScenario.Run, [.. TransactionMistakeList.Names]),
+        new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
         new("quorum", QuorumScenario.Run, [.. QuorumMistakeList.Names]),
     ];
 

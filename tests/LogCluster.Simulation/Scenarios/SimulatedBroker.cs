@@ -26,6 +26,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     private readonly TraceLoggerFactory _logging = new(world, name);
     private BrokerNode? _node;
     private bool _isUp;
+    private bool _isStopping;
 
     /// <summary>True from a failure until the process ends: a replica may be repaired meanwhile.</summary>
     private bool _mayRepair;
@@ -144,6 +145,16 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
         },
     };
 
+    /// <summary>
+    /// From now on the node appends and serves records while it flushes the journal or a compacted segment. A stop, a failure or a truncation would wait for the
+    /// journal's lock. So this is only for a node without followers, while it is sound.
+    /// </summary>
+    public void SlowDownFlushes() => Machine.Disk.Faults.Flushing = path =>
+    {
+        if (DataFiles.IsJournal(path) || DataFiles.IsCleanedLog(path))
+            world.Interrupt(Machine, $"a flush of {path}", () => _isUp && !_isStopping && !_mayRepair && !HasDiskFault);
+    };
+
     /// <summary>The node recovers from its own defects, but that must not hide them here.</summary>
     private void OnFailure(FailureDomain domain, string unit, Exception reason)
     {
@@ -185,6 +196,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     {
         var life = Machine.Context;
         var node = _node!;
+        _isStopping = true;
         var stopped = Machine.Run(async () =>
         {
             try
@@ -222,7 +234,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
         Ended?.Invoke(powerLoss, isOrderly);
         var faults = Machine.Disk.Faults;
         (faults.FailWriteIn, faults.FailFlushIn, faults.CrashIn, faults.CapacityBytes, faults.IsFull, faults.BrokenDirectory) = (0, 0, 0, SimulatedDiskFaults.UnlimitedBytes, null, null);
-        HasDiskFault = HadNoRoom = _mayRepair = false;
+        HasDiskFault = HadNoRoom = _mayRepair = _isStopping = false;
     }
 }
 
