@@ -68,7 +68,7 @@ internal static partial class SmallBatchSuite
 
     private static async Task<string> RunToolAsync(string tools, FormattableString arguments)
     {
-        using var process = Process.Start(new ProcessStartInfo(tools, Text(arguments)) { RedirectStandardOutput = true })!;
+        using var process = Process.Start(new ProcessStartInfo(tools, Text(arguments)) { UseShellExecute = false, RedirectStandardOutput = true })!;
         var output = await process.StandardOutput.ReadToEndAsync();
         await process.WaitForExitAsync();
         return process.ExitCode == 0 ? output : throw new InvalidOperationException($"kafka {Text(arguments)} failed: {output}");
