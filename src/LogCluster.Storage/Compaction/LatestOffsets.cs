@@ -1,50 +1,64 @@
+using System.Runtime.InteropServices;
+
 namespace LogCluster.Storage.Compaction;
 
-/// <summary>The offset of the latest record of each key in a part of a log. Its memory is limited: with more keys, compaction covers a shorter part. Not thread-safe.</summary>
+/// <summary>
+/// The offset of the latest record of each key in a part of a log. Its memory is limited: with more keys, compaction covers a shorter part. Disposing frees the memory at once;
+/// the garbage collector would keep the tables of several runs. Not thread-safe.
+/// </summary>
 /// <param name="bytesMax">For all entries.</param>
 /// <param name="recordsMax">The part of the log has no more, so a small one needs little memory. A table that grew would need twice as much for a moment.</param>
-internal sealed class LatestOffsets(KeyHash hash, long bytesMax, long recordsMax)
+internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long recordsMax) : IDisposable
 {
-    private const int EntryBytes = 24;
     private const int CapacityMin = 1 << 10;
 
     /// <summary>A table that is fuller than this needs long searches.</summary>
     private const double LoadMax = 0.75;
 
-    private readonly UInt128[] _keys = new UInt128[CapacityOf(bytesMax, recordsMax)];
-
-    /// <summary>The offset plus one; 0 marks an empty entry.</summary>
-    private readonly long[] _offsets = new long[CapacityOf(bytesMax, recordsMax)];
+    private int _capacity = CapacityOf(bytesMax, recordsMax);
+    private void* _memory = NativeMemory.AllocZeroed((nuint)CapacityOf(bytesMax, recordsMax), (nuint)sizeof(Entry));
     private int _count;
 
     /// <summary>Everything below this offset is in the table.</summary>
     public long EndOffset { get; set; }
 
     private static int CapacityOf(long bytesMax, long recordsMax) =>
-        (int)Math.Clamp(Math.Min(bytesMax / EntryBytes, (long)(recordsMax / LoadMax) + 1), CapacityMin, Array.MaxLength);
+        (int)Math.Clamp(Math.Min(bytesMax / sizeof(Entry), (long)(recordsMax / LoadMax) + 1), CapacityMin, Array.MaxLength);
 
     /// <summary>False when the table is full.</summary>
     public bool TryAdd(ReadOnlySpan<byte> key, long offset)
     {
-        if (_count >= _keys.Length * LoadMax)
+        if (_count >= _capacity * LoadMax)
             return false;
         var hashed = hash.Compute(key);
-        var at = Find(hashed);
-        if (_offsets[at] == 0)
+        ref var entry = ref Find(hashed);
+        if (entry.NextOffset == 0)
             _count++;
-        (_keys[at], _offsets[at]) = (hashed, offset + 1);
+        entry = new Entry(hashed, offset + 1);
         return true;
     }
 
     /// <summary>-1 for a key that has no record in this part of the log.</summary>
-    public long OffsetOf(ReadOnlySpan<byte> key) => _offsets[Find(hash.Compute(key))] - 1;
+    public long OffsetOf(ReadOnlySpan<byte> key) => Find(hash.Compute(key)).NextOffset - 1;
 
     /// <summary>The entry of the key, or the empty one where it belongs.</summary>
-    private int Find(UInt128 key)
+    private ref Entry Find(UInt128 key)
     {
-        var at = (int)((ulong)key % (ulong)_keys.Length);
-        while (_offsets[at] != 0 && _keys[at] != key)
-            at = at + 1 == _keys.Length ? 0 : at + 1;
-        return at;
+        var entries = new Span<Entry>(_memory, _capacity);
+        var at = (int)((ulong)key % (ulong)entries.Length);
+        while (entries[at].NextOffset != 0 && entries[at].Key != key)
+            at = at + 1 == entries.Length ? 0 : at + 1;
+        return ref entries[at];
     }
+
+    public void Dispose()
+    {
+        NativeMemory.Free(_memory);
+        _memory = null;
+        _capacity = 0;
+    }
+
+    /// <param name="NextOffset">The offset of the record plus one; 0 marks an empty entry.</param>
+    [StructLayout(LayoutKind.Sequential, Pack = sizeof(long))]
+    private readonly record struct Entry(UInt128 Key, long NextOffset);
 }

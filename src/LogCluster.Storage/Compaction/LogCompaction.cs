@@ -6,21 +6,10 @@ namespace LogCluster.Storage.Compaction;
 /// Compacts one log (<c>cleanup.policy=compact</c>): of each key only the latest record stays. First it notes the latest offset of each key in the part that was not compacted yet, and
 /// then it rewrites all sealed segments up to the end of that part. Offsets do not change. Appends and reads go on meanwhile.
 /// </summary>
-public sealed class LogCompaction
+/// <param name="seeds">Secret numbers that decide which keys share an entry by chance.</param>
+/// <param name="keysBytesMax">The memory for the keys of one run (<c>log.cleaner.dedupe.buffer.size</c>).</param>
+public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulong, ulong) seeds, long keysBytesMax, long nowMs)
 {
-    private readonly PartitionLog _log;
-    private readonly CompactionRange _range;
-    private readonly LatestOffsets _latest;
-    private readonly long _nowMs;
-
-    /// <param name="seeds">Secret numbers that decide which keys share an entry by chance.</param>
-    /// <param name="keysBytesMax">The memory for the keys of one run (<c>log.cleaner.dedupe.buffer.size</c>).</param>
-    public LogCompaction(PartitionLog log, CompactionRange range, (ulong, ulong) seeds, long keysBytesMax, long nowMs)
-    {
-        (_log, _range, _nowMs) = (log, range, nowMs);
-        _latest = new LatestOffsets(new KeyHash(seeds.Item1, seeds.Item2), keysBytesMax, range.EndOffset - range.FirstDirtyOffset) { EndOffset = range.FirstDirtyOffset };
-    }
-
     /// <summary>Receives the offset of a damaged batch that ended the run. The log serves that batch no more.</summary>
     public Action<long>? Damaged { get; init; }
 
@@ -34,23 +23,24 @@ public sealed class LogCompaction
     /// </summary>
     public IEnumerable<int> Run()
     {
-        var view = _log.View;
-        var segments = view.Segments.Where(segment => segment.BaseOffset < _range.EndOffset).ToArray();
+        var view = log.View;
+        var segments = view.Segments.Where(segment => segment.BaseOffset < range.EndOffset).ToArray();
         using var leases = new SegmentLeases(segments);
         if (!leases.AreComplete)
             yield break;
         // The marker of a transaction may be in a later segment than its records.
         var aborted = view.Segments.SelectMany(segment => segment.Transactions.Entries).ToList();
-        foreach (var bytes in ReadKeys(segments, new CompactedTransactions(aborted)))
+        using var latest = new LatestOffsets(new KeyHash(seeds.Item1, seeds.Item2), keysBytesMax, range.EndOffset - range.FirstDirtyOffset) { EndOffset = range.FirstDirtyOffset };
+        foreach (var bytes in ReadKeys(latest, segments, new CompactedTransactions(aborted)))
             yield return bytes;
-        if (_latest.EndOffset == _range.FirstDirtyOffset)
+        if (latest.EndOffset == range.FirstDirtyOffset)
             yield break;
         var transactions = new CompactedTransactions(aborted);
-        var producers = _log.GetProducers().ToDictionary(producer => producer.ProducerId);
-        using var compactor = new BatchCompactor(_latest, _log.Config.DeleteRetentionMs, _nowMs);
-        foreach (var group in SegmentGroups.Of([.. segments.Where(segment => segment.BaseOffset < _latest.EndOffset)], _range.EndOffset, _log.Config))
+        var producers = log.GetProducers().ToDictionary(producer => producer.ProducerId);
+        using var compactor = new BatchCompactor(latest, log.Config.DeleteRetentionMs, nowMs);
+        foreach (var group in SegmentGroups.Of([.. segments.Where(segment => segment.BaseOffset < latest.EndOffset)], range.EndOffset, log.Config))
         {
-            using var merge = new SegmentMerge(_log, group, Read, transactions, producers, compactor, _nowMs);
+            using var merge = new SegmentMerge(log, group, Read, transactions, producers, compactor, nowMs);
             foreach (var bytes in merge.Run())
             {
                 BytesRead += bytes;
@@ -59,13 +49,13 @@ public sealed class LogCompaction
 
             BytesWritten += merge.Merged.SizeBytes;
             // The log was truncated meanwhile, lost old segments, or moves. The next run reads it again.
-            if (!_log.TryReplace(group, merge.Merged, _nowMs, _range.Truncations))
+            if (!log.TryReplace(group, merge.Merged, nowMs, range.Truncations))
                 yield break;
             // Otherwise the disk would need room for a second copy of the whole log.
             leases.Release(group);
         }
 
-        _log.OnCompacted(_latest.EndOffset, _range.Truncations);
+        log.OnCompacted(latest.EndOffset, range.Truncations);
     }
 
     /// <summary>The batches of a segment. A damaged one ends the run: a wrong key would remove sound records elsewhere.</summary>
@@ -81,7 +71,7 @@ public sealed class LogCompaction
 
         if (position == segment.SizeBytes)
             yield break;
-        if (_log.Contains(segment))
+        if (log.Contains(segment))
         {
             segment.OnDamaged();
             Damaged?.Invoke(offset);
@@ -90,46 +80,46 @@ public sealed class LogCompaction
         throw new InvalidDataException($"{segment.Path} is damaged at offset {offset}");
     }
 
-    private IEnumerable<int> ReadKeys(LogSegment[] segments, CompactedTransactions transactions)
+    private IEnumerable<int> ReadKeys(LatestOffsets latest, LogSegment[] segments, CompactedTransactions transactions)
     {
         for (var i = 0; i < segments.Length; i++)
         {
-            var nextBase = i + 1 < segments.Length ? segments[i + 1].BaseOffset : _range.EndOffset;
-            if (nextBase <= _range.FirstDirtyOffset)
+            var nextBase = i + 1 < segments.Length ? segments[i + 1].BaseOffset : range.EndOffset;
+            if (nextBase <= range.FirstDirtyOffset)
                 continue;
             foreach (var reader in Read(segments[i]))
             {
-                if (!TryAddKeys(reader.View, transactions))
+                if (!TryAddKeys(latest, reader.View, transactions))
                     yield break;
                 yield return reader.Header.SizeBytes;
             }
 
-            _latest.EndOffset = nextBase;
+            latest.EndOffset = nextBase;
         }
     }
 
     /// <summary>False when the memory for keys is full.</summary>
-    private bool TryAddKeys(in RecordBatchView batch, CompactedTransactions transactions)
+    private bool TryAddKeys(LatestOffsets latest, in RecordBatchView batch, CompactedTransactions transactions)
     {
         if (batch.Header.IsControl)
         {
             transactions.EndsEmpty(batch, out _);
         }
-        else if (!transactions.IsAborted(batch.Header) && batch.Header.LastOffset >= _range.FirstDirtyOffset)
+        else if (!transactions.IsAborted(batch.Header) && batch.Header.LastOffset >= range.FirstDirtyOffset)
         {
             using var records = new RecordReader(batch);
             while (records.MoveNext())
             {
-                if (!records.Current.Key.IsNull && records.Current.Offset >= _range.FirstDirtyOffset && !_latest.TryAdd(records.Current.Key.Span, records.Current.Offset))
+                if (!records.Current.Key.IsNull && records.Current.Offset >= range.FirstDirtyOffset && !latest.TryAdd(records.Current.Key.Span, records.Current.Offset))
                 {
                     // The next run begins within the batch, which may have more keys than the memory ever takes.
-                    _latest.EndOffset = records.Current.Offset;
+                    latest.EndOffset = records.Current.Offset;
                     return false;
                 }
             }
         }
 
-        _latest.EndOffset = Math.Max(_latest.EndOffset, batch.Header.NextOffset);
+        latest.EndOffset = Math.Max(latest.EndOffset, batch.Header.NextOffset);
         return true;
     }
 }
