@@ -45,6 +45,24 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
     }
 
     [Fact]
+    public async Task A_replica_with_other_records_is_named_with_the_first_offset_that_differs()
+    {
+        var (topic, other) = (live.NewName("differing"), live.NewName("other"));
+        foreach (var (name, value) in ((string, string)[])[(topic, "one"), (other, "two")])
+        {
+            (await Logctl.RunAsync($"topics create {name} --assignment 1:2:3")).Succeeded();
+            (await Logctl.RunAsync($"produce {name}", $"{value}\n")).Succeeded();
+        }
+
+        // A sound batch of the same size, which no checksum reveals.
+        await File.WriteAllBytesAsync(SegmentOf(topic), await File.ReadAllBytesAsync(SegmentOf(other)));
+        var compared = (await Logctl.RunAsync($"log verify --cluster --topic {topic} -o jsonl")).EndedWith(1).Objects.Single();
+        Assert.Equal("replicas 1 and 3 differ at offset 0", compared.GetProperty("result").GetString());
+
+        string SegmentOf(string name) => Path.Combine(live.Cluster.Nodes[2].DataDirectory, $"{name}-0", "00000000000000000000.log");
+    }
+
+    [Fact]
     public async Task Records_are_written_to_and_read_from_all_leaders()
     {
         var topic = await live.NewTopicAsync("records");
