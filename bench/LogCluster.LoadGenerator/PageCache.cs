@@ -37,6 +37,10 @@ internal sealed partial class PageCache : IDisposable
         }
     }
 
+    /// <summary>Writes all changed pages, so that a measurement does not pay for the one before it.</summary>
+    [LibraryImport("libc", EntryPoint = "sync")]
+    public static partial void Flush();
+
     /// <param name="length">0 for the whole file.</param>
     [LibraryImport("libc", EntryPoint = "posix_fadvise")]
     private static partial int Advise(SafeFileHandle file, long offset, long length, int advice);

@@ -31,10 +31,10 @@ internal static class CompactionSuite
     /// <summary>Has no common factor with the number of keys, so the rounds write each key once, in another order.</summary>
     private const long Stride = 7_368_787;
 
-    private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(10);
 
     /// <summary>Longer than the pause between two compactions.</summary>
-    private static readonly TimeSpan UnchangedTime = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan UnchangedTime = TimeSpan.FromSeconds(25);
     private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(15);
 
     /// <param name="args">The number of keys.</param>
@@ -78,29 +78,28 @@ internal static class CompactionSuite
         {
             [new() { Type = ResourceType.Topic, Name = Topic }] = [new() { Name = "cleanup.policy", Value = "compact", IncrementalOperation = AlterConfigOpType.Set }],
         });
-        var took = await UntilCompactedAsync(broker, before);
-        var (meanwhile, figures) = (producer.Latencies.At(0.99), broker.Figures);
+        var (took, meanwhile, figures) = await UntilCompactedAsync(broker, producer, before);
         producer.Stop();
         Console.WriteLine(Text(
             $"| {broker.Name} | {before / 1e6:F0} MB | {broker.BytesOf($"{Topic}-0") / 1e6:F0} MB | {took.TotalSeconds:F0} s | {figures.CpuSeconds - cpuBefore:F0} s | {figures.PeakMegabytes:F0} MB | {quiet:F1} ms | {meanwhile:F1} ms |"));
         Check(broker, keys);
     }
 
-    /// <summary>Returns the time until the last change.</summary>
-    private static async Task<TimeSpan> UntilCompactedAsync(Broker broker, long before)
+    /// <summary>Returns the figures at the last change of the log, so that the wait for another one does not count.</summary>
+    private static async Task<(TimeSpan Took, double TailMs, ProcessFigures Figures)> UntilCompactedAsync(Broker broker, SteadyProducer producer, long before)
     {
         var clock = Stopwatch.StartNew();
-        var (bytes, changed) = (before, TimeSpan.Zero);
+        var (bytes, changed, tailMs, figures) = (before, TimeSpan.Zero, 0.0, broker.Figures);
         while (bytes == before || clock.Elapsed - changed < UnchangedTime)
         {
             if (clock.Elapsed > Timeout)
                 throw new InvalidOperationException($"{broker.Name} did not compact the topic within {Timeout.TotalMinutes} minutes");
             await Task.Delay(200);
             if (broker.BytesOf($"{Topic}-0") is var now && now != bytes)
-                (bytes, changed) = (now, clock.Elapsed);
+                (bytes, changed, tailMs, figures) = (now, clock.Elapsed, producer.Latencies.At(0.99), broker.Figures);
         }
 
-        return changed;
+        return (changed, tailMs, figures);
     }
 
     private static async Task WriteAsync(int port, int keys)

@@ -97,6 +97,7 @@ internal static class FlushSuite
     /// <summary>Each connection sends batches to one partition after the other. Returns how many were acknowledged in the time of a round.</summary>
     private static async Task<(int Batches, Latencies Latencies)> LoadAsync(FlushRow row, int connections, int inFlight)
     {
+        PageCache.Flush();
         var latencies = new Latencies();
         var clock = Stopwatch.StartNew();
         var batches = await Task.WhenAll(Enumerable.Range(0, connections).Select(async first =>
