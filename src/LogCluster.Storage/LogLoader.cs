@@ -162,8 +162,8 @@ internal sealed class LogLoader
             return (segment.BaseOffset, false);
         }
 
-        var from = segment.Offsets.PositionAtMost(int.MaxValue);
-        if (from < segment.SizeBytes)
+        var from = segment.Offsets.EntryAtMost(int.MaxValue).Position;
+        if (from >= 0 && from < segment.SizeBytes)
         {
             var endOffset = segment.BaseOffset;
             var largest = segment.Times.LastEntry;

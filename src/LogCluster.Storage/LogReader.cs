@@ -102,7 +102,7 @@ internal static class LogReader
         var from = (piece + 1L) * PrefetchBytes;
         var coldBytes = view.SizeOf(index) - (index == view.Segments.Length - 1 ? TailBytes : 0) - from;
         if (coldBytes > 0)
-            view.Segments[index].File.Prefetch(from, (int)Math.Min(PrefetchBytes, coldBytes));
+            view.Segments[index].Advise(DiskAdvice.Prefetch, from, (int)Math.Min(PrefetchBytes, coldBytes));
     }
 
     private static SegmentRange FindRange(LogView view, int index, long offset, int maxBytes, long upToOffset, bool minOneBatch)
@@ -146,7 +146,7 @@ internal static class LogReader
         LogSegment segment, int position, int end, int maxBytes, bool minOneBatch, Span<byte> buffer)
     {
         // Starts near the limit, where the index points to. If that finds no batch, the walk starts at the first batch.
-        var near = maxBytes <= BatchWalker.BufferBytes ? position : Math.Max(position, segment.Offsets.PositionAtMost(position + maxBytes));
+        var near = maxBytes <= BatchWalker.BufferBytes ? position : Math.Max(position, segment.BatchPositionAtMost(position + maxBytes));
         foreach (var from in (ReadOnlySpan<int>)[near, position])
         {
             var (rangeEnd, nextOffset) = (position, -1L);
@@ -177,7 +177,7 @@ internal static class LogReader
     public static SegmentRange FindBatch(LogSegment segment, int sizeBytes, long offset, Span<byte> buffer, long endOffset = long.MaxValue)
     {
         // Starts before the batch, so that the one before it shows where it has to begin.
-        var from = segment.Offsets.PositionFor(offset - 1);
+        var from = segment.Offsets.EntryFor(offset - 1).Position;
         while (true)
         {
             var walker = new BatchWalker(segment.File, from, sizeBytes, buffer);

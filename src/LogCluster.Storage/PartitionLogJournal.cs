@@ -48,6 +48,22 @@ public sealed partial class PartitionLog : IJournaledLog
 
     void IJournaledLog.OnSynced() => Synced?.Invoke();
 
+    void IJournaledLog.WriteBack()
+    {
+        var view = View;
+        var active = view.Segments[^1];
+        if (!active.TryLease())
+            return;
+        try
+        {
+            active.WriteBack(view.SizeOf(view.Segments.Length - 1));
+        }
+        finally
+        {
+            active.Release();
+        }
+    }
+
     /// <summary>Called once, by the log directory.</summary>
     /// <param name="hasEntries">The journal may have entries of this log already.</param>
     internal void UseJournal(LogJournal journal, bool hasEntries = false)

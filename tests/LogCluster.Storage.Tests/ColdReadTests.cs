@@ -11,7 +11,7 @@ public sealed class ColdReadTests
     {
         var test = new TestLog(LogConfig.Default);
         var pieces = new List<(long Position, int Bytes)>();
-        test.Disk.Prefetched = (position, bytes) => pieces.Add((position, bytes));
+        test.Disk.Advised = (_, position, bytes) => pieces.Add((position, bytes));
         while (test.Log.SizeBytes < 7 * Megabyte)
             test.Append(value: new string('x', 50_000));
         test.ReadAll();
@@ -20,6 +20,17 @@ public sealed class ColdReadTests
         test.Log.Roll(test.NowMs);
         test.ReadAll();
         Assert.Equal([(2 * Megabyte, 2 * Megabyte), (4 * Megabyte, 2 * Megabyte), (6 * Megabyte, (int)test.Log.SizeBytes - (6 * Megabyte))], pieces);
+    }
+
+    [Fact]
+    public void A_prefetch_that_fails_does_not_fail_the_read()
+    {
+        var test = new TestLog(LogConfig.Default);
+        while (test.Log.SizeBytes < 3 * Megabyte)
+            test.Append(value: new string('x', 50_000));
+        test.Log.Roll(test.NowMs);
+        test.Disk.Advised = (_, _, _) => throw new IOException("too many open files");
+        Assert.Equal(test.Log.LogEndOffset, test.ReadAll().Count);
     }
 
     [Fact]

@@ -39,6 +39,8 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : IDisk
 
     public bool TryFlushAll(string directory) => metrics.Measure(() => disk.TryFlushAll(directory));
 
+    public void RunAll(IReadOnlyList<Action> jobs) => disk.RunAll(jobs);
+
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 
     public long GetFreeBytes(string directory) => disk.GetFreeBytes(directory);
@@ -53,7 +55,7 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : IDisk
 
         public void ReturnHandle() => file.ReturnHandle();
 
-        public void Prefetch(long offset, int lengthBytes) => file.Prefetch(offset, lengthBytes);
+        public void Advise(DiskAdvice advice, long offset, int lengthBytes) => file.Advise(advice, offset, lengthBytes);
 
         public int Read(long offset, Span<byte> destination) => file.Read(offset, destination);
 

@@ -19,6 +19,8 @@ public sealed partial class LogDirectory : IDisposable
     /// <summary>With less free space a directory counts as full: the next appends to its logs would fail.</summary>
     private const long FreeBytesMin = 4 << 20;
 
+    private const int ManyLogs = 100;
+
     private static readonly TopicPartition MetadataPartition = new(MetadataTopic, 0);
 
     private readonly Lock _sync = new();
@@ -470,7 +472,11 @@ public sealed partial class LogDirectory : IDisposable
 
     private void CloseAll(List<PartitionLog> logs, long nowMs)
     {
-        logs.ForEach(log => log.Save());
+        var jobs = logs.ConvertAll<Action>(log => log.Save);
+        // Each changed log gets three small files. With many logs that takes as long as writing their records, so the disk does that meanwhile.
+        if (logs.Count(log => log.HasUnflushed) >= ManyLogs)
+            jobs.Insert(0, () => _disk.TryFlushAll(Path));
+        _disk.RunAll(jobs);
         var isFlushed = logs.Exists(log => log.HasUnflushed) && _disk.TryFlushAll(Path);
         foreach (var log in logs)
         {

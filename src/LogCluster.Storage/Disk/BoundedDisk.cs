@@ -122,6 +122,8 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
 
     public bool TryFlushAll(string directory) => disk.TryFlushAll(directory);
 
+    public void RunAll(IReadOnlyList<Action> jobs) => disk.RunAll(jobs);
+
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 
     public long GetFreeBytes(string directory) => disk.GetFreeBytes(directory);

@@ -54,9 +54,9 @@ internal sealed class BoundedFile : IDiskFile
         }
     }
 
-    public void Prefetch(long offset, int lengthBytes) => Use(file =>
+    public void Advise(DiskAdvice advice, long offset, int lengthBytes) => Use(file =>
     {
-        file.Prefetch(offset, lengthBytes);
+        file.Advise(advice, offset, lengthBytes);
         return 0;
     });
 

@@ -45,6 +45,13 @@ public interface IDisk
     /// </summary>
     bool TryFlushAll(string directory);
 
+    /// <summary>Runs independent jobs on this disk, and throws the exception of one that failed. A real disk uses several threads, and waits for all of them.</summary>
+    void RunAll(IReadOnlyList<Action> jobs)
+    {
+        foreach (var job in jobs)
+            job();
+    }
+
     /// <summary>Creates and locks a file; null when another process, or another caller in this one, holds the lock. Disposing unlocks.</summary>
     IDisposable? TryLock(string path);
 
@@ -65,8 +72,8 @@ public interface IDiskFile : IDisposable
     /// <summary>Fills <paramref name="destination"/> from <paramref name="offset"/> on and returns the number of bytes, which is smaller only at the end of the file.</summary>
     int Read(long offset, Span<byte> destination);
 
-    /// <summary>Asks the system to read these bytes into its cache, and does not wait for them. Only a hint.</summary>
-    void Prefetch(long offset, int lengthBytes);
+    /// <summary>Asks the system to start reading or writing these bytes, and does not wait for it. Only a hint.</summary>
+    void Advise(DiskAdvice advice, long offset, int lengthBytes);
 
     /// <summary>Writes all bytes, or throws having written any part of them.</summary>
     void Write(long offset, ReadOnlySpan<byte> source);
@@ -85,6 +92,16 @@ public interface IDiskFile : IDisposable
     SafeFileHandle? LendHandle();
 
     void ReturnHandle();
+}
+
+/// <summary>See <see cref="IDiskFile.Advise"/>.</summary>
+public enum DiskAdvice
+{
+    /// <summary>From the disk into the page cache.</summary>
+    Prefetch,
+
+    /// <summary>From the page cache to the disk. This makes nothing durable, but the next flush has less to do.</summary>
+    WriteBack,
 }
 
 /// <summary>What <see cref="IDisk.Open"/> expects of the file.</summary>

@@ -12,16 +12,25 @@ internal static partial class PosixCalls
     private const int CloseOnExec = 0x80000;
     private const int WillNeed = 3;
 
+    /// <summary>SYNC_FILE_RANGE_WRITE. The flags that wait would also take write errors away from the next flush.</summary>
+    private const int StartWriting = 2;
+
     /// <summary>For one call Linux reads no more than the device takes in one request, and drops the rest.</summary>
     private const int AdviceBytesMax = 256 << 10;
 
-    /// <summary>posix_fadvise(2). A refused hint costs only time. Other systems than Linux rely on their own read-ahead.</summary>
-    public static void Prefetch(SafeFileHandle handle, long offset, int lengthBytes)
+    /// <summary>sync_file_range(2) and posix_fadvise(2). A refused hint costs only time. Other systems than Linux get no hints.</summary>
+    public static void Advise(SafeFileHandle handle, DiskAdvice advice, long offset, int lengthBytes)
     {
         if (!OperatingSystem.IsLinux())
             return;
+        if (advice == DiskAdvice.WriteBack)
+        {
+            _ = SyncFileRange(handle, offset, lengthBytes, StartWriting);
+            return;
+        }
+
         for (var done = 0; done < lengthBytes; done += AdviceBytesMax)
-            _ = Advise(handle, offset + done, Math.Min(AdviceBytesMax, lengthBytes - done), WillNeed);
+            _ = FAdvise(handle, offset + done, Math.Min(AdviceBytesMax, lengthBytes - done), WillNeed);
     }
 
     /// <summary>fdatasync(2): flushes content and length, but not metadata such as the modification time.</summary>
@@ -81,7 +90,10 @@ internal static partial class PosixCalls
     }
 
     [LibraryImport("libc", EntryPoint = "posix_fadvise")]
-    private static partial int Advise(SafeFileHandle handle, long offset, long length, int advice);
+    private static partial int FAdvise(SafeFileHandle handle, long offset, long length, int advice);
+
+    [LibraryImport("libc", EntryPoint = "sync_file_range")]
+    private static partial int SyncFileRange(SafeFileHandle handle, long offset, long length, int flags);
 
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     private static partial int FDataSync(SafeFileHandle handle);

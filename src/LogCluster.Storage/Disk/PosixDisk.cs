@@ -1,5 +1,6 @@
 // This is the edge: the one place that may touch the operating system's files.
 #pragma warning disable RS0030
+using System.Runtime.ExceptionServices;
 using System.Security;
 using Microsoft.Win32.SafeHandles;
 
@@ -8,6 +9,9 @@ namespace LogCluster.Storage.Disk;
 /// <summary>The machine's file system. Stateless and thread-safe.</summary>
 public sealed class PosixDisk : IDisk
 {
+    /// <summary>Jobs on files both compute and wait, so this many also help on two processors.</summary>
+    private const int ThreadsMax = 4;
+
     public static PosixDisk Instance { get; } = new();
 
     public bool DirectoryExists(string path) => Directory.Exists(path);
@@ -83,6 +87,31 @@ public sealed class PosixDisk : IDisk
 
     public bool TryFlushAll(string directory) => PosixCalls.TryFlushFileSystem(directory);
 
+    public void RunAll(IReadOnlyList<Action> jobs)
+    {
+        var taken = -1;
+        Exception? failure = null;
+        // The pool adds threads too slowly for jobs that wait.
+        var threads = jobs.Take(ThreadsMax).Select(_ => new Thread(Work)).ToList();
+        threads.ForEach(thread => thread.Start());
+        threads.ForEach(thread => thread.Join());
+        if (failure is not null)
+            ExceptionDispatchInfo.Throw(failure);
+
+        void Work()
+        {
+            try
+            {
+                while (Interlocked.Increment(ref taken) is var next && next < jobs.Count)
+                    jobs[next]();
+            }
+            catch (Exception e)
+            {
+                Interlocked.CompareExchange(ref failure, e, null);
+            }
+        }
+    }
+
     public IDisposable? TryLock(string path) => Do("lock", path, () => PosixLock.TryAcquire(path));
 
     public long GetFreeBytes(string directory) => Do("look up the space of", directory, () => new DriveInfo(directory).AvailableFreeSpace);
@@ -116,7 +145,7 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
         return total;
     }
 
-    public void Prefetch(long offset, int lengthBytes) => PosixCalls.Prefetch(handle, offset, lengthBytes);
+    public void Advise(DiskAdvice advice, long offset, int lengthBytes) => PosixCalls.Advise(handle, advice, offset, lengthBytes);
 
     public void Write(long offset, ReadOnlySpan<byte> source)
     {

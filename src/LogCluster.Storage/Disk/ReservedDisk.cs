@@ -46,6 +46,8 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes) : IDisk
 
     public bool TryFlushAll(string directory) => disk.TryFlushAll(directory);
 
+    public void RunAll(IReadOnlyList<Action> jobs) => disk.RunAll(jobs);
+
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 
     /// <summary>Without the reserve.</summary>
@@ -61,7 +63,7 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes) : IDisk
 
         public void ReturnHandle() => file.ReturnHandle();
 
-        public void Prefetch(long offset, int lengthBytes) => file.Prefetch(offset, lengthBytes);
+        public void Advise(DiskAdvice advice, long offset, int lengthBytes) => file.Advise(advice, offset, lengthBytes);
 
         public int Read(long offset, Span<byte> destination) => file.Read(offset, destination);
 

@@ -52,6 +52,8 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         return isDone;
     }
 
+    public void RunAll(IReadOnlyList<Action> jobs) => disk.RunAll(jobs);
+
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 
     public long GetFreeBytes(string directory) => disk.GetFreeBytes(directory);
@@ -106,7 +108,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
 
         public void ReturnHandle() => file.ReturnHandle();
 
-        public void Prefetch(long offset, int lengthBytes) => file.Prefetch(offset, lengthBytes);
+        public void Advise(DiskAdvice advice, long offset, int lengthBytes) => file.Advise(advice, offset, lengthBytes);
 
         public int Read(long offset, Span<byte> destination) => file.Read(offset, destination);
 

@@ -17,4 +17,7 @@ internal interface IJournaledLog
 
     /// <summary>More of the log may be acknowledged than before. Called without any lock.</summary>
     void OnSynced();
+
+    /// <summary>Starts writing new batches of the active segment to the disk. Called without any lock.</summary>
+    void WriteBack();
 }

@@ -172,7 +172,7 @@ public sealed class LogJournal : IDisposable
         }
     }
 
-    /// <summary>Notifies the logs of which more is durable now.</summary>
+    /// <summary>Notifies the logs of which more is durable now, and starts writing their segments.</summary>
     public void Notify()
     {
         List<IJournaledLog> synced;
@@ -180,6 +180,9 @@ public sealed class LogJournal : IDisposable
             (synced, _synced) = (_synced, []);
         foreach (var log in synced)
             log.OnSynced();
+        // Otherwise the flush of the logs writes as much as the whole journal at once, and acknowledgements wait behind it.
+        foreach (var log in synced)
+            log.WriteBack();
     }
 
     /// <summary>The log has batches that are neither durable nor in the journal: it must be flushed once.</summary>

@@ -15,7 +15,7 @@ internal static class ProducerReplay
             var segment = segments[i];
             if (segment.SizeBytes == 0 || (i + 1 < segments.Count && segments[i + 1].BaseOffset <= from))
                 continue;
-            using var reader = new BatchReader(segment.File, from > segment.BaseOffset ? segment.Offsets.PositionFor(from) : 0, segment.SizeBytes);
+            using var reader = new BatchReader(segment.File, from > segment.BaseOffset ? segment.BatchPositionFor(from) : 0, segment.SizeBytes);
             while (reader.MoveNext() && reader.Header.LastOffset < endOffset)
             {
                 if (reader.Header.BaseOffset >= from)
@@ -81,7 +81,7 @@ internal static class ProducerHistory
             var end = segments[i].BaseOffset >= before ? 0 : segments[i].SizeBytes;
             while (end > 0 && leftBytes > 0)
             {
-                var start = end > WindowBytes ? segments[i].Offsets.PositionAtMost(end - WindowBytes) : 0;
+                var start = end > WindowBytes ? segments[i].BatchPositionAtMost(end - WindowBytes) : 0;
                 found.InsertRange(0, Search(segments[i], start, end, before, state));
                 if (found.Count + state.BatchCount >= ProducerState.BatchesMax || found is [{ BaseSequence: 0 }, ..])
                     return [.. found.TakeLast(ProducerState.BatchesMax - state.BatchCount)];

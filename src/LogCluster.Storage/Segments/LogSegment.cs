@@ -11,6 +11,9 @@ internal sealed class LogSegment
 {
     private const int Retired = int.MinValue;
 
+    /// <summary>Whole pages, so that no append changes a page that is being written. A thousand logs leave at most 64 MB to their flush.</summary>
+    private const int WriteBackBytes = 64 << 10;
+
     private readonly IDisk _disk;
     private readonly string _directory;
     private readonly string _suffix;
@@ -19,6 +22,7 @@ internal sealed class LogSegment
     private int _leases;
     private volatile bool _losesNames;
     private int _bytesSinceIndexEntry;
+    private int _writtenBackTo;
     private TimestampOffset? _largestTimestamp;
     private long? _firstTimestampMs;
 
@@ -120,6 +124,42 @@ internal sealed class LogSegment
     }
 
     public bool CanHold(long offset) => offset >= BaseOffset && offset - BaseOffset <= int.MaxValue;
+
+    /// <summary>The position of a batch at or before the one with this offset.</summary>
+    public int BatchPositionFor(long offset) => ConfirmedPosition(Offsets.EntryFor(offset));
+
+    /// <summary>The position of a batch at or before this position.</summary>
+    public int BatchPositionAtMost(int positionMax) => ConfirmedPosition(Offsets.EntryAtMost(positionMax));
+
+    /// <summary>The index has no checksum, so an entry counts only if a fitting batch starts there. Otherwise the search starts at 0.</summary>
+    private int ConfirmedPosition((long Offset, int Position) entry)
+    {
+        if (entry.Position <= 0)
+            return 0;
+        var walker = new BatchWalker(File, entry.Position, SizeBytes, stackalloc byte[RecordBatchLayout.HeaderSizeBytes]);
+        // Kafka may index several batches of one append with the last offset of the last one.
+        return walker.MoveNext() && walker.Current.BaseOffset > BaseOffset && walker.Current.BaseOffset <= entry.Offset ? entry.Position : 0;
+    }
+
+    public void Advise(DiskAdvice advice, long position, int lengthBytes)
+    {
+        try
+        {
+            File.Advise(advice, position, lengthBytes);
+        }
+        catch (IOException)
+        {
+            // The file could not be opened. A lost hint costs only time.
+        }
+    }
+
+    /// <summary>Starts writing new bytes below this position to the disk. The caller holds a lease.</summary>
+    public void WriteBack(int endPosition)
+    {
+        var to = endPosition / WriteBackBytes * WriteBackBytes;
+        if (Interlocked.Exchange(ref _writtenBackTo, to) is var from && from < to)
+            Advise(DiskAdvice.WriteBack, from, to - from);
+    }
 
     /// <summary>True if this process has written or checked these bytes. The disk may have changed them since.</summary>
     public bool IsChecked(int from, int to)

@@ -24,16 +24,16 @@ internal sealed class OffsetIndex(IDisk disk, SegmentFile name, long baseOffset,
         _file.Append(entry);
     }
 
-    /// <summary>The position of a batch at or before the one with <paramref name="offset"/>; 0 without such an entry, or if the index is unreadable.</summary>
-    public int PositionFor(long offset) => LastPosition(offset - baseOffset, byPosition: false);
+    /// <summary>The entry of a batch at or before the one with <paramref name="offset"/>. Its position is 0 without such an entry, or if the index is unreadable.</summary>
+    public (long Offset, int Position) EntryFor(long offset) => LastEntry(offset - baseOffset, byPosition: false);
 
-    /// <summary>The last indexed position that is not above <paramref name="positionMax"/>.</summary>
-    public int PositionAtMost(int positionMax) => LastPosition(positionMax, byPosition: true);
+    /// <summary>The last entry whose position is not above <paramref name="positionMax"/>.</summary>
+    public (long Offset, int Position) EntryAtMost(int positionMax) => LastEntry(positionMax, byPosition: true);
 
-    /// <summary>The position in the last entry whose key is not above <paramref name="key"/>.</summary>
-    private int LastPosition(long key, bool byPosition)
+    /// <summary>The last entry whose key is not above <paramref name="key"/>.</summary>
+    private (long Offset, int Position) LastEntry(long key, bool byPosition)
     {
-        var found = 0;
+        var found = (baseOffset, 0);
         var low = 0;
         var high = _file.Count - 1;
         Span<byte> entry = stackalloc byte[EntryBytes];
@@ -41,10 +41,10 @@ internal sealed class OffsetIndex(IDisk disk, SegmentFile name, long baseOffset,
         {
             var middle = (low + high) >>> 1;
             if (!_file.TryRead(middle, entry))
-                return 0;
+                return (baseOffset, 0);
             var (relativeOffset, position) = (BinaryPrimitives.ReadInt32BigEndian(entry), BinaryPrimitives.ReadInt32BigEndian(entry[sizeof(int)..]));
             if ((byPosition ? position : relativeOffset) <= key)
-                (found, low) = (position, middle + 1);
+                (found, low) = ((baseOffset + relativeOffset, position), middle + 1);
             else
                 high = middle - 1;
         }

@@ -11,8 +11,7 @@ internal static class SegmentTruncation
     /// <summary>The position from which on the segment must be truncated to remove everything at or above <paramref name="offset"/>, and the next offset then.</summary>
     public static (int Position, long EndOffset) FindEnd(LogSegment segment, long offset)
     {
-        var from = Math.Min(segment.Offsets.PositionFor(offset), segment.SizeBytes);
-        var walker = new BatchWalker(segment.File, from, segment.SizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
+        var walker = new BatchWalker(segment.File, segment.BatchPositionFor(offset), segment.SizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
         while (walker.MoveNext())
         {
             if (walker.Current.LastOffset >= offset)
@@ -83,7 +82,7 @@ internal static class SegmentTruncation
 
         var largest = segment.Times.LastEntry;
         segment.RestoreSize(sizeBytes);
-        var walker = new BatchWalker(segment.File, segment.Offsets.PositionAtMost(sizeBytes), sizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
+        var walker = new BatchWalker(segment.File, segment.BatchPositionAtMost(sizeBytes), sizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
         while (walker.MoveNext())
         {
             if (walker.Current.MaxTimestampMs > largest.TimestampMs)

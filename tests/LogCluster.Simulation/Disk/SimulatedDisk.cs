@@ -30,8 +30,8 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
     /// <summary>Called when a planned crash happens, before the caller gets the exception.</summary>
     public Action? WentDown { get; init; }
 
-    /// <summary>Called with the position and the length of each part of a file that is prefetched.</summary>
-    public Action<long, int>? Prefetched { get; set; }
+    /// <summary>Receives each hint with its position and length.</summary>
+    public Action<DiskAdvice, long, int>? Advised { get; set; }
 
     /// <summary>The number of changes so far (of content, length, names or durability). A crash can happen at each.</summary>
     public int ChangeCount { get; private set; }

@@ -31,10 +31,10 @@ internal sealed class SimulatedDiskHandle(SimulatedDisk disk, SimulatedDiskFile 
         }
     }
 
-    public void Prefetch(long offset, int lengthBytes)
+    public void Advise(DiskAdvice advice, long offset, int lengthBytes)
     {
         Check();
-        disk.Prefetched?.Invoke(offset, lengthBytes);
+        disk.Advised?.Invoke(advice, offset, lengthBytes);
     }
 
     public void Write(long offset, ReadOnlySpan<byte> source)

@@ -55,7 +55,7 @@ internal class DiskDecorator(IDisk disk) : IDisk
 
         public void ReturnHandle() => file.ReturnHandle();
 
-        public void Prefetch(long offset, int lengthBytes) => file.Prefetch(offset, lengthBytes);
+        public void Advise(DiskAdvice advice, long offset, int lengthBytes) => file.Advise(advice, offset, lengthBytes);
 
         public int Read(long offset, Span<byte> destination) => disk.Read(path, file, offset, destination);
 

@@ -33,6 +33,25 @@ public sealed class JournalTests
     }
 
     [Fact]
+    public void Segments_are_written_back_piece_by_piece_before_their_flush()
+    {
+        const int Piece = 64 << 10;
+        var test = new JournaledDirectory();
+        var log = test.Log();
+        log.Config = log.Config with { SegmentBytes = 1 << 20 };
+        var hints = new List<(DiskAdvice, long, int)>();
+        test.Disk.Advised = (advice, position, bytes) => hints.Add((advice, position, bytes));
+        while (log.SizeBytes < 2.5 * Piece)
+        {
+            test.Append(log, value: new string('x', 10_000));
+            test.Sync();
+        }
+
+        Assert.Equal([(DiskAdvice.WriteBack, 0, Piece), (DiskAdvice.WriteBack, Piece, Piece)], hints);
+        Assert.Equal(0, log.RecoveryPoint);
+    }
+
+    [Fact]
     public void One_flush_covers_all_logs()
     {
         var test = new JournaledDirectory();

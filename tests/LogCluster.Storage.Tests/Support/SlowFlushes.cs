@@ -53,7 +53,7 @@ internal sealed class SlowFlushes(IDisk disk, string slowFile) : IDisk, IDisposa
     {
         public long Length => file.Length;
 
-        public void Prefetch(long offset, int lengthBytes) => file.Prefetch(offset, lengthBytes);
+        public void Advise(DiskAdvice advice, long offset, int lengthBytes) => file.Advise(advice, offset, lengthBytes);
 
         public int Read(long offset, Span<byte> destination) => file.Read(offset, destination);
 
