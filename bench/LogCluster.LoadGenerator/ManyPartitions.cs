@@ -14,6 +14,7 @@ namespace LogCluster.LoadGenerator;
 internal static class ManyPartitions
 {
     private const int PartitionsPerTopic = 1_000;
+    private const int Stops = 3;
     private const short CreateTopicsVersion = 5;
     private const short ProduceVersion = 7;
     private const short FetchVersion = 11;
@@ -26,6 +27,8 @@ internal static class ManyPartitions
 
     public static async Task RunAsync(string server, int port, int partitions)
     {
+        using var cache = new PageCache();
+        cache.Fill();
         await using var broker = new LogClusterBroker(server, port);
         broker.Start();
         await FirstProduce.TimeAsync(() => { }, port);
@@ -33,7 +36,7 @@ internal static class ManyPartitions
         Print("created", broker.Figures);
         await EachTopicAsync(port, partitions, ProduceAsync);
         Print("a record in each", broker.Figures);
-        Console.WriteLine(Text($"clean stop: {broker.Terminate().TotalMilliseconds:F0} ms"));
+        Console.WriteLine(Text($"clean stop right after the creation: {broker.Terminate().TotalMilliseconds:F0} ms"));
         var start = await FirstProduce.TimeAsync(broker.Start, port);
         Console.WriteLine(Text($"start after it, to the first acknowledged produce: {start.TotalMilliseconds:F0} ms"));
         Print("started", broker.Figures);
@@ -45,6 +48,12 @@ internal static class ManyPartitions
         Console.WriteLine(Text($"CPU while idle: {(after.CpuSeconds - before.CpuSeconds) / IdleTime.TotalSeconds:P2} of a core over {IdleTime.TotalSeconds:F0} s"));
         await EachTopicAsync(port, partitions, FetchAsync);
         Print("every partition read", broker.Figures);
+        for (var round = 0; round < Stops; round++)
+        {
+            await EachTopicAsync(port, partitions, ProduceAsync);
+            Console.WriteLine(Text($"clean stop after another record in each: {broker.Terminate().TotalMilliseconds:F0} ms"));
+            await FirstProduce.TimeAsync(broker.Start, port);
+        }
     }
 
     private static void Print(string moment, ProcessFigures figures) => Console.WriteLine(Text(

@@ -8,6 +8,9 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
 {
     private volatile byte[]? _entries;
     private int _count = -1;
+
+    /// <summary>The entries in memory begin with the content of the file, which has this length. -1 if they have nothing to do with it.</summary>
+    private int _storedBytes = -1;
     private IDiskFile? _file;
     private List<IDiskFile>? _replaced;
 
@@ -21,7 +24,7 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     /// <summary>Starts without entries, in memory. Sealing replaces the file.</summary>
     public void StartEmpty()
     {
-        _entries = [];
+        (_entries, _storedBytes) = ([], -1);
         Volatile.Write(ref _count, 0);
     }
 
@@ -76,12 +79,18 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     }
 
     /// <summary>Reads the entries into memory, to append to them.</summary>
-    public void Load() => _entries ??= ReadAll();
+    public void Load()
+    {
+        if (_entries is not null)
+            return;
+        _entries = ReadAll();
+        _storedBytes = _entries.Length;
+    }
 
     public void Append(ReadOnlySpan<byte> entry)
     {
-        var count = Count;
-        var entries = _entries ?? ReadAll();
+        Load();
+        var (count, entries) = (Count, _entries!);
         if ((count + 1) * entryBytes > entries.Length)
             Array.Resize(ref entries, Math.Max(16, entries.Length / entryBytes * 2) * entryBytes);
         entry.CopyTo(entries.AsSpan(count * entryBytes));
@@ -106,13 +115,41 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     {
         if (_entries is not { } entries)
             return;
+        var bytes = entries.AsSpan(0, _count * entryBytes);
+        if (!TryExtendFile(bytes))
+            ReplaceFile(bytes);
+        _entries = null;
+    }
+
+    /// <summary>A clean stop seals every changed log, and to create thousands of files takes seconds.</summary>
+    private bool TryExtendFile(ReadOnlySpan<byte> entries)
+    {
+        if (_storedBytes < 0)
+            return false;
+        try
+        {
+            using var file = disk.Open(Path, DiskOpen.Existing);
+            if (file.Length != _storedBytes)
+                return false;
+            file.Write(_storedBytes, entries[_storedBytes..]);
+            return true;
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            return false;
+        }
+    }
+
+    private void ReplaceFile(ReadOnlySpan<byte> entries)
+    {
+        _storedBytes = -1;
         // A new file, as readers of this or a retired segment may still have the old one open.
         var path = Path;
         disk.DeleteFile(path);
         var file = disk.Open(path, DiskOpen.CreateNew);
         try
         {
-            file.Write(0, entries.AsSpan(0, _count * entryBytes));
+            file.Write(0, entries);
         }
         catch
         {
@@ -123,7 +160,6 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
 
         if (Interlocked.Exchange(ref _file, file) is { } old)
             (_replaced ??= []).Add(old);
-        _entries = null;
     }
 
     public void Dispose()
