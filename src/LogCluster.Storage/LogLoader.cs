@@ -162,7 +162,7 @@ internal sealed class LogLoader
             return (segment.BaseOffset, false);
         }
 
-        var from = segment.Offsets.EntryAtMost(int.MaxValue).Position;
+        var from = segment.Offsets.UnconfirmedEntryAtMost(int.MaxValue).Position;
         if (from >= 0 && from < segment.SizeBytes)
         {
             var endOffset = segment.BaseOffset;

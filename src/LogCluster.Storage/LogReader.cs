@@ -177,7 +177,8 @@ internal static class LogReader
     public static SegmentRange FindBatch(LogSegment segment, int sizeBytes, long offset, Span<byte> buffer, long endOffset = long.MaxValue)
     {
         // Starts before the batch, so that the one before it shows where it has to begin.
-        var from = segment.Offsets.EntryFor(offset - 1).Position;
+        var entry = segment.Offsets.UnconfirmedEntryFor(offset - 1);
+        var from = entry.Position;
         while (true)
         {
             var walker = new BatchWalker(segment.File, from, sizeBytes, buffer);
@@ -187,7 +188,7 @@ internal static class LogReader
             {
                 var batch = walker.Current;
                 var isInPlace = expected < 0
-                    ? batch.BaseOffset >= segment.BaseOffset && batch.BaseOffset <= offset
+                    ? batch.LastOffset == entry.Offset || segment.Confirms(entry)
                     : batch.BaseOffset == expected || IsInPlace(ref walker, sizeBytes, expected, endOffset);
                 if (isInPlace && batch.LastOffset >= offset)
                     return new SegmentRange(walker.Position, batch.SizeBytes, batch.NextOffset);

@@ -48,20 +48,10 @@ public sealed partial class PartitionLog : IJournaledLog
 
     void IJournaledLog.OnSynced() => Synced?.Invoke();
 
-    void IJournaledLog.WriteBack()
+    void IJournaledLog.StartWriteBack()
     {
         var view = View;
-        var active = view.Segments[^1];
-        if (!active.TryLease())
-            return;
-        try
-        {
-            active.WriteBack(view.SizeOf(view.Segments.Length - 1));
-        }
-        finally
-        {
-            active.Release();
-        }
+        view.Segments[^1].StartWriteBack(view.SizeOf(view.Segments.Length - 1));
     }
 
     /// <summary>Called once, by the log directory.</summary>

@@ -19,7 +19,8 @@ public sealed partial class LogDirectory : IDisposable
     /// <summary>With less free space a directory counts as full: the next appends to its logs would fail.</summary>
     private const long FreeBytesMin = 4 << 20;
 
-    private const int ManyLogs = 100;
+    /// <summary>Fewer logs are saved within milliseconds, so a flush meanwhile gains nothing.</summary>
+    private const int EarlyFlushLogsMin = 100;
 
     private static readonly TopicPartition MetadataPartition = new(MetadataTopic, 0);
 
@@ -473,10 +474,10 @@ public sealed partial class LogDirectory : IDisposable
     private void CloseAll(List<PartitionLog> logs, long nowMs)
     {
         var jobs = logs.ConvertAll<Action>(log => log.Save);
-        // Each changed log gets three small files. With many logs that takes as long as writing their records, so the disk does that meanwhile.
-        if (logs.Count(log => log.HasUnflushed) >= ManyLogs)
+        // Saving many logs takes as long as flushing their records, so both run in parallel. The second flush covers the saved files.
+        if (logs.Count(log => log.HasUnflushed) >= EarlyFlushLogsMin)
             jobs.Insert(0, () => _disk.TryFlushAll(Path));
-        _disk.RunAll(jobs);
+        _disk.RunInParallel(jobs);
         var isFlushed = logs.Exists(log => log.HasUnflushed) && _disk.TryFlushAll(Path);
         foreach (var log in logs)
         {

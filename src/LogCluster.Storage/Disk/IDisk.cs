@@ -46,7 +46,7 @@ public interface IDisk
     bool TryFlushAll(string directory);
 
     /// <summary>Runs independent jobs on this disk, and throws the exception of one that failed. A real disk uses several threads, and waits for all of them.</summary>
-    void RunAll(IReadOnlyList<Action> jobs)
+    void RunInParallel(IReadOnlyList<Action> jobs)
     {
         foreach (var job in jobs)
             job();
@@ -72,7 +72,7 @@ public interface IDiskFile : IDisposable
     /// <summary>Fills <paramref name="destination"/> from <paramref name="offset"/> on and returns the number of bytes, which is smaller only at the end of the file.</summary>
     int Read(long offset, Span<byte> destination);
 
-    /// <summary>Asks the system to start reading or writing these bytes, and does not wait for it. Only a hint.</summary>
+    /// <summary>Asks the system to start reading or writing these bytes. Only a hint; it may block while the queue of the device is full.</summary>
     void Advise(DiskAdvice advice, long offset, int lengthBytes);
 
     /// <summary>Writes all bytes, or throws having written any part of them.</summary>

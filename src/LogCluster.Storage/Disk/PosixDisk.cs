@@ -87,7 +87,7 @@ public sealed class PosixDisk : IDisk
 
     public bool TryFlushAll(string directory) => PosixCalls.TryFlushFileSystem(directory);
 
-    public void RunAll(IReadOnlyList<Action> jobs)
+    public void RunInParallel(IReadOnlyList<Action> jobs)
     {
         var taken = -1;
         Exception? failure = null;

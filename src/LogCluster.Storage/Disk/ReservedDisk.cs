@@ -46,7 +46,7 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes) : IDisk
 
     public bool TryFlushAll(string directory) => disk.TryFlushAll(directory);
 
-    public void RunAll(IReadOnlyList<Action> jobs) => disk.RunAll(jobs);
+    public void RunInParallel(IReadOnlyList<Action> jobs) => disk.RunInParallel(jobs);
 
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 

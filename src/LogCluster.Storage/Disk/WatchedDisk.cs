@@ -52,7 +52,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         return isDone;
     }
 
-    public void RunAll(IReadOnlyList<Action> jobs) => disk.RunAll(jobs);
+    public void RunInParallel(IReadOnlyList<Action> jobs) => disk.RunInParallel(jobs);
 
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 

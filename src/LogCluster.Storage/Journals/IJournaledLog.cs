@@ -19,5 +19,5 @@ internal interface IJournaledLog
     void OnSynced();
 
     /// <summary>Starts writing new batches of the active segment to the disk. Called without any lock.</summary>
-    void WriteBack();
+    void StartWriteBack();
 }

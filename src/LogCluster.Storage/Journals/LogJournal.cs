@@ -180,9 +180,9 @@ public sealed class LogJournal : IDisposable
             (synced, _synced) = (_synced, []);
         foreach (var log in synced)
             log.OnSynced();
-        // Otherwise the flush of the logs writes as much as the whole journal at once, and acknowledgements wait behind it.
+        // Early write-back keeps the next flush of the segments short, so that it does not delay acknowledgements.
         foreach (var log in synced)
-            log.WriteBack();
+            log.StartWriteBack();
     }
 
     /// <summary>The log has batches that are neither durable nor in the journal: it must be flushed once.</summary>

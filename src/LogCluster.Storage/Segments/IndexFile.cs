@@ -9,7 +9,7 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     private volatile byte[]? _entries;
     private int _count = -1;
 
-    /// <summary>The entries in memory begin with the content of the file, which has this length. -1 if they have nothing to do with it.</summary>
+    /// <summary>How many bytes of the entries are already in the file; -1 if sealing must replace the file.</summary>
     private int _storedBytes = -1;
     private IDiskFile? _file;
     private List<IDiskFile>? _replaced;
@@ -121,7 +121,7 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
         _entries = null;
     }
 
-    /// <summary>A clean stop seals every changed log, and to create thousands of files takes seconds.</summary>
+    /// <summary>Appends the new entries; false if the file must be replaced. To replace thousands of files would cost a clean stop seconds.</summary>
     private bool TryExtendFile(ReadOnlySpan<byte> entries)
     {
         if (_storedBytes < 0)

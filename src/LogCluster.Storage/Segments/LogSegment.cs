@@ -12,7 +12,10 @@ internal sealed class LogSegment
     private const int Retired = int.MinValue;
 
     /// <summary>Whole pages, so that no append changes a page that is being written. A thousand logs leave at most 64 MB to their flush.</summary>
-    private const int WriteBackBytes = 64 << 10;
+    private const int WriteBackStepBytes = 64 << 10;
+
+    /// <summary>Acknowledgements wait while the write-back starts. Older bytes, from before the topic had flush.policy=group, are left to the next flush.</summary>
+    private const int WriteBackBytesMax = 16 << 20;
 
     private readonly IDisk _disk;
     private readonly string _directory;
@@ -22,7 +25,7 @@ internal sealed class LogSegment
     private int _leases;
     private volatile bool _losesNames;
     private int _bytesSinceIndexEntry;
-    private int _writtenBackTo;
+    private int _writeBackStartedTo;
     private TimestampOffset? _largestTimestamp;
     private long? _firstTimestampMs;
 
@@ -126,19 +129,26 @@ internal sealed class LogSegment
     public bool CanHold(long offset) => offset >= BaseOffset && offset - BaseOffset <= int.MaxValue;
 
     /// <summary>The position of a batch at or before the one with this offset.</summary>
-    public int BatchPositionFor(long offset) => ConfirmedPosition(Offsets.EntryFor(offset));
+    public int BatchPositionFor(long offset) => ConfirmedPosition(Offsets.UnconfirmedEntryFor(offset));
 
     /// <summary>The position of a batch at or before this position.</summary>
-    public int BatchPositionAtMost(int positionMax) => ConfirmedPosition(Offsets.EntryAtMost(positionMax));
+    public int BatchPositionAtMost(int positionMax) => ConfirmedPosition(Offsets.UnconfirmedEntryAtMost(positionMax));
 
-    /// <summary>The index has no checksum, so an entry counts only if a fitting batch starts there. Otherwise the search starts at 0.</summary>
-    private int ConfirmedPosition((long Offset, int Position) entry)
+    private int ConfirmedPosition((long Offset, int Position) entry) => Confirms(entry) ? entry.Position : 0;
+
+    /// <summary>The index has no checksum, so an entry counts only if the batches at its position lead to exactly its offset. Kafka may have one entry for several batches.</summary>
+    public bool Confirms((long Offset, int Position) entry)
     {
         if (entry.Position <= 0)
-            return 0;
-        var walker = new BatchWalker(File, entry.Position, SizeBytes, stackalloc byte[RecordBatchLayout.HeaderSizeBytes]);
-        // Kafka may index several batches of one append with the last offset of the last one.
-        return walker.MoveNext() && walker.Current.BaseOffset > BaseOffset && walker.Current.BaseOffset <= entry.Offset ? entry.Position : 0;
+            return false;
+        var walker = new BatchWalker(File, entry.Position, SizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
+        for (var last = BaseOffset; last < entry.Offset && walker.MoveNext() && walker.Current.BaseOffset > last; last = walker.Current.LastOffset)
+        {
+            if (walker.Current.LastOffset == entry.Offset)
+                return true;
+        }
+
+        return false;
     }
 
     public void Advise(DiskAdvice advice, long position, int lengthBytes)
@@ -153,12 +163,16 @@ internal sealed class LogSegment
         }
     }
 
-    /// <summary>Starts writing new bytes below this position to the disk. The caller holds a lease.</summary>
-    public void WriteBack(int endPosition)
+    /// <summary>Starts writing new bytes below this position to the disk.</summary>
+    public void StartWriteBack(int endPosition)
     {
-        var to = endPosition / WriteBackBytes * WriteBackBytes;
-        if (Interlocked.Exchange(ref _writtenBackTo, to) is var from && from < to)
-            Advise(DiskAdvice.WriteBack, from, to - from);
+        var to = endPosition / WriteBackStepBytes * WriteBackStepBytes;
+        var from = Math.Max(Interlocked.Exchange(ref _writeBackStartedTo, to), to - WriteBackBytesMax);
+        // A truncation has to copy a leased segment, so the lease comes last.
+        if (from >= to || !TryLease())
+            return;
+        Advise(DiskAdvice.WriteBack, from, to - from);
+        Release();
     }
 
     /// <summary>True if this process has written or checked these bytes. The disk may have changed them since.</summary>

@@ -25,10 +25,10 @@ internal sealed class OffsetIndex(IDisk disk, SegmentFile name, long baseOffset,
     }
 
     /// <summary>The entry of a batch at or before the one with <paramref name="offset"/>. Its position is 0 without such an entry, or if the index is unreadable.</summary>
-    public (long Offset, int Position) EntryFor(long offset) => LastEntry(offset - baseOffset, byPosition: false);
+    public (long Offset, int Position) UnconfirmedEntryFor(long offset) => LastEntry(offset - baseOffset, byPosition: false);
 
     /// <summary>The last entry whose position is not above <paramref name="positionMax"/>.</summary>
-    public (long Offset, int Position) EntryAtMost(int positionMax) => LastEntry(positionMax, byPosition: true);
+    public (long Offset, int Position) UnconfirmedEntryAtMost(int positionMax) => LastEntry(positionMax, byPosition: true);
 
     /// <summary>The last entry whose key is not above <paramref name="key"/>.</summary>
     private (long Offset, int Position) LastEntry(long key, bool byPosition)
