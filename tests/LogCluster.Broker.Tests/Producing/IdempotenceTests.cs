@@ -23,6 +23,26 @@ public sealed class IdempotenceTests
         });
     }
 
+    /// <summary>Jepsen found such spurious zeros in Bufstream 0.1.0. A client takes a refused duplicate for written, at the offset in the response.</summary>
+    [Fact]
+    public void Neither_a_duplicate_nor_a_refused_batch_gets_a_spurious_offset_0()
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t");
+            for (var sequence = 0; sequence < 8; sequence++)
+                await OffsetAsync(epoch: 1, sequence);
+            Assert.Equal(6, await OffsetAsync(epoch: 1, sequence: 6));
+            // A duplicate that is no longer remembered, a gap, and a fenced producer.
+            Assert.Equal(-1, await OffsetAsync(epoch: 1, sequence: 1));
+            Assert.Equal(-1, await OffsetAsync(epoch: 1, sequence: 20));
+            Assert.Equal(-1, await OffsetAsync(epoch: 0, sequence: 8));
+
+            async Task<long> OffsetAsync(short epoch, int sequence) => (await connection.ProduceAsync("t", Batches.Idempotent(5, epoch, sequence, "a"))).BaseOffset;
+        });
+    }
+
     [Fact]
     public void A_gap_and_an_old_epoch_are_rejected()
     {
