@@ -17,7 +17,9 @@ internal sealed class RunningApplication : IAsyncDisposable
     private readonly CancellationTokenSource _stopConsuming = new();
     private readonly Lock _lock = new();
     private readonly List<string> _errors = [];
-    private readonly Dictionary<int, int> _seen = [];
+    private readonly Dictionary<int, List<long>> _offsetsOfRecords = [];
+    private readonly HashSet<int> _unacknowledged = [];
+    private readonly HashSet<int> _mayBeDoubled = [];
     private readonly Task _producing;
     private readonly Task _consuming;
     private int _sent;
@@ -29,6 +31,22 @@ internal sealed class RunningApplication : IAsyncDisposable
     }
 
     public int Sent => Volatile.Read(ref _sent);
+
+    /// <summary>Valid after <see cref="CompleteAsync"/>.</summary>
+    public int Read => _offsetsOfRecords.Values.Sum(offsets => offsets.Count);
+
+    /// <summary>
+    /// A leader of Kafka that stops responds NOT_LEADER_OR_FOLLOWER to a batch that it has appended, and librdkafka may then write its records again. So records
+    /// that are in flight during such a stop may be in the log twice.
+    /// </summary>
+    public async Task WhileKafkaStopsAsync(Func<Task> stop)
+    {
+        int first;
+        lock (_lock)
+            first = _unacknowledged.DefaultIfEmpty(Sent).Min();
+        await stop();
+        _mayBeDoubled.UnionWith(Enumerable.Range(first, Sent - first));
+    }
 
     private async Task ProduceAsync(string bootstrap)
     {
@@ -51,10 +69,14 @@ internal sealed class RunningApplication : IAsyncDisposable
 
     private async Task SendAsync(IProducer<string?, string> producer, int number)
     {
+        lock (_lock)
+            _unacknowledged.Add(number);
         try
         {
             var value = number.ToString(CultureInfo.InvariantCulture);
             await producer.ProduceAsync(new TopicPartition(MixedCluster.Topic, number % MixedCluster.Partitions), new() { Value = value });
+            lock (_lock)
+                _unacknowledged.Remove(number);
         }
         catch (KafkaException e)
         {
@@ -83,7 +105,7 @@ internal sealed class RunningApplication : IAsyncDisposable
             try
             {
                 if (consumer.Consume(TimeSpan.FromMilliseconds(200)) is { } read)
-                    See(int.Parse(read.Message.Value, CultureInfo.InvariantCulture));
+                    See(int.Parse(read.Message.Value, CultureInfo.InvariantCulture), read.Offset);
             }
             catch (ConsumeException e)
             {
@@ -107,10 +129,10 @@ internal sealed class RunningApplication : IAsyncDisposable
             _errors.Add(error);
     }
 
-    private void See(int number)
+    private void See(int number, long offset)
     {
         lock (_lock)
-            _seen[number] = _seen.GetValueOrDefault(number) + 1;
+            _offsetsOfRecords[number] = [.. _offsetsOfRecords.GetValueOrDefault(number, []), offset];
     }
 
     private int SeenCount
@@ -118,7 +140,7 @@ internal sealed class RunningApplication : IAsyncDisposable
         get
         {
             lock (_lock)
-                return _seen.Count;
+                return _offsetsOfRecords.Count;
         }
     }
 
@@ -138,8 +160,8 @@ internal sealed class RunningApplication : IAsyncDisposable
         await _stopConsuming.CancelAsync();
         await _consuming;
         Assert.Empty(_errors);
-        Assert.Empty(Enumerable.Range(0, Sent).Where(number => !_seen.ContainsKey(number)).Take(10));
-        Assert.Empty(_seen.Where(entry => entry.Value != 1).Take(10));
+        Assert.Empty(Enumerable.Range(0, Sent).Where(number => !_offsetsOfRecords.ContainsKey(number)).Take(10));
+        Assert.Empty(_offsetsOfRecords.Where(entry => entry.Value.Count > 1 && !_mayBeDoubled.Contains(entry.Key)).Take(10));
     }
 
     public async ValueTask DisposeAsync()
