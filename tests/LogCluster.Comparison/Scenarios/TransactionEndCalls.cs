@@ -5,6 +5,9 @@ namespace LogCluster.Comparison.Scenarios;
 /// <summary>EndTxn of both protocols: in every state that lasts, for each outcome, with the current epoch and with the one before.</summary>
 internal static class TransactionEndCalls
 {
+    /// <summary>Long enough that the record of a transaction arrives before its abort, also on a busy machine.</summary>
+    private const int ShortTimeoutMs = 2_000;
+
     private static readonly string[] States = ["Empty", "Ongoing", "CompleteCommit", "CompleteAbort"];
 
     public static void Add(CallList calls)
@@ -94,7 +97,7 @@ internal static class TransactionEndCalls
             foreach (var next in new[] { "commit", "abort", "init" })
             {
                 var id = $"late {next} {version}";
-                calls.AddProducer(id, timeoutMs: 1);
+                calls.AddProducer(id, timeoutMs: ShortTimeoutMs);
                 Begin(calls, version, id, partition: partition++);
             }
         }
@@ -127,7 +130,7 @@ internal static class TransactionEndCalls
 
     private static T Later<T>(T request)
     {
-        Thread.Sleep(400);
+        Thread.Sleep(ShortTimeoutMs + 400);
         return request;
     }
 }
