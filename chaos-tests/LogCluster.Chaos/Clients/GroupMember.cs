@@ -62,6 +62,12 @@ internal sealed class GroupMember : IAsyncDisposable
                     Commit(consumer);
                 }
             }
+            catch (ConsumeException e) when (e.Error.Code is ErrorCode.NotCoordinatorForGroup or ErrorCode.GroupCoordinatorNotAvailable or ErrorCode.GroupLoadInProgress)
+            {
+                // librdkafka does not ask for the committed offsets again, and reads nothing until its next assignment (confluentinc/librdkafka#5586).
+                consumer.Unsubscribe();
+                consumer.Subscribe(topic);
+            }
             catch (KafkaException e) when (!e.Error.IsFatal)
             {
                 // During a rebalance, or while the coordinator is down.

@@ -13,6 +13,7 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
 
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan TransactionTimeout = TimeSpan.FromSeconds(10);
 
     private readonly CancellationTokenSource _stop = new();
     private Task _run = Task.CompletedTask;
@@ -46,7 +47,7 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
         {
             BootstrapServers = bootstrap,
             TransactionalId = name,
-            TransactionTimeoutMs = 10_000,
+            TransactionTimeoutMs = (int)TransactionTimeout.TotalMilliseconds,
             // By default librdkafka 2.16 begins again with its first addresses when all brokers are away. It can then wait for good for a connection that it has given up.
             MetadataRecoveryStrategy = MetadataRecoveryStrategy.None,
             // It looks for another coordinator of the group only when one of its connections opens or closes (confluentinc/librdkafka#5511).
@@ -143,8 +144,8 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
     /// </summary>
     private static void SendOffsets(IProducer<Null, string> producer, IEnumerable<TopicPartitionOffset> offsets, IConsumerGroupMetadata group)
     {
-        var call = Task.Run(() => producer.SendOffsetsToTransaction(offsets, group, Patience));
-        if (Task.WaitAny([call], 2 * Patience) < 0)
+        var call = Task.Run(() => producer.SendOffsetsToTransaction(offsets, group, TransactionTimeout));
+        if (Task.WaitAny([call], 1.5 * TransactionTimeout) < 0)
             throw new TimeoutException();
         call.GetAwaiter().GetResult();
     }
