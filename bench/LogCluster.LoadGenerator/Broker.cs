@@ -26,7 +26,8 @@ internal abstract class Broker : IAsyncDisposable
     public ProcessFigures Figures => ProcessFigures.Of(ProcessId);
 
     /// <summary>The bytes of the segments of a partition.</summary>
-    public long BytesOf(string partition) => new DirectoryInfo(Directory).EnumerateFiles("*.log", SearchOption.AllDirectories).Where(file => file.Directory!.Name == partition).Sum(file => file.Exists ? file.Length : 0);
+    public long BytesOf(string partition) =>
+        new DirectoryInfo(Directory).EnumerateFiles("*.log", SearchOption.AllDirectories).Where(file => file.Directory!.Name == partition).Sum(file => file.Exists ? file.Length : 0);
 
     public abstract void Start();
 

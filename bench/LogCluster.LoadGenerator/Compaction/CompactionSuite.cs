@@ -65,10 +65,10 @@ internal static class CompactionSuite
             new() { Name = Steady, NumPartitions = 1, ReplicationFactor = 1 },
             new() { Name = Topic, NumPartitions = 1, ReplicationFactor = 1, Configs = new(StringComparer.Ordinal) { ["segment.bytes"] = Text($"{16 << 20}"), ["min.cleanable.dirty.ratio"] = "0.01" } },
         ]);
-        await WriteAsync(broker.Port, keys);
-        var before = broker.BytesOf($"{Topic}-0");
         var producer = new SteadyProducer(broker.Bootstrap, new(RecordsPerSecond, Acks.All), _ => new(Steady, 0));
         await Task.Delay(QuietTime);
+        await WriteAsync(broker.Port, keys);
+        var before = broker.BytesOf($"{Topic}-0");
         producer.Forget();
         await Task.Delay(QuietTime);
         var quiet = producer.Latencies.At(0.99);
