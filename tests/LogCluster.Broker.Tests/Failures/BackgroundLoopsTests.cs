@@ -1,4 +1,6 @@
+using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Tests.Support;
 using LogCluster.Simulation;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -25,6 +27,21 @@ public sealed class BackgroundLoopsTests
     }
 
     [Fact]
+    public void The_failure_metric_names_the_loop_that_failed()
+    {
+        var node = _world.AddNode("node");
+        using var meters = new NodeMeters();
+        var loops = Loops(node, new BrokerMetrics(meters, node.Time, topicsMax: 1));
+        var starts = 0;
+        _world.RunUntil(node.Run(() => Task.WhenAll(
+            loops.RunAsync("sound", () => Task.CompletedTask),
+            loops.RunAsync("failing", () => ++starts <= 2 ? throw new InvalidOperationException("again") : Task.CompletedTask))), TimeSpan.FromMinutes(1), "The loops");
+        Assert.Equal(2, meters.Read("logcluster.failures", "BackgroundLoop"));
+        Assert.Equal(2, meters.Read("logcluster.failures", "loop=failing"));
+        Assert.Equal(0, meters.Read("logcluster.failures", "loop=sound"));
+    }
+
+    [Fact]
     public void After_a_stop_no_loop_is_started_again()
     {
         var node = _world.AddNode("node");
@@ -39,6 +56,6 @@ public sealed class BackgroundLoopsTests
         Assert.Equal(1, starts);
     }
 
-    private BackgroundLoops Loops(SimulatedNode node) => new(
-        new NodeFailures(node.Time, NullLogger<NodeFailures>.Instance, observer: (domain, unit, reason) => _reported.Add($"{domain} {unit}: {reason.Message}")), node.Time);
+    private BackgroundLoops Loops(SimulatedNode node, BrokerMetrics? metrics = null) => new(
+        new NodeFailures(node.Time, NullLogger<NodeFailures>.Instance, metrics?.Failures, (domain, unit, reason) => _reported.Add($"{domain} {unit}: {reason.Message}")), node.Time);
 }

@@ -26,7 +26,14 @@ internal sealed class NodeMeters : IMeterFactory
 
     private void Note(Instrument instrument, long value, ReadOnlySpan<KeyValuePair<string, object?>> labels)
     {
-        var key = (instrument.Name, labels.Length == 0 ? "" : $"{labels[0].Value}");
+        Note(instrument, value, labels.Length == 0 ? "" : $"{labels[0].Value}");
+        for (var i = 1; i < labels.Length; i++)
+            Note(instrument, value, $"{labels[i].Key}={labels[i].Value}");
+    }
+
+    private void Note(Instrument instrument, long value, string label)
+    {
+        var key = (instrument.Name, label);
         if (instrument.IsObservable)
             _observed[key] = value;
         else
@@ -41,7 +48,7 @@ internal sealed class NodeMeters : IMeterFactory
         return meter;
     }
 
-    /// <summary>The value of an instrument, for the series whose first label has this value.</summary>
+    /// <summary>The value of an instrument, for the series whose first label has this value. <c>name=value</c> selects by a later label.</summary>
     public long Read(string name, string label = "")
     {
         _observed.Clear();
