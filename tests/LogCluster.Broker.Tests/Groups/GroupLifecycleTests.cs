@@ -103,6 +103,38 @@ public sealed class GroupLifecycleTests
     }
 
     [Fact]
+    public void The_offsets_topic_shrinks_and_keeps_the_latest_offsets_through_a_restart()
+    {
+        using var broker = new TestBroker(("offsets.topic.num.partitions", "1"), ("log.roll.ms", "1000"), ("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "60000"));
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t", 2);
+            await connection.FindCoordinatorAsync("g");
+            // Only a compacted segment will have this offset.
+            await connection.CommitAsync("g", "t", (0, 7));
+            for (var offset = 1; offset <= 200; offset++)
+            {
+                await connection.CommitAsync("g", "t", (1, offset));
+                await broker.Delay(TimeSpan.FromMilliseconds(100));
+            }
+
+            var uncompactedBytes = await SizeAsync();
+            await broker.Delay(TimeSpan.FromMinutes(1));
+            Assert.InRange(await SizeAsync(), 1, uncompactedBytes / 10);
+
+            async Task<long> SizeAsync() => (await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version: 4))
+                .Results[0].Topics.Single(topic => topic.Name == "__consumer_offsets").Partitions[0].PartitionSize;
+        });
+        broker.Stop();
+        broker.Start();
+        broker.Run(async connection =>
+        {
+            await connection.FindCoordinatorAsync("g");
+            Assert.Equal(["t-0=7", "t-1=200"], await connection.CommittedAsync("g"));
+        });
+    }
+
+    [Fact]
     public void The_offsets_topic_is_compacted_whatever_the_defaults()
     {
         using var broker = new TestBroker(("offsets.topic.segment.bytes", "2097152"), ("offsets.topic.replication.factor", "3"), ("num.partitions", "7"));

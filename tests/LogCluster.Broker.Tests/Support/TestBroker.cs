@@ -17,10 +17,18 @@ internal sealed class TestBroker : IDisposable
     private readonly NodeConfig _config;
     private readonly SimulatedNode _machine;
     private readonly SimulatedNode _client;
+    private readonly NodeMeters? _meters;
     private bool _running;
 
     public TestBroker(params (string Key, string Value)[] config)
+        : this(meters: null, config)
     {
+    }
+
+    /// <param name="meters">Belong to the caller. Without them the node measures nothing.</param>
+    public TestBroker(NodeMeters? meters, params (string Key, string Value)[] config)
+    {
+        _meters = meters;
         _config = NodeConfig.Of([("log.initial.task.delay.ms", "3600000"), .. config]);
         _machine = World.AddNode("broker");
         _client = World.AddNode("client");
@@ -44,7 +52,7 @@ internal sealed class TestBroker : IDisposable
 
     public void Start()
     {
-        Node = new BrokerNode(_config, _machine.Disk, _machine.Network, _machine.Time, _machine.Random, new CollectedLog(1, Log))
+        Node = new BrokerNode(_config, _machine.Disk, _machine.Network, _machine.Time, _machine.Random, new CollectedLog(1, Log), _meters)
         {
             Probe = new NodeProbe { Failed = (domain, unit, reason) => Failures.Add($"{domain} {unit}: {reason}") },
         };
