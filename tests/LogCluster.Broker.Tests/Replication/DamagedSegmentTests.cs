@@ -64,6 +64,28 @@ public sealed class DamagedSegmentTests
         broker.Failures.Clear();
     }
 
+    /// <summary>The scrubber reads 3.6 MB before it reaches the damaged segment.</summary>
+    [Theory]
+    [InlineData("100000", 36)]
+    [InlineData("20000", 180)]
+    public void The_scrubber_reads_at_its_rate(string bytesPerSecond, int seconds)
+    {
+        const string Fifth = "/data/t-0/00000000000000000004.log";
+        using var broker = new TestBroker(("log.dirs", "/data"), ("log.initial.task.delay.ms", "10000"), ("logcluster.scrub.bytes.per.second", bytesPerSecond));
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t", 1, ("segment.ms", "1000"));
+            await FillAsync(connection, valueBytes: 900_000);
+            broker.Machine.Disk.CorruptByte(Fifth, broker.Machine.Disk.Stat(Fifth).LengthBytes - 1);
+            await broker.Delay(TimeSpan.FromSeconds(seconds));
+            Assert.DoesNotContain(broker.Log, entry => entry.EventId == EventIds.OnlyReplicaDamaged);
+            // The scrubber began after the initial delay.
+            await broker.Delay(TimeSpan.FromSeconds(12));
+            Assert.Single(broker.Log, entry => entry.EventId == EventIds.OnlyReplicaDamaged);
+        });
+        broker.Failures.Clear();
+    }
+
     [Fact]
     public void A_leader_whose_follower_is_away_gets_its_records_back_from_it_later()
     {
@@ -185,9 +207,9 @@ public sealed class DamagedSegmentTests
     }
 
     /// <summary>Each batch is in a segment of its own.</summary>
-    private static async Task FillAsync(TestConnection connection)
+    private static async Task FillAsync(TestConnection connection, int valueBytes = 0)
     {
         for (var i = 0; i < Segments; i++)
-            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.At(Batches.FirstTimestampMs + (i * 2_000), $"v{i}"))).ErrorCode);
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.At(Batches.FirstTimestampMs + (i * 2_000), $"v{i}".PadRight(valueBytes)))).ErrorCode);
     }
 }
