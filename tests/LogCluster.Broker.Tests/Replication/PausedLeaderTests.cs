@@ -44,6 +44,36 @@ public sealed class PausedLeaderTests
         });
     }
 
+    /// <summary>The paused leader has missed a batch. By its own log the next one is out of order, which is fatal for a producer.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void A_paused_leader_gives_an_idempotent_producer_a_retriable_error(int seed)
+    {
+        using var cluster = TestCluster.Seeded(seed, 3);
+        cluster.Run(async () =>
+        {
+            var paused = await cluster.CreateReplicatedAsync(Topic, 1);
+            using var old = await cluster.ConnectAsync(paused);
+            Assert.Equal(ErrorCode.None, (await old.ProduceAsync(Topic, Batch(sequence: 0))).ErrorCode);
+
+            cluster.Machine(paused).Pause(Pause);
+            var request = old.ProduceAsync(Topic, Batch(sequence: 2));
+            var leader = await cluster.UntilLedByAnotherAsync(paused % 3 + 1, Topic, paused);
+            await cluster.UntilLedByAnotherAsync(leader, Topic, paused);
+            using var connection = await cluster.ConnectAsync(leader);
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync(Topic, Batch(sequence: 1))).ErrorCode);
+
+            Assert.False(request.IsCompleted);
+            Assert.Equal(ErrorCode.NotLeaderOrFollower, (await request).ErrorCode);
+            var retried = await connection.ProduceAsync(Topic, Batch(sequence: 2));
+            Assert.Equal((ErrorCode.None, 2), (retried.ErrorCode, retried.BaseOffset));
+        });
+
+        static byte[] Batch(int sequence) => Batches.Idempotent(producerId: 7, epoch: 0, sequence, "v");
+    }
+
     [Fact]
     public void A_broker_without_a_controller_keeps_serving()
     {
