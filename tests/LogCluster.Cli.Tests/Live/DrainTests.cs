@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Text.Json;
 using LogCluster.Cli.Tests.Support;
 using LogCluster.Interop.Brokers;
 
@@ -13,7 +14,7 @@ public sealed class DrainTests
     [Fact]
     public async Task A_drained_node_leaves_without_a_loss()
     {
-        await using var cluster = await BrokerCluster.StartAsync("default.replication.factor=2", "offsets.topic.replication.factor=2", "min.insync.replicas=1");
+        await using var cluster = await BrokerCluster.StartAsync("default.replication.factor=2", "offsets.topic.replication.factor=2", "min.insync.replicas=2");
         var logctl = new Logctl(cluster.Bootstrap);
         (await logctl.RunAsync($"topics create orders --partitions {Partitions}")).Succeeded();
         (await logctl.RunAsync("topics create wide --replicas 3")).Succeeded();
@@ -47,7 +48,11 @@ public sealed class DrainTests
         await writing;
         producer.StandardInput.Close();
         await producer.WaitForExitAsync();
-        Assert.Equal(0, producer.ExitCode);
+        Assert.Equal((0, ""), (producer.ExitCode, await producer.StandardError.ReadToEndAsync()));
+        // The producer retries, so only the metadata log shows that no ISR was too small for a moment.
+        var sizes = await IsrSizesAsync(cluster.Nodes[0], "orders");
+        Assert.True(sizes.Count > Partitions, "The drain changed no ISR.");
+        Assert.Equal(2, sizes.Min());
 
         Assert.Equal(written, (await logctl.RunAsync("consume orders")).Succeeded().Lines.Distinct(StringComparer.Ordinal).Count());
         Assert.Equal([1, 2], (await logctl.RunAsync("quorum describe -o jsonl")).Succeeded().Objects
@@ -139,5 +144,18 @@ public sealed class DrainTests
 
         async Task<IEnumerable<int>> ReplicasAsync() =>
             (await logctl.RunAsync("rebalance -o jsonl")).Succeeded().Objects.Select(broker => broker.GetProperty("replicas").GetInt32());
+    }
+
+    /// <summary>The size of every ISR that a partition of the topic ever had.</summary>
+    private static async Task<List<int>> IsrSizesAsync(BrokerProcess node, string topic)
+    {
+        var records = (await new Logctl().RunAsync($"log dump {node.DataDirectory}/__cluster_metadata-0 --decode -o jsonl")).Succeeded().Objects
+            .Select(record => record.GetProperty("decoded").GetProperty("value")).Where(record => record.TryGetProperty("topicId", out _)).ToList();
+        var topicId = records.First(record => record.TryGetProperty("name", out var name) && name.ValueEquals(topic)).GetProperty("topicId").GetString();
+        return
+        [
+            .. records.Where(record => record.GetProperty("topicId").ValueEquals(topicId) && record.TryGetProperty("isr", out var isr) && isr.ValueKind == JsonValueKind.Array)
+                .Select(record => record.GetProperty("isr").GetArrayLength()),
+        ];
     }
 }
