@@ -13,4 +13,15 @@ public sealed class PipelineTests
         await cluster.RestartAsync(killed: true);
         await pipelines.CompleteAsync();
     }
+
+    [Fact]
+    public async Task A_transactional_producer_sees_no_error_in_a_rolling_restart()
+    {
+        await using var cluster = await BrokerCluster.StartAsync("transaction.state.log.num.partitions=6");
+        await using var producer = await StrictProducer.StartAsync(cluster.Bootstrap);
+        await producer.NextCommitAsync();
+        await cluster.RestartAsync(killed: false);
+        await producer.NextCommitAsync();
+        await producer.CompleteAsync();
+    }
 }

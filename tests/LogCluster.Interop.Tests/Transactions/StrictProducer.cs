@@ -16,6 +16,7 @@ internal sealed class StrictProducer : IAsyncDisposable
     private readonly string _bootstrap;
     private readonly CancellationTokenSource _stop = new();
     private readonly Task<int> _committed;
+    private volatile TaskCompletionSource? _nextCommit;
 
     private StrictProducer(string bootstrap)
     {
@@ -42,9 +43,17 @@ internal sealed class StrictProducer : IAsyncDisposable
             for (var partition = 0; partition < Partitions; partition++)
                 producer.Produce(new TopicPartition(Name, partition), new() { Value = number.ToString(CultureInfo.InvariantCulture) });
             producer.CommitTransaction(StockClient.Patience);
+            _nextCommit?.TrySetResult();
         }
 
         return number;
+    }
+
+    /// <summary>Completes when one more transaction is committed, or fails with the error of the producer.</summary>
+    public Task NextCommitAsync()
+    {
+        _nextCommit = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        return Task.WhenAny(_nextCommit.Task, _committed).Unwrap();
     }
 
     /// <summary>Stops the producer, and checks that it got no error and that each partition has its transactions in order.</summary>
