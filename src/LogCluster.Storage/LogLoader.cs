@@ -22,6 +22,7 @@ internal sealed class LogLoader
     private readonly PartitionFiles _files;
     private readonly ProducerStateTable _producers;
     private readonly ProducerSnapshotFiles _snapshots;
+    private readonly TransactionIndexChecksums _checksums;
     private readonly LeaderEpochHistory _epochs;
     private bool _epochsLost;
     private readonly List<LogSegment> _unflushed = [];
@@ -43,6 +44,7 @@ internal sealed class LogLoader
         _files = PartitionFiles.CleanUp(disk, directory);
         _producers = new ProducerStateTable(config.ProducerIdExpirationMs);
         _snapshots = new ProducerSnapshotFiles(disk, directory, _files.SnapshotOffsets);
+        _checksums = new TransactionIndexChecksums(disk, directory, _files.HasTransactionIndexChecksums);
         var epochs = LeaderEpochCheckpoint.Read(disk, directory);
         _epochs = new LeaderEpochHistory(disk, directory, epochs ?? []);
         _epochsLost = epochs is null;
@@ -75,7 +77,7 @@ internal sealed class LogLoader
         _snapshots.DeleteStray(segments.Select(segment => segment.BaseOffset).ToHashSet());
         segments.ForEach(segment => segment.CloseIdleFiles());
         var recoveryPoint = Math.Min(_options.WasCleanlyClosed ? logEndOffset : _options.RecoveryPoint, logEndOffset);
-        return new LoadedLog(segments, _unflushed, logStartOffset, logEndOffset, recoveryPoint, _producers, _snapshots, _epochs, _report);
+        return new LoadedLog(segments, _unflushed, logStartOffset, logEndOffset, recoveryPoint, _producers, _snapshots, _checksums, _epochs, _report);
     }
 
     private LogSegment OpenSegment(long baseOffset)
@@ -133,18 +135,16 @@ internal sealed class LogLoader
     {
         try
         {
-            return segment.SizeBytes == 0 || (_files.HasIndexes(segment.BaseOffset) && IsTransactionIndexSound(segment) &&
+            // The transaction index is checked even after a clean stop: a lost entry would expose aborted records.
+            return segment.SizeBytes == 0 || (_files.HasIndexes(segment.BaseOffset) && _checksums.Confirms(segment) &&
                 (_options.WasCleanlyClosed || AreEntriesSound(segment, nextOffset)));
         }
         catch (IOException fault) when (!DeviceFault.Is(fault))
         {
-            // The system refuses to read one of them: all are rebuilt.
+            // One of them is damaged, or the system refuses to read it: all are rebuilt.
             return false;
         }
     }
-
-    /// <summary>Checked even after a clean stop: a lost entry would expose aborted records. Most segments have no such index.</summary>
-    private bool IsTransactionIndexSound(LogSegment segment) => !_files.HasTransactionIndex(segment.BaseOffset) || segment.Transactions.Load() is not null;
 
     private bool AreEntriesSound(LogSegment segment, long nextOffset) =>
         IsWhole(segment.Offsets.File, OffsetIndex.EntryBytes) && IsWhole(segment.Times.File, TimeIndex.EntryBytes) &&
@@ -391,5 +391,6 @@ internal sealed record LoadedLog(
     long RecoveryPoint,
     ProducerStateTable Producers,
     ProducerSnapshotFiles Snapshots,
+    TransactionIndexChecksums Checksums,
     LeaderEpochHistory Epochs,
     LogRecoveryReport Report);

@@ -23,6 +23,8 @@ internal sealed class PartitionFiles
 
     public bool HasTransactionIndex(long baseOffset) => Has(baseOffset, SegmentFile.TransactionIndex);
 
+    public bool HasTransactionIndexChecksums => _names.Contains(TransactionIndexChecksums.FileName);
+
     private bool Has(long baseOffset, string extension) => _names.Contains($"{baseOffset:D20}{extension}");
 
     private static List<long> Offsets(IEnumerable<string> names, string extension) =>

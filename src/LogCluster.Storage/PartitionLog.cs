@@ -21,6 +21,7 @@ public sealed partial class PartitionLog : IDisposable
     private readonly ProducerStateTable _producers;
     private readonly Action<CompletedTransaction, long> _addAborted;
     private ProducerSnapshotFiles _snapshots;
+    private TransactionIndexChecksums _checksums;
     private UnflushedParts _unflushed;
     private SegmentChanges _segmentChanges;
     private volatile LogView _view;
@@ -36,6 +37,7 @@ public sealed partial class PartitionLog : IDisposable
         _config = config;
         _producers = loaded.Producers;
         _snapshots = loaded.Snapshots;
+        _checksums = loaded.Checksums;
         _addAborted = (transaction, lastStableOffset) => ProducerReplay.AddAborted(Active, transaction, lastStableOffset);
         LeaderEpochs = loaded.Epochs;
         RecoveryReport = loaded.Report;
@@ -314,6 +316,9 @@ public sealed partial class PartitionLog : IDisposable
         {
             CheckUsable();
             ChangeOrFail(() => _unflushed.OnNamesChanged(_snapshots.Flush(isWholeDisk) | LeaderEpochs.Flush(isWholeDisk)));
+            // A start trusts the indexes of the segments that this flush takes below the recovery point.
+            if (_unflushed.HasNames)
+                _checksums.Write(_view.Segments);
             return _unflushed.Plan(_view, nowMs);
         }
     }
@@ -533,6 +538,8 @@ public sealed partial class PartitionLog : IDisposable
                 _unflushed.OnNamesChanged();
             }
 
+            if (_changed)
+                _checksums.Write(_view.Segments);
             ChangeOrFail(() => _snapshots.Write(_producers, _view.LogStartOffset));
         }
     }

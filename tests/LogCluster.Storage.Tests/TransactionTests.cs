@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Records;
 using LogCluster.Simulation.Disk;
+using LogCluster.Storage.Disk;
 using LogCluster.Storage.Segments;
 using LogCluster.Storage.Tests.Support;
 
@@ -117,6 +118,34 @@ public sealed class TransactionTests
         Assert.Equal(0, _test.Log.View.FirstUnstableOffset);
         Assert.Empty(Aborted(0, 1));
         Assert.DoesNotContain(_test.Files, name => name.EndsWith(".txnindex", StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("missing", true)]
+    [InlineData("missing", false)]
+    [InlineData("without its last entry", true)]
+    [InlineData("with another producer", true)]
+    [InlineData("with another producer", false)]
+    public void A_transaction_index_that_a_disk_lost_or_changed_is_rebuilt(string damage, bool isSealed)
+    {
+        Data(1, 0);
+        End(1, commit: false);
+        Data(2, 0);
+        End(2, commit: false);
+        if (isSealed)
+            _test.Log.Roll(_test.NowMs);
+        _test.Reopen();
+        Assert.Equal(0, _test.Log.RecoveryReport.IndexesRebuilt);
+
+        var index = new SegmentFile(TestLog.Directory, 0, SegmentFile.TransactionIndex).Path;
+        if (damage == "missing")
+            _test.Disk.DeleteFile(index);
+        else if (damage == "with another producer")
+            _test.Disk.CorruptByte(index, 9, 4);
+        else
+            _test.Disk.ReplaceFile(index, _test.Disk.ReadAllBytes(index).AsSpan(0, AbortedTransaction.EntryBytes));
+        _test.Reopen();
+        Assert.Equal([new AbortedTransaction(1, 0, 1, 2), new AbortedTransaction(2, 2, 3, 4)], Aborted(0, 4));
     }
 
     [Theory]

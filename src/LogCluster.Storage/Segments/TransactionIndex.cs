@@ -19,6 +19,23 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
 
     public bool Exists => _entries is null or { Length: > 0 };
 
+    /// <summary>CRC-32C of the entries as they are in the file.</summary>
+    public uint Checksum
+    {
+        get
+        {
+            var checksum = 0u;
+            Span<byte> bytes = stackalloc byte[AbortedTransaction.EntryBytes];
+            foreach (var entry in Entries)
+            {
+                entry.Write(bytes);
+                checksum = Crc32C.Append(checksum, bytes);
+            }
+
+            return checksum;
+        }
+    }
+
     /// <summary>Null when the file is damaged: an incomplete entry, an unknown version, or offsets that do not ascend.</summary>
     public AbortedTransaction[]? Load()
     {

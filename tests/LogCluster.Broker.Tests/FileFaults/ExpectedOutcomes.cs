@@ -47,7 +47,8 @@ internal static class ExpectedOutcomes
         };
         var isRefused = kind switch
         {
-            "meta.properties" or "metadata snapshot" => KeepsFromOpening(fault),
+            // The journal may have the only copy of acknowledged records.
+            "meta.properties" or "metadata snapshot" or "journal" => KeepsFromOpening(fault),
             "metadata log" => KeepsFromOpening(fault) || fault == FileFault.DiskFull,
             "quorum-state" => IsRefusal(fault),
             _ => false,
@@ -77,8 +78,6 @@ internal static class ExpectedOutcomes
         ("last segment", FileFault.Missing or FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped) => Some,
         ("last segment", FileFault.DiskFull) => NoAppends,
         ("last segment", _) when KeepsFromOpening(fault) => Offline,
-        // Nothing says that there was one, as in Kafka.
-        ("transaction index", FileFault.Missing or FileFault.Empty) => $"{All}, and an aborted one",
         // The file cannot be created again.
         ("transaction index" or "leader-epoch-checkpoint", FileFault.TooManyOpenFiles) => Offline,
         ("offset index" or "time index", FileFault.TooManyOpenFiles) when moment == FaultMoment.AfterCrash => Offline,
@@ -91,13 +90,12 @@ internal static class ExpectedOutcomes
     {
         ("segment", FileFault.BitFlipped) => SomeOrAll,
         ("segment", FileFault.Missing or FileFault.Empty or FileFault.Truncated) => Some,
-        ("segment" or "transaction index", _) when KeepsFromOpening(fault) => $"{Some}; after a restart {All}",
+        ("segment", _) when KeepsFromOpening(fault) => $"{Some}; after a restart {All}",
         ("last segment", FileFault.Missing) => $"{Some}, no appends; after a restart {Some}",
         ("last segment", FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped) => Some,
         ("last segment", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",
         ("last segment", _) when KeepsFromOpening(fault) => $"{Some}, no appends; after a restart {All}",
-        ("transaction index", FileFault.Missing or FileFault.Empty) => $"{All}, and an aborted one",
-        ("transaction index", FileFault.Truncated) => $"{Some}; after a restart {All}",
+        ("journal", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",
         _ => All,
     };
 }

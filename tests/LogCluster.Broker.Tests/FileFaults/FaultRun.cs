@@ -43,6 +43,8 @@ internal sealed class FaultRun(TestCluster cluster, int count, int victim, FileK
     {
         if (StartAll() is { } early)
             return $"BEFORE THE FAULT: {early}";
+        // The journal has no file before its first record.
+        cluster.Run(async () => await new TopicClient(cluster, "u").ProduceAsync(asked: 1, "journaled"));
         if (!Strike())
             return null;
         var during = Look();
@@ -102,9 +104,9 @@ internal sealed class FaultRun(TestCluster cluster, int count, int victim, FileK
         var (damaged, others) = ("", new List<string>());
         cluster.Run(async () =>
         {
-            others.Add(await LookAsync("u", ["u"]));
-            others.Add(await LookAsync("compacted", FaultyCluster.Compacted));
-            damaged = await LookAsync("t", FaultyCluster.Acknowledged);
+            foreach (var (topic, values) in FaultyCluster.Acknowledged.Where(acknowledged => acknowledged.Topic != kind.Topic))
+                others.Add(await LookAsync(topic, values));
+            damaged = await LookAsync(kind.Topic, FaultyCluster.Acknowledged.Single(acknowledged => acknowledged.Topic == kind.Topic).Values);
             // The maintenance has its turns, and writes what it has to write.
             await cluster.Delay(TimeSpan.FromSeconds(3));
         });

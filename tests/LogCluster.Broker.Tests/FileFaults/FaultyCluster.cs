@@ -9,7 +9,7 @@ using static LogCluster.Broker.Tests.Support.Requests;
 namespace LogCluster.Broker.Tests.FileFaults;
 
 /// <summary>
-/// One node or three with the topics t, in several segments and with an aborted transaction, u, and a compacted one. Made once; each test of a fault begins
+/// One node or three with the topics t, in several segments and with an aborted transaction, u, with flush.policy=group, and a compacted one. Made once; each test of a fault begins
 /// with copies of their disks, as an orderly stop or a crash left them.
 /// </summary>
 internal sealed class FaultyCluster
@@ -37,11 +37,9 @@ internal sealed class FaultyCluster
     /// <summary>The node whose files are damaged: the only one, or one that is neither the first nor the last.</summary>
     public int Victim => (_count + 1) / 2;
 
-    /// <summary>Every record of t that was acknowledged, but for the aborted one.</summary>
-    public static IReadOnlyList<string> Acknowledged { get; } = [.. Enumerable.Range(1, Batches).Select(i => $"t{i}")];
-
-    /// <summary>What remains of the compacted topic.</summary>
-    public static IReadOnlyList<string> Compacted { get; } = ["new", "active"];
+    /// <summary>The acknowledged records of each topic, without the aborted one and those that compaction removed.</summary>
+    public static IReadOnlyList<(string Topic, string[] Values)> Acknowledged { get; } =
+        [("u", ["u"]), ("compacted", ["new", "active"]), ("t", [.. Enumerable.Range(1, Batches).Select(i => $"t{i}")])];
 
     public FaultyCluster(int count)
     {
@@ -56,13 +54,12 @@ internal sealed class FaultyCluster
         StartAll(cluster);
         cluster.Run(async () =>
         {
-            foreach (var topic in (string[])["t", "u"])
-                await CreateAsync(cluster, topic, count);
+            await CreateAsync(cluster, "t", count);
+            await CreateAsync(cluster, "u", count, ("flush.policy", "group"));
             await CreateAsync(cluster, "compacted", count, ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"));
             foreach (var (seconds, key, value) in ((int, string, string)[])[(0, "key", "old"), (10, "key", "new"), (20, "other", "active")])
                 await ProduceAsync(cluster, "compacted", Support.Batches.Keyed(Support.Batches.FirstTimestampMs + (seconds * 1_000), key, value));
             await ProduceAsync(cluster, "t", Support.Batches.Of("deleted"));
-            await ProduceAsync(cluster, "u", Support.Batches.Of("u"));
             for (var i = 1; i <= Batches / 2; i++)
                 await ProduceAsync(cluster, "t", Idempotent(i));
         });
@@ -74,6 +71,7 @@ internal sealed class FaultyCluster
         {
             for (var i = (Batches / 2) + 1; i <= Batches; i++)
                 await ProduceAsync(cluster, "t", Idempotent(i));
+            await ProduceAsync(cluster, "u", Support.Batches.Of("u"));
             await DeleteFirstAsync(cluster);
             await cluster.Delay(TimeSpan.FromSeconds(5));
         });

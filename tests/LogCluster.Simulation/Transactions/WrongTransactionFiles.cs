@@ -29,12 +29,12 @@ internal sealed class SnapshotsWithoutTransactions(IDisk disk) : DiskDecorator(d
     }
 }
 
-/// <summary>Aborted transactions are never written to the transaction index, so only memory has them.</summary>
+/// <summary>Aborted transactions are never written to the transaction index or its checksum, so only memory has them.</summary>
 internal sealed class EmptyTransactionIndexes(IDisk disk) : DiskDecorator(disk)
 {
     protected override void Write(string path, IDiskFile file, long offset, ReadOnlySpan<byte> source)
     {
-        if (!DataFiles.Has(path, ".txnindex"))
+        if (!path.Contains("txnindex", StringComparison.Ordinal))
             file.Write(offset, source);
     }
 }

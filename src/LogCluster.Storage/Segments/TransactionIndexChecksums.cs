@@ -1,0 +1,55 @@
+using LogCluster.Storage.Checkpoints;
+
+namespace LogCluster.Storage.Segments;
+
+/// <summary>
+/// The checksums of a log's transaction indexes, in <c>txnindex-checksums</c>. Kafka's format cannot show that an index is lost or changed, and aborted records
+/// would then look committed. Kafka ignores the file, so it may be outdated: that only costs the time to rebuild an index. Under the log's lock.
+/// </summary>
+internal sealed class TransactionIndexChecksums
+{
+    public const string FileName = "txnindex-checksums";
+
+    private readonly IDisk _disk;
+    private readonly string _path;
+
+    /// <summary>By base offset.</summary>
+    private Dictionary<long, long> _stored = [];
+
+    /// <param name="exists">The directory has the file. Most logs have no aborted transaction, and so no file.</param>
+    public TransactionIndexChecksums(IDisk disk, string directory, bool exists)
+    {
+        (_disk, _path) = (disk, Path.Combine(directory, FileName));
+        if (!exists || disk.TryReadHint(_path) is not { } text)
+            return;
+        foreach (var line in CheckpointText.TryParse(text, 2) ?? [])
+        {
+            if (CheckpointText.TryParseNumber(line[0], out var baseOffset) && CheckpointText.TryParseNumber(line[1], out var checksum))
+                _stored[baseOffset] = checksum;
+        }
+    }
+
+    /// <summary>True if the index is as it was, or if its checksum is not known. Throws <see cref="IOException"/> if the index cannot be read.</summary>
+    public bool Confirms(LogSegment segment)
+    {
+        var checksum = segment.Transactions.Checksum;
+        return !_stored.TryGetValue(segment.BaseOffset, out var stored) || stored == checksum;
+    }
+
+    /// <summary>Writes the file if an index has changed. The file is not flushed.</summary>
+    public void Write(LogSegment[] segments)
+    {
+        try
+        {
+            var checksums = segments.Where(segment => segment.Transactions.Exists).ToDictionary(segment => segment.BaseOffset, segment => (long)segment.Transactions.Checksum);
+            if (checksums.Count == _stored.Count && checksums.All(_stored.Contains))
+                return;
+            _disk.ReplaceText(_path, CheckpointText.Format([.. checksums.Select(entry => $"{entry.Key} {entry.Value}")]), durable: false);
+            _stored = checksums;
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            // The log works without the file, so a full disk must not fail it here.
+        }
+    }
+}
