@@ -26,14 +26,14 @@ internal sealed class JournalReplay(
 
     public JournalReport Run(LogJournal journal)
     {
-        var paths = JournalFile.PathsIn(disk, directory);
-        if (paths.Count == 0)
+        var found = JournalFile.FindAll(disk, directory);
+        if (found.Count == 0)
             return JournalReport.Empty;
         try
         {
             var nextFrame = 1L;
-            foreach (var path in paths)
-                nextFrame = Read(path, isLast: path == paths[^1]);
+            foreach (var (path, firstFrame, mark) in found)
+                nextFrame = Read(path, firstFrame, mark, isLast: path == found[^1].Path);
             foreach (var (log, pieces) in _pieces)
                 Restore(log, pieces);
             if (_incomplete.Count > 0)
@@ -48,20 +48,20 @@ internal sealed class JournalReplay(
     }
 
     /// <summary>Returns the number after that of the last frame.</summary>
-    private long Read(string path, bool isLast)
+    private long Read(string path, long firstFrame, int mark, bool isLast)
     {
         var handle = disk.Open(path, DiskOpen.Existing);
         _handles.Add(handle);
         var file = new JournalFile(path) { IsOld = true };
         _files.Add(file);
-        var reader = new JournalReader(handle, JournalFile.FirstFrameOf(path));
+        var reader = new JournalReader(handle, firstFrame, mark);
         foreach (var entry in reader.Read())
             Add(file, handle, entry);
         if (reader.IsDamaged || (reader.HasTornEnd && !isLast))
             _damaged.Add(path);
         if (reader.HasTornEnd)
             RemoveTornEnd(handle, reader.EndPosition);
-        return Math.Max(reader.NextFrame, JournalFile.FirstFrameOf(path) + 1);
+        return Math.Max(reader.NextFrame, firstFrame + 1);
     }
 
     /// <summary>The next start finds newer files behind this one, and would take the end for damage.</summary>

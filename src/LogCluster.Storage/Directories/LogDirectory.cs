@@ -54,7 +54,7 @@ public sealed partial class LogDirectory : IDisposable
         _isMarked = disk.FileExists(PathOf(CleanShutdownMarker.FileName));
         _checkpoints = new LogCheckpoints(_disk, path, () => [.. Logs, .. FutureLogs]);
         _removed = new RemovedLogs(_disk, path, options.Random);
-        Journal = new LogJournal(_disk, path, options.JournalBytesMax, _disk.Fail);
+        Journal = new LogJournal(_disk, path, options.JournalBytesMax, options.Random.Next(1, int.MaxValue), _disk.Fail);
     }
 
     /// <summary>
@@ -519,7 +519,7 @@ public sealed record LogDirectoryOptions
     /// <summary>Wall clock.</summary>
     public long NowMs { get; init; }
 
-    /// <summary>Source of the ids in the names of deleted, future and stray directories.</summary>
+    /// <summary>Source of the ids in the names of deleted, future and stray directories, and of the mark of the journal.</summary>
     public Random Random { get; init; } = new(0);
 
     /// <summary>The size at which the journal lets logs be flushed, so that it can delete files.</summary>

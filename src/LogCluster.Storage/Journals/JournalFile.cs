@@ -39,15 +39,22 @@ internal sealed class JournalFile(string path)
     }
 
     /// <param name="firstFrame">The number of the first frame in the file.</param>
-    public static string PathOf(string directory, long firstFrame) => System.IO.Path.Combine(directory, $"{Prefix}{firstFrame:D20}");
+    /// <param name="mark">The first bytes of each frame. In the name, no damage of the content can take it.</param>
+    public static string PathOf(string directory, long firstFrame, int mark) => System.IO.Path.Combine(directory, $"{Prefix}{firstFrame:D20}-{mark}");
 
-    public static long FirstFrameOf(string path) => long.Parse(System.IO.Path.GetFileName(path).AsSpan(Prefix.Length), CultureInfo.InvariantCulture);
+    /// <summary>All files in a log directory, oldest first.</summary>
+    public static List<(string Path, long FirstFrame, int Mark)> FindAll(IDisk disk, string directory)
+    {
+        var found = new List<(string, long, int)>();
+        foreach (var name in disk.ListFiles(directory).Where(name => name.StartsWith(Prefix, StringComparison.Ordinal)))
+        {
+            if (name.Split('-') is [_, var frameText, var markText] &&
+                long.TryParse(frameText, NumberStyles.None, CultureInfo.InvariantCulture, out var frame) && int.TryParse(markText, NumberStyles.None, CultureInfo.InvariantCulture, out var mark))
+            {
+                found.Add((System.IO.Path.Combine(directory, name), frame, mark));
+            }
+        }
 
-    /// <summary>The paths of all files in a log directory, oldest first.</summary>
-    public static IReadOnlyList<string> PathsIn(IDisk disk, string directory) =>
-    [
-        .. disk.ListFiles(directory)
-            .Where(name => name.StartsWith(Prefix, StringComparison.Ordinal) && long.TryParse(name.AsSpan(Prefix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out _))
-            .Select(name => System.IO.Path.Combine(directory, name)),
-    ];
+        return found;
+    }
 }

@@ -4,16 +4,17 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
-/// The entries that one flush of the journal makes durable, as they are in its file. A header has magic, number, length and a CRC-32C of everything else.
+/// The entries that one flush of the journal makes durable, as they are in its file. A header has mark, number, length and a CRC-32C of everything else.
 /// An entry says where a log ended, and has the batches that were appended there; without batches it is a truncation. Under the journal's locks.
 /// </summary>
-internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisposable
+/// <param name="mark">
+/// The first bytes of each frame in a file. It is random, because a start searches for it behind damage: with a fixed one, a client could hide a frame in a record.
+/// </param>
+internal sealed class JournalFrame(int mark, long number, int capacityBytes = 512) : IDisposable
 {
     public const int HeaderBytes = 20;
 
-    /// <summary>The first bytes of each frame: "LCJ1".</summary>
-    public static ReadOnlySpan<byte> Magic => "LCJ1"u8;
-
+    private const int NumberAt = 4;
     private const int LengthAt = 12;
     private const int CrcAt = 16;
 
@@ -35,7 +36,7 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
         if (_bytes is null)
         {
             _bytes = new WireWriter(capacityBytes);
-            _bytes.WriteRaw(Magic);
+            _bytes.WriteInt32(mark);
             _bytes.WriteInt64(number);
             _bytes.WriteInt64(0);
         }
@@ -61,9 +62,9 @@ internal sealed class JournalFrame(long number, int capacityBytes = 512) : IDisp
     private static uint Checksum(ReadOnlySpan<byte> frame) => Crc32C.Append(Crc32C.Compute(frame[..CrcAt]), frame[HeaderBytes..]);
 
     /// <summary>The number of a frame and the length of its entries; null if no frame begins here.</summary>
-    public static (long Number, int EntriesBytes)? ReadHeader(ReadOnlySpan<byte> header) =>
-        header.Length == HeaderBytes && header.StartsWith(Magic) && BinaryPrimitives.ReadInt32BigEndian(header[LengthAt..]) is > 0 and var length
-            ? (BinaryPrimitives.ReadInt64BigEndian(header[Magic.Length..]), length)
+    public static (long Number, int EntriesBytes)? ReadHeader(ReadOnlySpan<byte> header, int mark) =>
+        header.Length == HeaderBytes && BinaryPrimitives.ReadInt32BigEndian(header) == mark && BinaryPrimitives.ReadInt32BigEndian(header[LengthAt..]) is > 0 and var length
+            ? (BinaryPrimitives.ReadInt64BigEndian(header[NumberAt..]), length)
             : null;
 
     public static bool IsSound(ReadOnlySpan<byte> frame) => BinaryPrimitives.ReadUInt32BigEndian(frame[CrcAt..]) == Checksum(frame);

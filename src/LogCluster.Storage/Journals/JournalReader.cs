@@ -1,7 +1,9 @@
+using System.Buffers.Binary;
+
 namespace LogCluster.Storage.Journals;
 
 /// <summary>Reads a file of the journal after a crash. Skips damaged frames. Used once.</summary>
-internal sealed class JournalReader(IDiskFile file, long firstFrame)
+internal sealed class JournalReader(IDiskFile file, long firstFrame, int mark)
 {
     private const int WindowBytes = 1 << 16;
 
@@ -32,7 +34,7 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame)
 
             foreach (var entry in JournalFrame.ReadEntries(frame, EndPosition))
                 yield return entry;
-            NextFrame = JournalFrame.ReadHeader(frame.AsSpan(0, JournalFrame.HeaderBytes))!.Value.Number + 1;
+            NextFrame = JournalFrame.ReadHeader(frame.AsSpan(0, JournalFrame.HeaderBytes), mark)!.Value.Number + 1;
             EndPosition += frame.Length;
         }
     }
@@ -41,7 +43,7 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame)
     private byte[]? ReadFrame(long position)
     {
         Span<byte> header = stackalloc byte[JournalFrame.HeaderBytes];
-        if (file.Read(position, header) < header.Length || JournalFrame.ReadHeader(header) is not var (number, entriesBytes))
+        if (file.Read(position, header) < header.Length || JournalFrame.ReadHeader(header, mark) is not var (number, entriesBytes))
             return null;
         if (number < NextFrame || entriesBytes > _fileBytes - position - header.Length)
             return null;
@@ -52,10 +54,12 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame)
     private long? FindFrame(long position)
     {
         var window = new byte[WindowBytes];
+        Span<byte> wanted = stackalloc byte[sizeof(int)];
+        BinaryPrimitives.WriteInt32BigEndian(wanted, mark);
         while (true)
         {
             var bytes = window.AsSpan(0, file.Read(position, window));
-            if (bytes.IndexOf(JournalFrame.Magic) is >= 0 and var at)
+            if (bytes.IndexOf(wanted) is >= 0 and var at)
             {
                 if (ReadFrame(position + at) is not null)
                     return position + at;
@@ -67,8 +71,8 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame)
             }
             else
             {
-                // The magic may begin in this window and end in the next one.
-                position += bytes.Length - JournalFrame.Magic.Length;
+                // The mark may begin in this window and end in the next one.
+                position += bytes.Length - wanted.Length;
             }
         }
     }

@@ -187,6 +187,27 @@ public sealed class JournalTests
     }
 
     [Fact]
+    public void Frames_in_the_value_of_a_record_are_not_replayed_after_a_torn_write()
+    {
+        var other = new JournaledDirectory(markSeed: 1);
+        other.Append(other.Log("victim"), value: "forged");
+        other.Sync();
+        var frames = other.Disk.ReadAllBytes($"{JournaledDirectory.Root}/{other.JournalFiles[0]}");
+
+        var test = new JournaledDirectory(markSeed: 2);
+        test.Log("victim");
+        using var batch = new RecordBatchBuilder();
+        batch.Append(TestBatch.StartMs, default, frames);
+        Assert.True(test.Log().AppendAsLeader(batch.Build().ToArray(), TestLog.Epoch, AppendOrigin.Client, TestBatch.StartMs).Succeeded);
+        test.Sync();
+        test.Disk.Crash(SimulatedDiskCrash.ProcessKill);
+        using (var journal = test.Disk.Open($"{JournaledDirectory.Root}/{test.JournalFiles[0]}", DiskOpen.Existing))
+            journal.SetLength(journal.Length - 1);
+        test.Reopen();
+        Assert.Equal(0, test.Log("victim").LogEndOffset);
+    }
+
+    [Fact]
     public void A_new_topic_of_the_same_name_gets_no_records_of_the_former_one()
     {
         var test = new JournaledDirectory();

@@ -13,10 +13,11 @@ internal sealed class JournaledDirectory
     public static readonly LogConfig Config = new() { SegmentBytes = 2000, IndexIntervalBytes = 100, FileDeleteDelayMs = 10, FlushesInGroups = true };
 
     private readonly long _journalBytesMax;
+    private readonly Random _marks;
 
-    public JournaledDirectory(int diskSeed = 1, long journalBytesMax = 1 << 20)
+    public JournaledDirectory(int diskSeed = 1, long journalBytesMax = 1 << 20, int markSeed = 0)
     {
-        _journalBytesMax = journalBytesMax;
+        (_journalBytesMax, _marks) = (journalBytesMax, new Random(markSeed));
         Disk = new SimulatedDisk(diskSeed);
         Disk.CreateDirectory(Root);
         Disk.FlushDirectory("/");
@@ -30,7 +31,7 @@ internal sealed class JournaledDirectory
     public IReadOnlyList<string> JournalFiles => [.. Disk.ListFiles(Root).Where(name => name.StartsWith("journal-", StringComparison.Ordinal))];
 
     private LogDirectory Open() => LogDirectory.Open(
-        Disk, Root, new LogDirectoryOptions { ConfigOf = _ => Config, JournalBytesMax = _journalBytesMax, NowMs = TestBatch.StartMs });
+        Disk, Root, new LogDirectoryOptions { ConfigOf = _ => Config, JournalBytesMax = _journalBytesMax, NowMs = TestBatch.StartMs, Random = _marks });
 
     /// <summary>The log of a partition, ready for acknowledgements.</summary>
     public PartitionLog Log(string topic = "t")
