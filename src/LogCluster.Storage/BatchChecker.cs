@@ -13,6 +13,9 @@ internal sealed class BatchChecker(LogView view, int index, int position, long? 
     private BatchReader? _reader;
     private LeaderEpoch? _epoch;
 
+    /// <summary>The sound batch, after <see cref="MoveNext"/> has returned true.</summary>
+    public BatchReader Current => _reader!;
+
     /// <summary>The position after the last sound batch.</summary>
     public int Position { get; private set; } = position;
 

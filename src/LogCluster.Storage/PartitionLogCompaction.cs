@@ -35,12 +35,12 @@ public sealed partial class PartitionLog
     }
 
     /// <summary>Puts a compacted segment into the place of others. False when the log has changed there meanwhile.</summary>
-    /// <param name="truncations">For a compaction: false also if the log has had another number of truncations, or moves. Null if only truncations of these segments matter.</param>
+    /// <param name="truncations">For a compaction: false also if the log has had another number of truncations, moves, or is compacted no more. Null if only truncations of these segments matter.</param>
     internal bool TryReplace(IReadOnlyList<LogSegment> old, LogSegment merged, long nowMs, int? truncations = null)
     {
         lock (_sync)
         {
-            if (truncations is not null && (truncations != _unflushed.Truncations || _isMoving))
+            if (truncations is not null && (truncations != _unflushed.Truncations || _isMoving || !Config.Compacts))
                 return false;
             var segments = _view.Segments;
             var at = Array.IndexOf(segments, old[0]);

@@ -15,11 +15,13 @@ internal sealed class BatchCompactor(LatestOffsets latest, long deleteRetentionM
     {
         var header = view.Header;
         var isOver = header.DeleteHorizonMs <= nowMs;
-        var needsHorizon = header.IsControl && isObsolete && !header.HasDeleteHorizon;
+        // A retention without an end would overflow to a horizon in the past.
+        var lacksHorizon = !header.HasDeleteHorizon && deleteRetentionMs <= long.MaxValue - nowMs;
+        var needsHorizon = header.IsControl && isObsolete && lacksHorizon;
         // An empty marker would not tell the epoch of its producer.
         var dropsAll = isObsolete && (!header.IsControl || (isOver && !mustStay));
         // A tombstone whose key was not read yet has removed no older value, so its time must not begin (KAFKA-4529).
-        var mayGetHorizon = !header.IsControl && !header.HasDeleteHorizon && header.LastOffset < latest.EndOffset;
+        var mayGetHorizon = !header.IsControl && lacksHorizon && header.LastOffset < latest.EndOffset;
         var retained = 0;
         using (var records = new RecordReader(view))
         {

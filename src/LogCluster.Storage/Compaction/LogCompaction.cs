@@ -31,7 +31,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         // The marker of a transaction may be in a later segment than its records.
         var aborted = view.Segments.SelectMany(segment => segment.Transactions.Entries).ToList();
         using var latest = new LatestOffsets(new KeyHash(seeds.Item1, seeds.Item2), keysBytesMax, range.EndOffset - range.FirstDirtyOffset) { EndOffset = range.FirstDirtyOffset };
-        foreach (var bytes in ReadKeys(latest, segments, new CompactedTransactions(aborted)))
+        foreach (var bytes in ReadKeys(latest, view, segments, new CompactedTransactions(aborted)))
             yield return bytes;
         if (latest.EndOffset == range.FirstDirtyOffset)
             yield break;
@@ -40,7 +40,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         using var compactor = new BatchCompactor(latest, log.Config.DeleteRetentionMs, nowMs);
         foreach (var group in SegmentGroups.Of([.. segments.Where(segment => segment.BaseOffset < latest.EndOffset)], range.EndOffset, log.Config))
         {
-            using var merge = new SegmentMerge(log, group, Read, transactions, producers, compactor, nowMs);
+            using var merge = new SegmentMerge(log, group, segment => Read(view, segment), transactions, producers, compactor, nowMs);
             foreach (var bytes in merge.Run())
             {
                 BytesRead += bytes;
@@ -48,7 +48,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             }
 
             BytesWritten += merge.Merged.SizeBytes;
-            // The log was truncated meanwhile, lost old segments, or moves. The next run reads it again.
+            // The log was truncated meanwhile, lost old segments, moves, or is compacted no more. The next run reads it again.
             if (!log.TryReplace(group, merge.Merged, nowMs, range.Truncations))
                 yield break;
             // Otherwise the disk would need room for a second copy of the whole log.
@@ -58,19 +58,15 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         log.OnCompacted(latest.EndOffset, range.Truncations);
     }
 
-    /// <summary>The batches of a segment. A damaged one ends the run: a wrong key would remove sound records elsewhere.</summary>
-    private IEnumerable<BatchReader> Read(LogSegment segment)
+    /// <summary>The batches of a segment. A damaged one ends the run: a wrong key or offset would remove sound records elsewhere.</summary>
+    private IEnumerable<BatchReader> Read(LogView view, LogSegment segment)
     {
-        using var reader = new BatchReader(segment.File, 0, segment.SizeBytes);
-        var (position, offset) = (0, segment.BaseOffset);
-        while (reader.MoveNext() && reader.IsCrcValid)
-        {
-            (position, offset) = (reader.NextPosition, reader.Header.NextOffset);
-            yield return reader;
-        }
-
-        if (position == segment.SizeBytes)
+        using var checker = new BatchChecker(view, view.IndexOf(segment.BaseOffset), 0, segment.BaseOffset, log.LeaderEpochs);
+        while (checker.MoveNext())
+            yield return checker.Current;
+        if (!checker.IsDamaged)
             yield break;
+        var offset = checker.NextOffset!.Value;
         if (log.Contains(segment))
         {
             segment.OnDamaged();
@@ -80,14 +76,14 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         throw new InvalidDataException($"{segment.Path} is damaged at offset {offset}");
     }
 
-    private IEnumerable<int> ReadKeys(LatestOffsets latest, LogSegment[] segments, CompactedTransactions transactions)
+    private IEnumerable<int> ReadKeys(LatestOffsets latest, LogView view, LogSegment[] segments, CompactedTransactions transactions)
     {
         for (var i = 0; i < segments.Length; i++)
         {
             var nextBase = i + 1 < segments.Length ? segments[i + 1].BaseOffset : range.EndOffset;
             if (nextBase <= range.FirstDirtyOffset)
                 continue;
-            foreach (var reader in Read(segments[i]))
+            foreach (var reader in Read(view, segments[i]))
             {
                 if (!TryAddKeys(latest, reader.View, transactions))
                     yield break;

@@ -89,6 +89,43 @@ public sealed class CompactionTests
     }
 
     [Fact]
+    public void A_damaged_offset_does_not_let_an_older_value_win()
+    {
+        var (test, damaged) = (new TestLog(CompactedLog.Config), new List<long>());
+        test.Append(TestBatch.Keyed([("a", "1"), ("b", "1"), ("c", "1"), ("d", "1")]));
+        Compact(test);
+        test.Append(TestBatch.Keyed([("e", "1"), ("k", "old")]));
+        var position = (int)test.Disk.Stat(test.Log.View.FileOf(4)).LengthBytes;
+        test.Append(TestBatch.Keyed([("k", "newest")]));
+        // Offset 6 becomes 2.
+        test.Disk.CorruptByte(test.Log.View.FileOf(4), position + sizeof(long) - 1, 4);
+        Assert.Throws<InvalidDataException>(() => Compaction(test, damaged.Add).Run().Sum());
+        Assert.Equal([6], damaged);
+    }
+
+    [Fact]
+    public void A_log_that_is_compacted_no_more_keeps_its_records()
+    {
+        var test = new TestLog(CompactedLog.Config);
+        test.Append(TestBatch.Keyed([("k", "old"), ("k", "new")]));
+        var compaction = Compaction(test);
+        test.Log.Config = test.Log.Config with { Compacts = false };
+        Assert.True(compaction.Run().Sum() > 0);
+        Assert.Equal([("k", "old"), ("k", "new")], Records(test));
+    }
+
+    [Fact]
+    public void A_tombstone_stays_when_its_retention_has_no_end()
+    {
+        var test = new TestLog(CompactedLog.Config with { DeleteRetentionMs = long.MaxValue });
+        test.Append(TestBatch.Keyed([("k", "value"), ("k", null)]));
+        Compact(test);
+        test.Append(TestBatch.Keyed([("other", "value")]));
+        Compact(test);
+        Assert.Equal([("k", null), ("other", "value")], Records(test));
+    }
+
+    [Fact]
     public void A_truncation_meanwhile_does_not_cost_the_older_values()
     {
         var (test, filler) = (new TestLog(CompactedLog.Config), new string('x', 400));
