@@ -207,7 +207,7 @@ public sealed class LogDirectorySet : IDisposable
             return false;
         lock (_places)
         {
-            if (FindMove(move.Log)?.Target != move.Target || !Of(move.Log).TryMove(move, nowMs))
+            if (Find(move.Log.Partition) != move.Log || !move.IsUnderWay || !Of(move.Log).TryMove(move, nowMs))
                 return false;
         }
 

@@ -24,6 +24,9 @@ public sealed class LogMove
 
     public LogDirectory Target { get; }
 
+    /// <summary>False when the move was cancelled, even if another one to the same directory has begun since.</summary>
+    internal bool IsUnderWay => Target.FindFuture(Log.Partition) == _future;
+
     /// <summary>The offset of the next record to copy.</summary>
     public long NextOffset => _future.LogEndOffset;
 

@@ -19,9 +19,9 @@ public sealed class LogMoveTests : IDisposable
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
-    private LogDirectorySet Open()
+    private LogDirectorySet Open(IDisk? disk = null)
     {
-        var set = LogDirectorySet.Open(_disk, ["/one", "/two", "/three"], new LogDirectoryOptions { ConfigOf = _ => TestLog.Small, NowMs = 0 });
+        var set = LogDirectorySet.Open(disk ?? _disk, ["/one", "/two", "/three"], new LogDirectoryOptions { ConfigOf = _ => TestLog.Small, NowMs = 0 });
         foreach (var (index, directory) in set.All.Index().Where(entry => entry.Item.Meta is null))
             directory.Format(new MetaProperties("cluster", new NodeId(4), new Uuid((ulong)(1_000 + index))));
         return set;
@@ -74,6 +74,26 @@ public sealed class LogMoveTests : IDisposable
         Assert.Equal(expected, TestLog.ReadAll(log, 7).Select(ModelLog.Identity));
         Append(log, 1, epoch: 3);
         Assert.Empty(set.Moves);
+    }
+
+    [Fact]
+    public async Task A_move_that_is_cancelled_and_begun_again_during_its_last_flush_does_not_finish()
+    {
+        using var disk = new SlowFlushes(_disk, ".log");
+        using var set = Open(disk);
+        var log = Create(set);
+        Append(log, 5);
+        var move = Begin(set, log, 1);
+        Copy(move);
+        var finishing = Task.Run(() => set.TryFinish(move, 0));
+        Assert.True(disk.Begun.Wait(TimeSpan.FromSeconds(30)));
+        set.EndMove(log, 0);
+        var next = Begin(set, log, 1);
+        disk.Resume();
+
+        Assert.False(await finishing);
+        Assert.True(set.TryFinish(next, 0));
+        Assert.Equal(("/two", 15), (set.Of(log).Path, log.LogEndOffset));
     }
 
     [Fact]
