@@ -114,7 +114,7 @@ internal sealed partial class NodeStorage : IDisposable
     /// <summary>Applies <c>cordoned.log.dirs</c>: these directories get no new partitions.</summary>
     public void Cordon(NodeConfig config)
     {
-        var cordoned = CordonedDirectories.Of(config).Select(path => Path.GetFullPath(path, _baseDirectory)).ToList();
+        var cordoned = CordonedDirectories.Of(config).Select(path => NodeSettings.FullPathOf(path, _baseDirectory)).ToList();
         foreach (var directory in Directories.All)
             directory.IsCordoned = cordoned.Contains(directory.Path);
     }

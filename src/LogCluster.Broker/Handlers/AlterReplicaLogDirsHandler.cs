@@ -14,7 +14,7 @@ internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker) : Api
     protected override ValueTask<AlterReplicaLogDirsResponse?> HandleAsync(AlterReplicaLogDirsRequest request, RequestContext context)
     {
         var results = request.Dirs.SelectMany(directory => directory.Topics.SelectMany(topic => topic.Partitions.Distinct().Select(
-            index => (Topic: topic.Name, Index: index, Error: Move(new TopicPartition(topic.Name, index), directory.Path))))).ToList();
+            index => (Topic: topic.Name, Index: index, Error: Move(new TopicPartition(topic.Name, index), Path.TrimEndingDirectorySeparator(directory.Path)))))).ToList();
         return new(new AlterReplicaLogDirsResponse
         {
             Results = [.. results.GroupBy(result => result.Topic, StringComparer.Ordinal).Select(topic => new AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult

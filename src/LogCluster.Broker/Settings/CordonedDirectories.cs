@@ -11,7 +11,9 @@ internal static class CordonedDirectories
 
     private const string Every = "*";
 
-    private static string[] LogDirectories(NodeConfig config) => config.List(config.IsGiven("log.dirs") ? "log.dirs" : "log.dir");
+    private static IEnumerable<string> LogDirectories(NodeConfig config) => Trimmed(config.List(config.IsGiven("log.dirs") ? "log.dirs" : "log.dir"));
+
+    private static IEnumerable<string> Trimmed(string[] paths) => paths.Select(path => Path.TrimEndingDirectorySeparator(path));
 
     /// <summary>Null if a node with this configuration may have the value; otherwise one plain sentence.</summary>
     public static string? FaultOf(string? value, NodeConfig config)
@@ -21,7 +23,7 @@ internal static class CordonedDirectories
             return null;
         if (cordoned.Contains(Every, StringComparer.Ordinal))
             return $"{Key} has {Every} for all log directories, and must not name others beside it.";
-        return cordoned.Except(LogDirectories(config), StringComparer.Ordinal).FirstOrDefault() is { } unknown
+        return Trimmed(cordoned).Except(LogDirectories(config), StringComparer.Ordinal).FirstOrDefault() is { } unknown
             ? $"{Key} names {unknown}, which is not among log.dirs."
             : null;
     }
@@ -29,7 +31,7 @@ internal static class CordonedDirectories
     /// <summary>The directories as in <c>log.dirs</c>. Ignores other names: a controller accepts any value for another node.</summary>
     public static IEnumerable<string> Of(NodeConfig config)
     {
-        var named = config.List(Key);
+        var named = Trimmed(config.List(Key)).ToList();
         return LogDirectories(config).Where(directory => named.Contains(directory, StringComparer.Ordinal) || named.Contains(Every, StringComparer.Ordinal));
     }
 }

@@ -93,18 +93,21 @@ internal sealed record NodeSettings(
         return spec.Address.Host.Length > 0 ? spec : spec with { Address = spec.Address with { Host = "localhost" } };
     }
 
+    /// <summary>The one spelling of a directory by which the node compares it with others.</summary>
+    public static string FullPathOf(string directory, string baseDirectory) => Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory, baseDirectory));
+
     /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public static NodeSettings From(NodeConfig config, string baseDirectory)
     {
         var roles = config.List("process.roles");
         var (isBroker, isController) = (roles.Contains("broker", StringComparer.Ordinal), roles.Contains("controller", StringComparer.Ordinal));
-        var directories = config.List(config.IsGiven("log.dirs") ? "log.dirs" : "log.dir").Select(path => Path.GetFullPath(path, baseDirectory)).ToList();
+        var directories = config.List(config.IsGiven("log.dirs") ? "log.dirs" : "log.dir").Select(path => FullPathOf(path, baseDirectory)).ToList();
         if (directories.Count == 0)
             throw new BrokerConfigurationException("log.dirs must name at least one directory.");
         if (directories.GroupBy(path => path, StringComparer.Ordinal).FirstOrDefault(group => group.Skip(1).Any()) is { } twice)
             throw new BrokerConfigurationException($"log.dirs names {twice.Key} more than once.");
         if (config.Text("metadata.log.dir") is { Length: > 0 } metadata)
-            MoveToFront(directories, Path.GetFullPath(metadata, baseDirectory));
+            MoveToFront(directories, FullPathOf(metadata, baseDirectory));
         var quorum = QuorumSettings.From(config);
         var all = Parse(config, "listeners");
         var controllerListeners = all.Where(spec => quorum.ListenerNames.Contains(spec.Name, StringComparer.Ordinal)).ToList();

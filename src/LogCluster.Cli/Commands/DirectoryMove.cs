@@ -48,6 +48,6 @@ internal static class DirectoryMove
 
     private static (NodeId Broker, string Path) Parse(string place) =>
         place.Split(':', 2) is [var id, { Length: > 0 } path] && int.TryParse(id, NumberStyles.None, CultureInfo.InvariantCulture, out var broker)
-            ? (new NodeId(broker), path)
+            ? (new NodeId(broker), Path.TrimEndingDirectorySeparator(path))
             : throw new WrongCommandLineException($"--log-dir {place}: use a broker id and a directory, such as 2:/disk2/logcluster.");
 }

@@ -9,7 +9,8 @@ namespace LogCluster.Broker.Tests.Replication;
 /// <summary>Replicas that move between the log directories of their broker (KIP-113, KIP-858), and directories that get no new partitions (KIP-1066).</summary>
 public sealed class DirectoryMovesTests
 {
-    private static readonly (string Key, string Value)[] TwoDirectories = [("log.dirs", "/a,/b"), ("broker.heartbeat.interval.ms", "500"), ("broker.session.timeout.ms", "3000")];
+    /// <summary>A slash at the end must make no difference.</summary>
+    private static readonly (string Key, string Value)[] TwoDirectories = [("log.dirs", "/a/,/b"), ("broker.heartbeat.interval.ms", "500"), ("broker.session.timeout.ms", "3000")];
 
     private static AlterReplicaLogDirsRequest MoveTo(string path, string topic = "t", params int[] partitions) =>
         new() { Dirs = [new() { Path = path, Topics = [new() { Name = topic, Partitions = [.. partitions] }] }] };
