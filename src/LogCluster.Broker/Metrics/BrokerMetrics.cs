@@ -118,6 +118,11 @@ internal static class PartitionMetrics
         meter.CreateObservableGauge(
             "logcluster.partitions.failed", () => partitions.Unordered.Count(partition => partition.Log.IsFailed), null, "Partitions whose log accepts no more records.");
         meter.CreateObservableGauge(
+            "logcluster.partitions.truncated",
+            () => partitions.Unordered.Count(partition => partition.Log.RecoveryReport.DamagedFiles.Count > 0),
+            null,
+            "Partitions whose log the last start truncated before damage. The records behind it are in files named *.damaged, and in other replicas if there are any.");
+        meter.CreateObservableGauge(
             "logcluster.log.damaged.offset", () => Damage(partitions), null, "The first damaged offset of a log, until it is repaired. At most 100 logs have a series.");
         meter.CreateObservableGauge("logcluster.log.size", () => Sizes(partitions, topics), "By", "Bytes of the segments of a topic's logs.");
     }

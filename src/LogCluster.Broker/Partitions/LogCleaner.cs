@@ -152,6 +152,7 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
         {
             lock (_lock)
                 _busy.Remove(partition);
+            partition.SignalChange();
             Wake();
         }
     }
@@ -169,6 +170,8 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
             bytes += step;
             if (bytes < StepBytes)
                 continue;
+            // Maintenance deletes the files of the segments that were replaced, and an idle partition has no other reason for it.
+            partition.SignalChange();
             await ThrottleAsync(bytes, stepStartedAt);
             (bytes, stepStartedAt) = (0, runtime.Time.GetTimestamp());
         }

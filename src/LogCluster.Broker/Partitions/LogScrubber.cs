@@ -17,6 +17,9 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
     /// <summary>How soon a change of the settings has an effect.</summary>
     private static readonly TimeSpan SettingsInterval = TimeSpan.FromSeconds(30);
 
+    /// <summary>A shorter delay would return at once, and the loop would keep its thread.</summary>
+    private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(1);
+
     private readonly CancellationTokenSource _stop = new();
     private Task _running = Task.CompletedTask;
 
@@ -49,7 +52,7 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
                 foreach (var partition in all.Skip(first).Concat(all.Take(first)))
                     await ScrubAsync(partition);
                 do
-                    await Task.Delay(Min(live.Current.Milliseconds("logcluster.scrub.interval.ms"), SettingsInterval), runtime.Time, _stop.Token);
+                    await Task.Delay(Limited(live.Current.Milliseconds("logcluster.scrub.interval.ms")), runtime.Time, _stop.Token);
                 while (runtime.Time.GetElapsedTime(startedAt) < live.Current.Milliseconds("logcluster.scrub.interval.ms"));
             }
         }
@@ -59,7 +62,7 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
         }
     }
 
-    private static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
+    private static TimeSpan Limited(TimeSpan pause) => TimeSpan.FromTicks(Math.Clamp(pause.Ticks, PauseMin.Ticks, SettingsInterval.Ticks));
 
     private async Task ScrubAsync(Partition partition)
     {
@@ -74,13 +77,27 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
                 _unpausedBytes += bytes;
                 if (_unpausedBytes < StepBytes)
                     continue;
-                await Task.Delay(TimeSpan.FromSeconds((double)_unpausedBytes / Math.Max(1, BytesPerSecond)), runtime.Time, _stop.Token);
-                _unpausedBytes = 0;
+                await PauseAsync();
+                // A stopped scrubber must not keep the segment from being deleted.
+                if (BytesPerSecond == 0)
+                    return;
             }
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
             // The log was deleted, or too many files are open. The next round reads it again.
         }
+    }
+
+    /// <summary>Waits until the bytes since the last pause fit the rate, which may change meanwhile.</summary>
+    private async Task PauseAsync()
+    {
+        var startedAt = runtime.Time.GetTimestamp();
+        do
+            await Task.Delay(Limited(Left()), runtime.Time, _stop.Token);
+        while (Left() >= PauseMin);
+        _unpausedBytes = 0;
+
+        TimeSpan Left() => BytesPerSecond is > 0 and var rate ? TimeSpan.FromSeconds((double)_unpausedBytes / rate) - runtime.Time.GetElapsedTime(startedAt) : TimeSpan.Zero;
     }
 }

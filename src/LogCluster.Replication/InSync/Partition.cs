@@ -116,7 +116,8 @@ public sealed class Partition
     /// <summary>Re-arms <see cref="ReplicationContext.Changed"/>, which is called once for any number of changes.</summary>
     public void Acknowledge() => Volatile.Write(ref _isChangeSignalled, 0);
 
-    private void SignalChange()
+    /// <summary>The log needs maintenance. Appends and other changes through this partition call it themselves. From any thread.</summary>
+    public void SignalChange()
     {
         if (Volatile.Read(ref _isChangeSignalled) == 0 && Interlocked.Exchange(ref _isChangeSignalled, 1) == 0)
             _context.Changed?.Invoke(this);

@@ -43,6 +43,20 @@ public sealed class CompactionTests
     }
 
     [Fact]
+    public void The_replaced_segments_of_an_idle_partition_are_deleted()
+    {
+        using var broker = new TestBroker(("log.dirs", "/data"), ("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "30000"), ("log.segment.delete.delay.ms", "100"));
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t", 1, Compacted);
+            await ProduceAsync(broker, connection, "t");
+            await broker.Delay(TimeSpan.FromSeconds(25));
+            Assert.Equal(["a8", "b9"], await ReadAllAsync(connection, "t"));
+            Assert.DoesNotContain(broker.Machine.Disk.ListFiles("/data/t-0"), name => name.EndsWith(".deleted", StringComparison.Ordinal));
+        });
+    }
+
+    [Fact]
     public void A_log_waits_until_it_reaches_the_dirty_ratio()
     {
         using var broker = new TestBroker(("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "1000"));

@@ -87,6 +87,45 @@ public sealed class DamagedSegmentTests
     }
 
     [Fact]
+    public void A_metric_counts_the_logs_that_a_start_truncated_before_damage()
+    {
+        using var meters = new NodeMeters();
+        using var broker = new TestBroker(meters, ("log.dirs", "/data"));
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t");
+            await FillAsync(connection);
+        });
+        broker.Kill();
+        broker.Machine.Disk.CorruptByte(First, 65);
+        broker.Start();
+        Assert.Equal(1, meters.Read("logcluster.partitions.truncated"));
+    }
+
+    [Fact]
+    public void The_scrubber_goes_on_after_it_was_stopped_within_a_round()
+    {
+        const string Rate = "logcluster.scrub.bytes.per.second";
+        const string Fifth = "/data/t-0/00000000000000000004.log";
+        using var broker = new TestBroker(("log.dirs", "/data"), ("log.initial.task.delay.ms", "10000"), ("logcluster.scrub.interval.ms", "1000"), (Rate, "100000"));
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t", 1, ("segment.ms", "1000"));
+            await FillAsync(connection, valueBytes: 900_000);
+            broker.Machine.Disk.CorruptByte(Fifth, broker.Machine.Disk.Stat(Fifth).LengthBytes - 1);
+            await broker.Delay(TimeSpan.FromSeconds(15));
+            foreach (var (rate, found) in ((string, int)[])[("0", 0), ("10000000", 1)])
+            {
+                var request = new IncrementalAlterConfigsRequest { Resources = [new() { ResourceType = 4, ResourceName = "", Configs = [new() { Name = Rate, Value = rate }] }] };
+                Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, version: 1)).Responses[0].ErrorCode);
+                await broker.Delay(TimeSpan.FromMinutes(1));
+                Assert.Equal(found, broker.Log.Count(entry => entry.EventId == EventIds.OnlyReplicaDamaged));
+            }
+        });
+        broker.Failures.Clear();
+    }
+
+    [Fact]
     public void A_leader_whose_follower_is_away_gets_its_records_back_from_it_later()
     {
         using var cluster = TestCluster.Combined(
