@@ -24,6 +24,9 @@ internal sealed class EventLoop : SynchronizationContext
     /// <summary>A thread polls after so many callbacks, even if more are queued.</summary>
     private const int CallbacksPerPollMax = 128;
 
+    /// <summary>A callback that takes longer is slow. To validate a megabyte of gzip takes less.</summary>
+    private const int CallbackMsMax = 20;
+
     /// <summary>One for each processor, and the rest for calls that block.</summary>
     private static readonly int ThreadsMax = Environment.ProcessorCount + 64;
 
@@ -32,7 +35,11 @@ internal sealed class EventLoop : SynchronizationContext
     [ThreadStatic]
     private static bool _isLoopThread;
 
+    [ThreadStatic]
+    private static long _callbackStartedMs;
+
     private readonly ConcurrentQueue<(SendOrPostCallback Callback, object? State)> _queue = new();
+    private readonly ConcurrentQueue<TaskCompletionSource> _slowTurns = new();
     private readonly Sleepers _spareThreads = new();
     private readonly Sleepers _supervisor = new();
     private readonly ThreadStates _threads = new();
@@ -52,6 +59,23 @@ internal sealed class EventLoop : SynchronizationContext
     public static EventLoop Shared { get; } = new();
 
     public SocketPoller Poller { get; } = new();
+
+    /// <summary>True on a thread of the loop whose current callback has run for long.</summary>
+    public static bool IsCallbackSlow => _isLoopThread && Environment.TickCount64 - _callbackStartedMs > CallbackMsMax;
+
+    private bool HasWork => !_queue.IsEmpty || !_slowTurns.IsEmpty;
+
+    /// <summary>
+    /// Completes when slow work may go on. Only one such turn comes between two polls, so that controllers and heartbeats do not wait for all of them.
+    /// </summary>
+    public Task WaitForSlowTurnAsync()
+    {
+        if (!_isLoopThread)
+            return Task.CompletedTask;
+        var turn = new TaskCompletionSource();
+        _slowTurns.Enqueue(turn);
+        return turn.Task;
+    }
 
     /// <summary>Starts <paramref name="work"/> on the loop, where it also continues after each of its waits.</summary>
     public Task RunAsync(Func<Task> work)
@@ -84,7 +108,7 @@ internal sealed class EventLoop : SynchronizationContext
         _threads.AddCurrent();
         do
         {
-            while (TryPoll() || !_queue.IsEmpty)
+            while (TryPoll() || HasWork)
                 RunCallbacks();
             Interlocked.Decrement(ref _activeThreads);
         }
@@ -96,17 +120,24 @@ internal sealed class EventLoop : SynchronizationContext
     {
         for (var i = 0; i < CallbacksPerPollMax && _queue.TryDequeue(out var next); i++)
         {
-            _hasStartedCallback = true;
+            OnCallbackStarting();
             next.Callback(next.State);
         }
+
+        if (!_slowTurns.TryDequeue(out var turn))
+            return;
+        OnCallbackStarting();
+        turn.SetResult();
     }
+
+    private void OnCallbackStarting() => (_hasStartedCallback, _callbackStartedMs) = (true, Environment.TickCount64);
 
     /// <summary>False while another thread polls.</summary>
     private bool TryPoll()
     {
         if (Interlocked.Exchange(ref _isPolling, true))
             return false;
-        Poller.Poll(mayWait: _queue.IsEmpty);
+        Poller.Poll(mayWait: !HasWork);
         Interlocked.Exchange(ref _isPolling, false);
         if (_isSupervisorAsleep)
             _supervisor.TryWakeOne();
@@ -118,7 +149,7 @@ internal sealed class EventLoop : SynchronizationContext
         for (var (idleChecks, stuckChecks, wasBehind) = (0, 0, false); ; Thread.Sleep(wasBehind || Volatile.Read(ref _activeThreads) > 1 ? AlertIntervalMs : CalmIntervalMs))
         {
             var hasStartedCallback = Interlocked.Exchange(ref _hasStartedCallback, false);
-            var isBehind = !_isPolling || !_queue.IsEmpty;
+            var isBehind = !_isPolling || HasWork;
             stuckChecks = isBehind && !hasStartedCallback ? stuckChecks + 1 : 0;
             if (isBehind && wasBehind)
                 WakeOrAddThread(stuckChecks);

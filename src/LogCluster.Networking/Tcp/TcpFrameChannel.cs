@@ -14,6 +14,11 @@ internal sealed class TcpFrameChannel : IFrameChannel
     /// <summary>The growth of a full buffer. Copying then costs a sixteenth of the frame, and a client holds at most sixteen times what it sent.</summary>
     private const int GrowthFactor = 16;
 
+    /// <summary>
+    /// A first frame up to this size needs no budget. With it another broker moves its connection to the budget of brokers, also while clients have used up theirs.
+    /// </summary>
+    private const int FirstFrameBytesFree = 16 * 1024;
+
     private readonly PolledSocket _socket;
     private readonly TcpNetworkOptions _options;
     private readonly ReadAhead _receiver;
@@ -24,6 +29,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private volatile int _heldBytes;
     private volatile int _receivedBytes;
     private volatile bool _isWaitingForMemory;
+    private bool _hasReceived;
 
     public TcpFrameChannel(PolledSocket socket, TcpNetworkOptions options)
     {
@@ -47,8 +53,12 @@ internal sealed class TcpFrameChannel : IFrameChannel
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<PooledBuffer?> ReceiveAsync()
     {
+        // The caller has just handled the last frame, in the same callback.
+        var wasSlow = EventLoop.IsCallbackSlow;
         if (_receiver.IsEmpty)
             await _socket.Readable.WaitAsync();
+        if (wasSlow)
+            await EventLoop.Shared.WaitForSlowTurnAsync();
         // A closed connection must not go on with frames that were read ahead.
         if (_closing.IsCancellationRequested)
             throw ClosedHere();
@@ -92,7 +102,8 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     private async ValueTask<PooledBuffer> RentAsync(int size, int heldBytes)
     {
-        var budget = _receiveBudget;
+        var budget = _hasReceived || size > FirstFrameBytesFree ? _receiveBudget : null;
+        _hasReceived = true;
         if (budget is not null)
             await AcquireMemoryAsync(budget, size, heldBytes);
         try

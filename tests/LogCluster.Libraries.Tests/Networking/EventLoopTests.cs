@@ -81,6 +81,33 @@ public sealed class EventLoopTests
     }
 
     [Fact]
+    public async Task Connections_with_slow_requests_let_others_go_first()
+    {
+        const int Clients = 30;
+        var slowCount = 0;
+        await using var server = new TestServer();
+        server.Handler = bytes =>
+        {
+            for (var endMs = Environment.TickCount64 + 40; bytes[0] == 0 && Environment.TickCount64 < endMs;)
+                Thread.SpinWait(100);
+            Interlocked.Add(ref slowCount, bytes[0] == 0 ? 1 : 0);
+            return Task.FromResult<WireWriter?>(TestServer.FrameOf(bytes));
+        };
+        using var other = await server.ConnectSocketAsync();
+        var slow = await Task.WhenAll(Enumerable.Range(0, Clients).Select(_ => server.ConnectSocketAsync()));
+        foreach (var client in slow)
+            await client.SendAsync(Enumerable.Repeat<byte[]>([0, 0, 0, 1, 0], 20).SelectMany(frame => frame).ToArray());
+        await TestServer.UntilAsync(() => Volatile.Read(ref slowCount) >= 2 * Clients);
+
+        var before = Volatile.Read(ref slowCount);
+        await other.SendAsync(new byte[] { 0, 0, 0, 1, 1 });
+        await other.ReceiveAsync(new byte[5]).WaitAsync(Patience);
+        // In the order of their arrival, each slow client would have had a turn.
+        Assert.InRange(Volatile.Read(ref slowCount) - before, 0, Environment.ProcessorCount + (Clients / 2));
+        Array.ForEach(slow, client => client.Dispose());
+    }
+
+    [Fact]
     public Task A_failure_reaches_the_caller_and_not_the_loop() =>
         Assert.ThrowsAsync<InvalidOperationException>(() => _network.RunOnLoopAsync(() => throw new InvalidOperationException()));
 

@@ -11,6 +11,9 @@ public sealed class RudeClientTests
 {
     private const int LargeFrameBytes = 100 * 1024 * 1024;
 
+    /// <summary>A smaller first frame would pass without a budget.</summary>
+    private const int PoliteFrameBytes = 20_000;
+
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
     private static async Task BeginFrameAsync(Socket socket, int size, int sentBytes = 0)
@@ -23,9 +26,9 @@ public sealed class RudeClientTests
     private static async Task AssertServesAsync(TestServer server)
     {
         using var polite = await server.ConnectAsync();
-        await polite.SendAsync(TestServer.FrameOf(new byte[1_000]));
+        await polite.SendAsync(TestServer.FrameOf(new byte[PoliteFrameBytes]));
         using var answer = await polite.ReceiveAsync().AsTask().WaitAsync(Patience);
-        Assert.Equal(1_000, answer!.Length);
+        Assert.Equal(PoliteFrameBytes, answer!.Length);
     }
 
     [Fact]
@@ -86,9 +89,9 @@ public sealed class RudeClientTests
         await BeginFrameAsync(first, LargeFrameBytes, sentBytes: 131_072);
         await TestServer.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000);
         using var polite = await server.ConnectAsync();
-        await polite.SendAsync(TestServer.FrameOf(new byte[1_000]));
+        await polite.SendAsync(TestServer.FrameOf(new byte[PoliteFrameBytes]));
         using var answer = await polite.ReceiveAsync().AsTask().WaitAsync(Patience);
-        Assert.Equal(1_000, answer!.Length);
+        Assert.Equal(PoliteFrameBytes, answer!.Length);
         Assert.Contains("stuck the longest", Assert.Single(server.LogLines), StringComparison.Ordinal);
     }
 
@@ -98,7 +101,7 @@ public sealed class RudeClientTests
         const int responseBytes = 8 * 1024 * 1024;
         var limits = new ConnectionLimits { ResponseBudget = new MemoryBudget("test", 3 * responseBytes), StallMaxWhenShort = TimeSpan.FromMilliseconds(500) };
         await using var server = new TestServer(limits);
-        server.Handler = bytes => Task.FromResult<WireWriter?>(TestServer.FrameOf(new byte[bytes.Length == 1_000 ? 1_000 : responseBytes]));
+        server.Handler = bytes => Task.FromResult<WireWriter?>(TestServer.FrameOf(new byte[bytes.Length == PoliteFrameBytes ? PoliteFrameBytes : responseBytes]));
         var sockets = new List<Socket>();
         for (var i = 0; i < 10; i++)
         {

@@ -204,15 +204,15 @@ public sealed class TcpFramesTests
     [Fact]
     public async Task A_frame_waits_for_the_receive_budget()
     {
-        var budget = new MemoryBudget("test", 1_000);
+        var budget = new MemoryBudget("test", 100_000);
         var network = new TcpNetwork(new TcpNetworkOptions { ReceiveBudget = budget });
         using var listener = network.Listen(new PeerAddress("127.0.0.1", 0));
         using var sender = await new TcpNetwork(new()).ConnectAsync(listener.Address, CancellationToken.None);
         using var receiver = await listener.AcceptAsync();
-        await sender.SendAsync(TestServer.FrameOf(Bytes(700)));
-        await sender.SendAsync(TestServer.FrameOf(Bytes(600)));
+        await sender.SendAsync(TestServer.FrameOf(Bytes(70_000)));
         var first = await receiver!.ReceiveAsync();
-        Assert.Equal(700, budget.UsedBytes);
+        await sender.SendAsync(TestServer.FrameOf(Bytes(60_000)));
+        Assert.Equal(70_000, budget.UsedBytes);
         var second = receiver.ReceiveAsync().AsTask();
         await Task.Delay(50);
         Assert.False(second.IsCompleted);
@@ -220,7 +220,7 @@ public sealed class TcpFramesTests
         (await second)!.Dispose();
         Assert.Equal(0, budget.UsedBytes);
         // It exceeds the whole budget, but no other frame holds memory.
-        await sender.SendAsync(TestServer.FrameOf(Bytes(5_000)));
+        await sender.SendAsync(TestServer.FrameOf(Bytes(110_000)));
         (await receiver.ReceiveAsync())!.Dispose();
         Assert.Equal(0, budget.UsedBytes);
     }
@@ -228,12 +228,12 @@ public sealed class TcpFramesTests
     [Fact]
     public async Task An_incomplete_frame_releases_its_budget()
     {
-        var budget = new MemoryBudget("test", 1_000);
+        var budget = new MemoryBudget("test", 100_000);
         await using var server = new TestServer(new ConnectionLimits { RequestBudget = budget });
         using (var socket = await server.ConnectSocketAsync())
         {
-            await socket.SendAsync(Size(900));
-            await TestServer.UntilAsync(() => budget.UsedBytes == 900);
+            await socket.SendAsync(Size(90_000));
+            await TestServer.UntilAsync(() => budget.UsedBytes == 90_000);
         }
 
         await TestServer.UntilAsync(() => budget.UsedBytes == 0);
