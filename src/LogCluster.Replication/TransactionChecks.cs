@@ -69,13 +69,12 @@ public sealed class TransactionChecks(PartitionLog log)
     /// </summary>
     public ErrorCode Check(TransactionMarker marker)
     {
-        if (log.FindProducer(marker.ProducerId) is not { } known)
-            return ErrorCode.None;
-        if (marker.ProducerEpoch < known.Epoch)
+        var known = log.FindProducer(marker.ProducerId);
+        if (marker.ProducerEpoch < (known?.Epoch ?? -1))
             return ErrorCode.InvalidProducerEpoch;
-        if (marker.End.CoordinatorEpoch < known.CoordinatorEpoch)
+        if (marker.End.CoordinatorEpoch < (known?.CoordinatorEpoch ?? -1))
             return ErrorCode.TransactionCoordinatorFenced;
-        if (!marker.HasOwnEpoch || marker.ProducerEpoch > known.Epoch)
+        if (known is null || !marker.HasOwnEpoch || marker.ProducerEpoch > known.Epoch)
             return ErrorCode.None;
         return known.TransactionFirstOffset is null ? ErrorCode.DuplicateSequenceNumber : ErrorCode.InvalidProducerEpoch;
     }

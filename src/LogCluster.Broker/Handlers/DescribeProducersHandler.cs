@@ -12,13 +12,15 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
     protected override ValueTask<DescribeProducersResponse?> HandleAsync(DescribeProducersRequest request, RequestContext context)
     {
         var response = new DescribeProducersResponse();
+        // Each partition once: a small request could otherwise ask for gigabytes.
+        var described = new HashSet<(string Topic, int Index)>();
         foreach (var topic in request.Topics)
         {
             var fault = FaultOf(topic.Name);
             response.Topics.Add(new()
             {
                 Name = topic.Name,
-                Partitions = [.. topic.PartitionIndexes.Select(index => fault is null ? Describe(topic.Name, index) : Reject(index, fault))],
+                Partitions = [.. topic.PartitionIndexes.Where(index => described.Add((topic.Name, index))).Select(index => fault is null ? Describe(topic.Name, index) : Reject(index, fault))],
             });
         }
 

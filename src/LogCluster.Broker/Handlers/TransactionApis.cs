@@ -1,6 +1,5 @@
 using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Requests;
-using LogCluster.Broker.Transactions;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
@@ -18,7 +17,7 @@ internal static class TransactionApis
         new AddPartitionsToTxnHandler(node),
         new AddOffsetsToTxnHandler(node),
         new EndTxnHandler(node.Transactions),
-        new WriteTxnMarkersHandler(node.Markers),
+        new WriteTxnMarkersHandler(node),
         new DescribeTransactionsHandler(node.Transactions),
         new ListTransactionsHandler(node.Transactions),
     ];
@@ -53,6 +52,8 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker) : ApiH
             };
         }
 
+        // The batches that wait for this request may hold all the memory of clients, on both brokers.
+        context.Connection.UseBudget(broker.ReplicationBudget);
         // Side by side, because one transaction may have to wait.
         var running = request.Transactions.Select(asked => (Asked: asked, Confirmed: RunAsync(asked.Topics, ofBroker: true, partitions => HandleAsync(asked, partitions)))).ToList();
         var response = new AddPartitionsToTxnResponse();
@@ -97,7 +98,8 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker) : ApiH
 
         ErrorCode Check(TopicPartition partition)
         {
-            if (!ofBroker && TopicImage.IsNameOfInternal(partition.Topic))
+            // Brokers add the partitions of groups. No transaction could ever end in one of a transaction coordinator.
+            if (ofBroker ? partition.Topic == CoordinatorTopicKind.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
                 return ErrorCode.TopicAuthorizationFailed;
             return image.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true ? ErrorCode.OperationNotAttempted : ErrorCode.UnknownTopicOrPartition;
         }
@@ -157,7 +159,7 @@ internal sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHa
 /// WriteTxnMarkers 1-2: coordinators end transactions in the partitions that this node leads. From version 2 on the request says whether each transaction has an epoch of
 /// its own (KIP-1228).
 /// </summary>
-internal sealed class WriteTxnMarkersHandler(MarkerWriter writer) : ApiHandler<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
+internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHandler<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
 {
     private const sbyte OwnEpochVersion = 2;
 
@@ -166,12 +168,13 @@ internal sealed class WriteTxnMarkersHandler(MarkerWriter writer) : ApiHandler<W
 
     protected override async ValueTask<WriteTxnMarkersResponse?> HandleAsync(WriteTxnMarkersRequest request, RequestContext context)
     {
+        context.Connection.UseBudget(broker.ReplicationBudget);
         var writing = request.Markers.ConvertAll(asked =>
         {
             var end = new EndTransactionMarker(asked.TransactionResult, asked.CoordinatorEpoch);
             var marker = new TransactionMarker(asked.ProducerId, asked.ProducerEpoch, end, HasOwnEpoch: asked.TransactionVersion >= OwnEpochVersion);
             return (asked.ProducerId, Topics: asked.Topics.ConvertAll(topic =>
-                (topic.Name, Partitions: topic.PartitionIndexes.ConvertAll(index => (Index: index, Error: writer.WriteAsync(marker, new TopicPartition(topic.Name, index)))))));
+                (topic.Name, Partitions: topic.PartitionIndexes.ConvertAll(index => (Index: index, Error: broker.Markers.WriteAsync(marker, new TopicPartition(topic.Name, index)))))));
         });
         var response = new WriteTxnMarkersResponse();
         foreach (var (producerId, topics) in writing)

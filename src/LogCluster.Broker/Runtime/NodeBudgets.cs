@@ -9,7 +9,7 @@ namespace LogCluster.Broker.Runtime;
 /// do not stop the others. Sizes that the configuration leaves open follow the memory of the process.
 /// </summary>
 /// <param name="FromLeaders">For the records that this node fetches.</param>
-/// <param name="ToFollowers">For those that others fetch here. Together with the former, two nodes could each wait until the other one reads.</param>
+/// <param name="ToFollowers">For those that others fetch here, and for their requests about transactions. Together with the former, two nodes could each wait until the other one reads.</param>
 internal sealed record NodeBudgets(
     MemoryBudget ClientRequests, MemoryBudget ClientResponses, MemoryBudget ControllerRequests, MemoryBudget ControllerResponses, MemoryBudget FromLeaders, MemoryBudget ToFollowers)
 {

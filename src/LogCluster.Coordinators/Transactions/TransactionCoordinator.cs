@@ -140,6 +140,8 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
             response.TransactionStates.AddRange(states);
         }
 
+        if (!filter.TryApplyPattern(response.TransactionStates, time))
+            return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
         response.TransactionStates.Sort((left, right) => string.CompareOrdinal(left.TransactionalId, right.TransactionalId));
         return response;
     }

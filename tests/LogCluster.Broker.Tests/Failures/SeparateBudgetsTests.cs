@@ -16,7 +16,7 @@ public sealed class SeparateBudgetsTests
     private const int GreedyClients = 12;
 
     [Fact]
-    public async Task Controllers_and_followers_are_served_while_clients_use_up_their_memory()
+    public async Task Controllers_and_other_brokers_are_served_while_clients_use_up_their_memory()
     {
         await using var cluster = await ThreadedCluster.StartAsync(1, ("queued.max.request.bytes", "1000000"));
         using var follower = await cluster.ConnectAsync(1);
@@ -29,6 +29,14 @@ public sealed class SeparateBudgetsTests
 
         await FetchAsync(follower);
         var heartbeat = await broker.CallAsync(new BrokerHeartbeatRequest { BrokerId = 1 }, version: 1);
+        using var leader = await cluster.ConnectAsync(1);
+        using var coordinator = await cluster.ConnectAsync(1);
+        // Only the first request of a connection passes without a budget.
+        for (var i = 0; i < 2; i++)
+        {
+            await leader.CallAsync(new AddPartitionsToTxnRequest(), version: 4);
+            await coordinator.CallAsync(new WriteTxnMarkersRequest(), version: 1);
+        }
 
         Assert.Equal(ErrorCode.StaleBrokerEpoch, heartbeat.ErrorCode);
         Assert.False(waiting.IsCompleted);
@@ -67,6 +75,7 @@ public sealed class SeparateBudgetsTests
     private static async Task DescribeAsync(ThreadedCluster cluster)
     {
         using var client = await cluster.ConnectAsync(1);
+        await client.CallAsync(new ApiVersionsRequest(), version: 0);
         await client.CallAsync(new ListGroupsRequest(), version: 5);
     }
 }

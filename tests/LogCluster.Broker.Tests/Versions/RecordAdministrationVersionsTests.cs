@@ -79,7 +79,7 @@ public sealed class RecordAdministrationVersionsTests
 
     [Theory]
     [ReleasedVersions(ApiKey.DescribeProducers)]
-    public void The_producers_of_a_partition_are_described(short version)
+    public void The_producers_of_each_partition_are_described_once(short version)
     {
         using var broker = new TestBroker();
         broker.Run(async connection =>
@@ -88,7 +88,7 @@ public sealed class RecordAdministrationVersionsTests
             await connection.ProduceAsync("t", Batches.Idempotent(4_000, 2, 0, "a", "b"));
             var request = new DescribeProducersRequest
             {
-                Topics = [new() { Name = "t", PartitionIndexes = [0, 9] }, new() { Name = "none", PartitionIndexes = [0] }, new() { Name = Long, PartitionIndexes = [0] }],
+                Topics = [new() { Name = "t", PartitionIndexes = [0, 9, 0] }, new() { Name = "none", PartitionIndexes = [0] }, new() { Name = Long, PartitionIndexes = [0] }],
             };
             var answer = await connection.CallAsync(request, version);
             Assert.Equal(

@@ -77,8 +77,7 @@ public sealed class TransactionVersionsTests
             Assert.Equal("Ongoing", await connection.StateAsync("tx"));
             Assert.Equal([ErrorCode.OperationNotAttempted, ErrorCode.UnknownTopicOrPartition], await AddAsync(producer, "t", 0, 7));
             Assert.Equal([ErrorCode.UnknownTopicOrPartition], await AddAsync(producer, "none", 0));
-            // Only coordinators add their own topics.
-            Assert.Equal([version < 4 ? ErrorCode.TopicAuthorizationFailed : ErrorCode.None], await AddAsync(producer, "__transaction_state", 0));
+            Assert.Equal([ErrorCode.TopicAuthorizationFailed], await AddAsync(producer, "__transaction_state", 0));
             Assert.Equal([Fenced(version, 2)], await AddAsync(producer with { ProducerEpoch = 9 }, "t", 0));
             Assert.Equal([ErrorCode.InvalidProducerIdMapping], await AddAsync(producer with { TransactionalId = "other" }, "t", 0));
             if (version < 4)
@@ -148,6 +147,41 @@ public sealed class TransactionVersionsTests
             var ended = await connection.CallAsync(End(producer), EndVersion);
             Assert.Equal(ErrorCode.InvalidProducerEpoch, await SendAsync(producer, sequence: 2));
             Assert.Equal(1, ended.ProducerEpoch);
+        });
+    }
+
+    [Fact]
+    public void A_producer_that_keeps_its_epoch_goes_on_with_its_sequence()
+    {
+        using var broker = Start();
+        broker.Run(async connection =>
+        {
+            var id = await connection.CreateTopicAsync("t");
+            var producer = await connection.InitAsync("tx");
+            for (var sequence = 0; sequence < 2; sequence++)
+            {
+                await connection.CallAsync(Add(producer, AddVersion, "t", 0), AddVersion);
+                Assert.Equal(ErrorCode.None, (await connection.CallAsync(Produce(12, producer, "t", id, "a", sequence), version: 12)).Only().ErrorCode);
+                Assert.Equal(ErrorCode.None, (await connection.CallAsync(End(producer), version: 2)).ErrorCode);
+            }
+        });
+    }
+
+    [Theory]
+    [InlineData(-2, 0, ErrorCode.InvalidProducerEpoch)]
+    [InlineData(0, -2, ErrorCode.TransactionCoordinatorFenced)]
+    public void A_marker_with_an_impossible_epoch_does_not_disturb_the_coordinator_of_groups(short producerEpoch, int coordinatorEpoch, ErrorCode error)
+    {
+        using var broker = new TestBroker(("offsets.topic.num.partitions", "1"));
+        broker.Run(async connection =>
+        {
+            await connection.CallAsync(new FindCoordinatorRequest { CoordinatorKeys = ["group"] }, version: 6);
+            await broker.Delay(TimeSpan.FromSeconds(1));
+            var request = new WriteTxnMarkersRequest
+            {
+                Markers = [new() { ProducerId = 7, ProducerEpoch = producerEpoch, CoordinatorEpoch = coordinatorEpoch, Topics = [new() { Name = "__consumer_offsets", PartitionIndexes = [0] }] }],
+            };
+            Assert.Equal(error, (await connection.CallAsync(request, version: 1)).Markers[0].Topics[0].Partitions[0].ErrorCode);
         });
     }
 

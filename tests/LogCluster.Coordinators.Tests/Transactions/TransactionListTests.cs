@@ -62,6 +62,14 @@ public sealed class TransactionListTests
         Assert.Equal(ErrorCode.InvalidRegularExpression, List(new() { TransactionalIdPattern = $"{new string('(', 10_000)}a{new string(')', 10_000)}" }).ErrorCode);
 
     [Fact]
+    public void A_pattern_that_takes_too_long_is_rejected()
+    {
+        var random = new Random(1);
+        _transactions.Init(id: random.GetString("ab", 32_000));
+        Assert.Equal(ErrorCode.InvalidRegularExpression, List(new() { TransactionalIdPattern = "(.*a.{0,40}){1,40}x" }).ErrorCode);
+    }
+
+    [Fact]
     public void A_transaction_is_described_with_its_partitions()
     {
         var described = _transactions.Describe("open-new");
