@@ -5,7 +5,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// DescribeCluster 0-2 (KIP-700). A broker lists the brokers, from version 2 on also fenced ones if asked. A controller lists the registered controllers and
+/// DescribeCluster 0-2 (KIP-700). A broker lists the brokers, from version 2 on also fenced ones if asked. A controller lists the registered voters and
 /// names the active one, for clients of <c>bootstrap.controllers</c> (KIP-919).
 /// </summary>
 internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
@@ -54,7 +54,9 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
     private void AddControllers(DescribeClusterResponse response, RequestContext context)
     {
         response.ControllerId = node.Raft.Leader.Value;
-        foreach (var controller in node.Metadata.Current.Controllers.Values)
+        // A controller stays registered after it has left the quorum.
+        var voters = node.Raft.Voters;
+        foreach (var controller in node.Metadata.Current.Controllers.Values.Where(controller => voters.Find(controller.Id) is not null))
         {
             foreach (var endpoint in controller.Endpoints.Where(endpoint => endpoint.Listener == context.Connection.Listener))
                 response.Brokers.Add(new() { BrokerId = controller.Id.Value, Host = endpoint.Host, Port = endpoint.Port });

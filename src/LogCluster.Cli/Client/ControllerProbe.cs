@@ -45,6 +45,8 @@ internal static class ControllerProbe
         var missing = await Task.WhenAll(named.Where(controller => !known.ContainsKey(controller.Address.ToString())).Select(controller => AskAsync(controller.Address)));
         return [.. asked.Concat(missing)
             .Select(status => status with { Id = named.Find(controller => controller.Address == status.Address).Id })
+            // The configuration may still name a controller that has left.
+            .Where(status => status.Id > 0 || status.Responds || named.Count == 0)
             .OrderBy(status => status.Id).ThenBy(status => status.Address.ToString(), StringComparer.Ordinal)];
     }
 

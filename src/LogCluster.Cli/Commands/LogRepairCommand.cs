@@ -2,6 +2,8 @@ using System.CommandLine;
 using LogCluster.Cli.Offline;
 using LogCluster.Cli.Output;
 using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Disk;
+using LogCluster.Storage.Journals;
 
 namespace LogCluster.Cli.Commands;
 
@@ -42,6 +44,8 @@ internal static class LogRepairCommand
                 throw new LogctlException($"{directory} is not a data directory: it has no {MetaProperties.FileName}.");
             if (DataDirectoryCheck.IsInUse(directory))
                 throw new LogctlException($"A running node uses {directory}. Stop it first.");
+            if (LogJournal.HasFilesIn(PosixDisk.Instance, directory))
+                throw new LogctlException($"The journal of {directory} may still have the damaged records. Start the node, which restores them, and stop it cleanly before a repair.");
             var report = new VerifyReport(_ => { });
             var check = new DataDirectoryCheck(directory, report);
             if (isPartition)

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using LogCluster.Cli.Client;
+using LogCluster.Cli.Moves;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
 
@@ -79,7 +80,7 @@ internal static class PartitionsMoveCommand
         var names = PartitionsCommand.Argument(ArgumentArity.OneOrMore);
         var to = new Option<string?>("--to") { Description = "The brokers of the new replicas; the first is the preferred leader.", HelpName = "ID,..." };
         var directory = DirectoryMove.CreateOption();
-        var cancel = new Option<bool>("--cancel") { Description = "Stops the moves that are under way, and keeps the old replicas." };
+        var cancel = new Option<bool>("--cancel") { Description = "Stops the moves that are under way, and keeps the old replicas. The throttle ends with the last one." };
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "move", "Moves partitions to other brokers. The move goes on after the command; see partitions moves.",
@@ -98,8 +99,14 @@ internal static class PartitionsMoveCommand
             if (brokers?.Where(id => !registered.Contains(id)).Cast<int?>().FirstOrDefault() is { } unknown)
                 throw new LogctlException($"Broker {unknown} is not part of the cluster.");
             var selected = await TopicSelection.ResolveAsync(context.Cluster, TopicSelection.Parse(context.Get(names)));
+            if (brokers is null)
+                selected = [.. selected.Intersect((await context.Cluster.ListReassignmentsAsync()).Select(move => move.Partition))];
+            if (selected.Count == 0)
+                throw new LogctlException("None of these partitions is moving.");
             var metadata = await context.Cluster.DescribeAsync(selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal));
             var results = context.Get(execute) ? await context.Cluster.ReassignAsync(selected.Select(partition => (partition, (IReadOnlyList<int>?)brokers))) : [];
+            if (context.Get(execute) && brokers is null)
+                await new MoveThrottle(context.Cluster, bytesPerSecond: null).RemoveLimitsAsync(await context.Cluster.ListReassignmentsAsync());
             var exitCode = ExitCode.Done;
             using (var rows = context.Rows("topic", "partition", "replicas", "newReplicas", "action"))
             {

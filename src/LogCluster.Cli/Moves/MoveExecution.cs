@@ -51,7 +51,12 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
                 if (Stopwatch.GetElapsedTime(_checkedAt) > TargetPatience)
                     await CheckTargetsAsync(underWay.Where(move => own.Contains(move.Partition)));
                 if (done < own.Count && (cancellation.IsCancellationRequested || Stopwatch.GetElapsedTime(_started) > patience))
-                    throw new LogctlException($"{done} of {own.Count} partitions have moved, and {movingCount} are moving. To go on, run the same command again.");
+                {
+                    throw new LogctlException(
+                        $"{done} of {own.Count} partitions have moved, and {movingCount} are moving. To go on, run the same command again. " +
+                        "Begun moves go on with their throttle: logctl partitions moves lists them, and logctl partitions move --cancel stops them.");
+                }
+
                 if (waiting.Count > 0 && movingCount <= UnderWayMax / 2)
                     await BeginAsync(waiting, UnderWayMax - movingCount, underWay);
                 else if (done < own.Count)

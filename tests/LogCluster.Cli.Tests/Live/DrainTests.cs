@@ -61,6 +61,13 @@ public sealed class DrainTests
         Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output, StringComparison.Ordinal);
         Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe broker/1")).Succeeded().Output, StringComparison.Ordinal);
         Assert.Contains("was not in the cluster", (await logctl.RunAsync("cluster forget 3")).Succeeded().Output, StringComparison.Ordinal);
+
+        // In an outage, health must not count the controller that has left.
+        await cluster.Nodes[1].KillAsync();
+        var health = "";
+        for (var i = 0; i < 20 && !health.Contains("no controller leads", StringComparison.Ordinal); i++)
+            health = (await logctl.RunAsync("health")).Output;
+        Assert.Contains("no controller leads: 1 of 2 respond", health, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -101,6 +108,20 @@ public sealed class DrainTests
         (await logctl.RunAsync("cluster drain 3 --execute --wait 20s")).Succeeded();
         Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output, StringComparison.Ordinal);
         Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe broker/1")).Succeeded().Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_cancelled_move_leaves_no_throttle()
+    {
+        await using var cluster = await BrokerCluster.StartAsync("replica.fetch.max.bytes=20000");
+        var logctl = new Logctl(cluster.Bootstrap);
+        (await logctl.RunAsync("topics create orders --assignment 3,2")).Succeeded();
+        (await logctl.RunAsync("produce orders --partition 0", string.Concat(Enumerable.Repeat(new string('x', 300_000) + "\n", 6)))).Succeeded();
+        Assert.Contains("--cancel stops them", (await logctl.RunAsync("cluster drain 3 --execute --throttle 1KB --wait 3s")).EndedWith(1).Errors, StringComparison.Ordinal);
+
+        Assert.Single((await logctl.RunAsync("partitions move orders --cancel --execute -o jsonl")).Succeeded().Objects);
+        Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output, StringComparison.Ordinal);
+        (await logctl.RunAsync("partitions move orders --cancel --execute")).Failed(1, "None of these partitions is moving.");
     }
 
     [Fact]

@@ -31,6 +31,15 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
         Assert.Contains(100, offsets);
     }
 
+    [Fact]
+    public async Task Nothing_is_given_up_while_the_journal_may_have_it()
+    {
+        using var copy = new TemporaryDirectory();
+        CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
+        copy.Write("journal-00000000000000000001-7", "");
+        (await new Logctl().RunAsync($"log repair {Path.Combine(copy.Path, "plain-0")} --execute")).Failed(1, "Start the node, which restores them");
+    }
+
     /// <summary>Otherwise consumers would see the aborted records, and skip later ones.</summary>
     [Fact]
     public async Task A_damaged_marker_of_an_aborted_transaction_is_written_again()
