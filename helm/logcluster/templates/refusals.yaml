@@ -40,9 +40,17 @@
 {{- end }}
 {{- end }}
 
-{{- $factor := get .Values.config "default.replication.factor" }}
-{{- if gt (int $factor) (int .Values.replicas) }}
-{{- fail (printf "config has default.replication.factor=%v, but a topic cannot have so many replicas on %v nodes." $factor .Values.replicas) }}
+{{- range $key := list "default.replication.factor" "min.insync.replicas" }}
+{{- $count := get $.Values.config $key }}
+{{- if gt (int $count) (int $.Values.replicas) }}
+{{- fail (printf "config has %s=%v, but a topic cannot have so many replicas on %v nodes." $key $count $.Values.replicas) }}
+{{- end }}
+{{- end }}
+
+{{- range $kind, $resources := .Values.resources }}
+{{- if and (kindIs "map" $resources) (hasSuffix "m" (toString $resources.memory)) }}
+{{- fail (printf "resources.%s.memory=%v means thousandths of a byte. Write Mi instead of m." $kind $resources.memory) }}
+{{- end }}
 {{- end }}
 
 {{- $apart := .Values.controllers.replicas }}

@@ -18,6 +18,8 @@ public sealed class ChartTests
     [InlineData("listeners[0].name=out,listeners[0].port=9092,listeners[0].type=nodePort", "nodePort")]
     [InlineData("listeners[0].name=out,listeners[0].port=9092,listeners[0].type=loadBalancer,listeners[0].host=one.example.com", "/listeners/0/host")]
     [InlineData("listeners[0].name=out,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100", "one of the type internal")]
+    [InlineData("config.min\\.insync\\.replicas=5", "min.insync.replicas=5, but a topic cannot have so many")]
+    [InlineData("resources.limits.memory=512m", "Write Mi instead of m")]
     [InlineData("topics[0].name=wide,topics[0].replicas=5", "Topic wide cannot have 5 replicas on 3 nodes")]
     [InlineData("config.listeners=PLAINTEXT://:1", "listeners, which the chart sets itself")]
     [InlineData(@"config.metadata\.log\.dir=/tmp", "metadata.log.dir, which the chart sets itself")]
