@@ -43,7 +43,8 @@ internal sealed class KafkaProduct() : Product("Apache Kafka", "Kafka Server sta
     private static string WriteProperties(string directory, string[] settings)
     {
         var path = Path.Combine(directory, "server.properties");
-        File.WriteAllLines(path, settings);
+        // Kafka has no journal. To keep the same promise, it flushes each append.
+        File.WriteAllLines(path, settings.Select(setting => setting == "log.flush.policy=group" ? "log.flush.interval.messages=1" : setting));
         return path;
     }
 }
