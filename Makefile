@@ -83,7 +83,7 @@ helm-test: setup-test setup-helm server logctl ## installs the chart on a real K
 chart-values: ## writes the table of all values of the chart to its README
 	@tests/setup/chart-values helm/logcluster >artifacts/values.md && mv artifacts/values.md helm/logcluster/README.md
 
-test: setup-test setup-helm server ## runs all tests, including those with real clients
+test: setup-test setup-helm server ## runs the tests, including those with real clients
 	@BUILT=$(BUILT) tests/setup/run-tests $(CONFIGURATION)
 
 golden: ## compares our code with bytes that Apache Kafka wrote; LOGCLUSTER_GOLDEN=DIR for another directory of the same layout
