@@ -235,7 +235,7 @@ public sealed class BrokerNode(
             return null;
         var asController = environment with { AnswersAsController = true, ControllerClient = quorum.LocalClient() };
         var table = new ApiTable(HandlerSet.ForController(asController, quorum.Endpoint, controller), _metrics?.Requests);
-        var server = runtime.Serve(table, runtime.Budgets.ControllerLimits(config));
+        var server = (runtime with { Network = runtime.Network.ForControllers() }).Serve(table, runtime.Budgets.ControllerLimits(config));
         foreach (var listener in settings.ControllerListeners)
             server.Listen(listener.Name, listener.Address);
         return server;

@@ -10,6 +10,9 @@ public interface INetwork
     /// <summary>The same network, whose received frames acquire their memory from this budget.</summary>
     INetwork WithReceiveBudget(MemoryBudget budget);
 
+    /// <summary>The same network for connections to and from controllers, which must not wait while clients keep the node busy.</summary>
+    INetwork ForControllers() => this;
+
     /// <summary>Listens on an address. Throws <see cref="IOException"/> with a plain sentence if it is not available.</summary>
     IFrameListener Listen(PeerAddress address);
 

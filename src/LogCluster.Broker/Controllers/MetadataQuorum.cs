@@ -49,7 +49,7 @@ internal sealed partial class MetadataQuorum : IDisposable
         _peers = new QuorumPeers(settings.Quorum, self.Id, runtime.OwnRandom());
         var records = new QuorumRecords();
         var wire = new RaftWire(meta.ClusterId, self, settings.ControllerEndpoints, records);
-        _transport = new RaftTransport(wire, _peers, settings.Quorum, runtime.Network, runtime.Time);
+        _transport = new RaftTransport(wire, _peers, settings.Quorum, runtime.Network.ForControllers(), runtime.Time);
         var snapshots = SnapshotStore.Open(runtime.Disk, log.Directory, records);
         foreach (var fault in snapshots.SetAside)
             LogSnapshotSetAside(fault);
@@ -197,7 +197,7 @@ internal sealed partial class MetadataQuorum : IDisposable
     /// </summary>
     public ControllerClient OpenClient(string name, TimeSpan attemptTimeout, TimeSpan timeout, bool waitsUntilApplied)
     {
-        var channel = new ControllerChannel(_peers, _runtime.Network, $"{name}-{Raft.Self.Id}", _runtime.Time, attemptTimeout);
+        var channel = new ControllerChannel(_peers, _runtime.Network.ForControllers(), $"{name}-{Raft.Self.Id}", _runtime.Time, attemptTimeout);
         return OpenClient(channel, timeout, waitsUntilApplied ? _metadataLoader.Applied : null);
     }
 

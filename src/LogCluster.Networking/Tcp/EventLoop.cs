@@ -3,7 +3,7 @@ using System.Collections.Concurrent;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Polls the sockets of the process, and runs the code that waits for them (decision 0016). One thread does both as long as it keeps up, so a request wakes no other
+/// Polls sockets, and runs the code that waits for them (decision 0016). One thread does both as long as it keeps up, so a request wakes no other
 /// thread on its way. When work has to wait, because of the load or because a disk blocks, a supervisor adds threads. So code on the loop may block, and must be as
 /// thread-safe as on the thread pool. Thread-safe; lives as long as the process.
 /// </summary>
@@ -33,7 +33,7 @@ internal sealed class EventLoop : SynchronizationContext
     private static readonly TimeSpan SpareThreadLifetime = TimeSpan.FromSeconds(20);
 
     [ThreadStatic]
-    private static bool _isLoopThread;
+    private static EventLoop? _ofThread;
 
     [ThreadStatic]
     private static long _callbackStartedMs;
@@ -56,24 +56,28 @@ internal sealed class EventLoop : SynchronizationContext
         new Thread(Supervise) { Name = "loop supervisor", IsBackground = true }.UnsafeStart();
     }
 
-    public static EventLoop Shared { get; } = new();
+    /// <summary>The loop of clients and replicas. It starts when it is first used.</summary>
+    public static Lazy<EventLoop> Shared { get; } = new(() => new());
+
+    /// <summary>The loop of the quorum and of heartbeats, which no client can keep busy.</summary>
+    public static Lazy<EventLoop> OfControllers { get; } = new(() => new());
 
     public SocketPoller Poller { get; } = new();
 
-    /// <summary>True on a thread of the loop whose current callback has run for long.</summary>
-    public static bool IsCallbackSlow => _isLoopThread && Environment.TickCount64 - _callbackStartedMs > CallbackMsMax;
+    /// <summary>True on a thread of a loop whose current callback has run for long.</summary>
+    public static bool IsCallbackSlow => _ofThread is not null && Environment.TickCount64 - _callbackStartedMs > CallbackMsMax;
 
     private bool HasWork => !_queue.IsEmpty || !_slowTurns.IsEmpty;
 
     /// <summary>
-    /// Completes when slow work may go on. Only one such turn comes between two polls, so that controllers and heartbeats do not wait for all of them.
+    /// Completes when slow work may go on. Only one such turn comes between two polls, so that other connections do not wait for all of them.
     /// </summary>
-    public Task WaitForSlowTurnAsync()
+    public static Task WaitForSlowTurnAsync()
     {
-        if (!_isLoopThread)
+        if (_ofThread is not { } loop)
             return Task.CompletedTask;
         var turn = new TaskCompletionSource();
-        _slowTurns.Enqueue(turn);
+        loop._slowTurns.Enqueue(turn);
         return turn.Task;
     }
 
@@ -91,7 +95,7 @@ internal sealed class EventLoop : SynchronizationContext
     public override void Post(SendOrPostCallback d, object? state)
     {
         _queue.Enqueue((d, state));
-        if (_isLoopThread)
+        if (_ofThread == this)
             return;
         // Either this thread sees that another one polls, or that one sees the callback before it waits.
         Interlocked.MemoryBarrier();
@@ -103,7 +107,7 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void Work()
     {
-        _isLoopThread = true;
+        _ofThread = this;
         SetSynchronizationContext(this);
         _threads.AddCurrent();
         do

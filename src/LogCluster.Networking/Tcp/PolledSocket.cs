@@ -4,7 +4,7 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// A socket that the <see cref="EventLoop"/> watches. No call waits for the peer: it returns <see cref="NotReady"/>, and the caller awaits <see cref="Readable"/> or
+/// A socket that an <see cref="EventLoop"/> watches. No call waits for the peer: it returns <see cref="NotReady"/>, and the caller awaits <see cref="Readable"/> or
 /// <see cref="Writable"/>. Calls throw <see cref="IOException"/>, and after the disposal <see cref="ObjectDisposedException"/>. One reader and one writer at a time;
 /// any thread may dispose it.
 /// </summary>
@@ -17,14 +17,15 @@ internal sealed class PolledSocket : IDisposable
 
     private readonly Socket _socket;
     private readonly SafeSocketHandle _handle;
+    private readonly SocketPoller _poller;
     private readonly uint _key;
 
     /// <summary>Takes over a socket that is connected or connecting. After an asynchronous call on it, each of its events would also wake a thread of the runtime.</summary>
-    public PolledSocket(Socket socket)
+    public PolledSocket(Socket socket, SocketPoller poller)
     {
         socket.Blocking = false;
-        (_socket, _handle) = (socket, socket.SafeHandle);
-        _key = EventLoop.Shared.Poller.Add((int)_handle.DangerousGetHandle(), Readable, Writable);
+        (_socket, _handle, _poller) = (socket, socket.SafeHandle, poller);
+        _key = poller.Add((int)_handle.DangerousGetHandle(), Readable, Writable);
     }
 
     public Readiness Readable { get; } = new();
@@ -60,7 +61,7 @@ internal sealed class PolledSocket : IDisposable
 
     public void Dispose()
     {
-        EventLoop.Shared.Poller.Remove(_key);
+        _poller.Remove(_key);
         _socket.Dispose();
         Readable.SignalForever();
         Writable.SignalForever();

@@ -58,7 +58,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
         if (_receiver.IsEmpty)
             await _socket.Readable.WaitAsync();
         if (wasSlow)
-            await EventLoop.Shared.WaitForSlowTurnAsync();
+            await EventLoop.WaitForSlowTurnAsync();
         // A closed connection must not go on with frames that were read ahead.
         if (_closing.IsCancellationRequested)
             throw ClosedHere();

@@ -4,17 +4,21 @@ using LogCluster.Core.Buffers;
 
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>The real network: TCP sockets on the <see cref="EventLoop"/>.</summary>
+/// <summary>The real network: TCP sockets on an <see cref="EventLoop"/>.</summary>
 public sealed class TcpNetwork(TcpNetworkOptions options) : INetwork
 {
-    public INetwork WithReceiveBudget(MemoryBudget budget) => new TcpNetwork(options with { ReceiveBudget = budget });
+    private Lazy<EventLoop> Loop { get; init; } = EventLoop.Shared;
 
-    public Task RunOnLoopAsync(Func<Task> work) => EventLoop.Shared.RunAsync(work);
+    public INetwork WithReceiveBudget(MemoryBudget budget) => new TcpNetwork(options with { ReceiveBudget = budget }) { Loop = Loop };
+
+    public INetwork ForControllers() => new TcpNetwork(options) { Loop = EventLoop.OfControllers };
+
+    public Task RunOnLoopAsync(Func<Task> work) => Loop.Value.RunAsync(work);
 
     public IFrameListener Listen(PeerAddress address)
     {
         // Starts the loop while there are still free file descriptors.
-        _ = EventLoop.Shared;
+        _ = Loop.Value;
         var endPoint = Resolve(address);
         var socket = new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
@@ -66,7 +70,7 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : INetwork
         try
         {
             BeginConnect(socket, endPoint);
-            polled = new PolledSocket(socket);
+            polled = new PolledSocket(socket, Loop.Value.Poller);
             await using (cancellation.Register(polled.Writable.Signal))
                 await polled.Writable.WaitAsync();
             cancellation.ThrowIfCancellationRequested();
@@ -99,7 +103,7 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : INetwork
         PolledSocket? polled = null;
         try
         {
-            return ChannelOf(accepted, polled = new PolledSocket(accepted), accepted.RemoteEndPoint);
+            return ChannelOf(accepted, polled = new PolledSocket(accepted, Loop.Value.Poller), accepted.RemoteEndPoint);
         }
         catch
         {

@@ -108,6 +108,29 @@ public sealed class EventLoopTests
     }
 
     [Fact]
+    public async Task Controllers_are_served_while_the_loop_of_clients_is_far_behind()
+    {
+        using var stop = new CancellationTokenSource(2 * Patience);
+        var started = 0;
+        // More than the loop ever gets threads for.
+        var busy = Task.WhenAll(Enumerable.Range(0, Environment.ProcessorCount + 100).Select(_ => _network.RunOnLoopAsync(() =>
+        {
+            Interlocked.Increment(ref started);
+            return Task.FromResult(stop.Token.WaitHandle.WaitOne());
+        })));
+        var network = _network.ForControllers();
+        using var listener = network.Listen(new PeerAddress("127.0.0.1", 0));
+        await TestServer.UntilAsync(() => Volatile.Read(ref started) >= Environment.ProcessorCount + 64);
+        using var client = await network.ConnectAsync(listener.Address, stop.Token);
+        using var controller = (await listener.AcceptAsync())!;
+        var receiving = network.RunOnLoopAsync(async () => (await controller.ReceiveAsync())!.Dispose());
+        await client.SendAsync(TestServer.FrameOf([1]));
+        await receiving.WaitAsync(Patience);
+        await stop.CancelAsync();
+        await busy;
+    }
+
+    [Fact]
     public Task A_failure_reaches_the_caller_and_not_the_loop() =>
         Assert.ThrowsAsync<InvalidOperationException>(() => _network.RunOnLoopAsync(() => throw new InvalidOperationException()));
 
