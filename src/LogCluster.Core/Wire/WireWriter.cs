@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Buffers.Binary;
 using System.Text;
 
@@ -16,7 +15,7 @@ public sealed class WireWriter : IDisposable
     private long _regionBytes;
     private List<(int At, IByteRegion Region)>? _regions;
 
-    public WireWriter(int capacityBytes = 512) => _buffer = ArrayPool<byte>.Shared.Rent(capacityBytes);
+    public WireWriter(int capacityBytes = 512) => _buffer = FrameArrays.Rent(capacityBytes);
 
     /// <summary>Bytes in memory, without regions.</summary>
     public int Position => _position;
@@ -43,9 +42,9 @@ public sealed class WireWriter : IDisposable
     private void Grow(int count)
     {
         var doubled = (int)Math.Min(_buffer.Length * 2L, Array.MaxLength);
-        var larger = ArrayPool<byte>.Shared.Rent(Math.Max(checked(_position + count), doubled));
+        var larger = FrameArrays.Rent(Math.Max(checked(_position + count), doubled));
         _buffer.AsSpan(0, _position).CopyTo(larger);
-        ArrayPool<byte>.Shared.Return(_buffer);
+        FrameArrays.Return(_buffer);
         _buffer = larger;
     }
 
@@ -228,8 +227,7 @@ public sealed class WireWriter : IDisposable
         foreach (var (_, region) in Regions)
             region.Dispose();
         _regions = null;
-        if (_buffer.Length > 0)
-            ArrayPool<byte>.Shared.Return(_buffer);
+        FrameArrays.Return(_buffer);
         _buffer = [];
         _position = 0;
     }

@@ -1,0 +1,21 @@
+using System.Buffers;
+
+namespace LogCluster.Core;
+
+/// <summary>
+/// Rents arrays whose size a client decides. The shared pool would keep several of each size for each thread and processor: some requests of 60 MB left more
+/// than a gigabyte there. So huge arrays bypass it. Thread-safe.
+/// </summary>
+internal static class FrameArrays
+{
+    /// <summary>Above the usual responses to followers.</summary>
+    private const int PooledBytesMax = 16 << 20;
+
+    public static byte[] Rent(int bytesMin) => bytesMin > PooledBytesMax ? GC.AllocateUninitializedArray<byte>(bytesMin) : ArrayPool<byte>.Shared.Rent(bytesMin);
+
+    public static void Return(byte[] array)
+    {
+        if (array.Length is > 0 and <= PooledBytesMax)
+            ArrayPool<byte>.Shared.Return(array);
+    }
+}
