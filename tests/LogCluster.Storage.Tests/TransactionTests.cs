@@ -121,6 +121,26 @@ public sealed class TransactionTests
     }
 
     [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_log_goes_on_after_the_disk_had_room_for_a_marker_but_not_for_its_index(bool crashes)
+    {
+        Data(1, 0);
+        _test.Disk.Faults.Full = path => path.EndsWith(SegmentFile.TransactionIndex, StringComparison.Ordinal);
+        Assert.True(End(1, commit: false).Succeeded);
+        _test.Log.Flush(_test.NowMs);
+        Assert.Equal([new AbortedTransaction(1, 0, 1, 2)], Aborted(0, 2));
+
+        _test.Disk.Faults.Full = null;
+        Assert.True(_test.Append().Succeeded);
+        if (crashes)
+            _test.CrashAndReopen(SimulatedDiskCrash.PowerLoss);
+        else
+            _test.Reopen();
+        Assert.Equal([new AbortedTransaction(1, 0, 1, 2)], Aborted(0, 2));
+    }
+
+    [Theory]
     [InlineData("missing", true)]
     [InlineData("missing", false)]
     [InlineData("without its last entry", true)]

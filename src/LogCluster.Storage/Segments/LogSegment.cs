@@ -287,6 +287,7 @@ internal sealed class LogSegment
     /// <summary>Writes the indexes to disk and releases their memory. A later append loads them again.</summary>
     public void Seal()
     {
+        Transactions.Write();
         Times.Append(LargestTimestamp);
         Offsets.File.Seal();
         Times.File.Seal();
@@ -296,7 +297,7 @@ internal sealed class LogSegment
     public void Flush(bool isSealed)
     {
         File.Flush();
-        if (Transactions.Exists)
+        if (Transactions is { Exists: true, HasUnwritten: false })
             FlushIndex(Transactions.Path);
         if (!isSealed)
             return;

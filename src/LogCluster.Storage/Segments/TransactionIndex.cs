@@ -5,11 +5,14 @@ namespace LogCluster.Storage.Segments;
 
 /// <summary>
 /// The aborted transactions whose markers are in one segment, by marker offset. The file exists only if there are any, and is written with each new
-/// one. One writer (the log, under its lock), any number of readers.
+/// one, or on a full disk when the segment is sealed. One writer (the log, under its lock), any number of readers.
 /// </summary>
 internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists)
 {
     private volatile AbortedTransaction[]? _entries = exists ? null : [];
+
+    /// <summary>The last entries, for which the disk had no room.</summary>
+    private volatile int _unwrittenCount;
 
     public string Path => name.Path;
 
@@ -18,6 +21,8 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         _entries ?? (Load() is { } loaded ? Interlocked.CompareExchange(ref _entries, loaded, null) ?? loaded : throw new IOException($"{Path} is damaged"));
 
     public bool Exists => _entries is null or { Length: > 0 };
+
+    public bool HasUnwritten => _unwrittenCount > 0;
 
     /// <summary>CRC-32C of the entries as they are in the file.</summary>
     public uint Checksum
@@ -57,21 +62,41 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         return entries;
     }
 
+    /// <summary>The marker is in the log already, so a full disk must not refuse its entry. A start after a crash rebuilds the index of a segment that was not sealed.</summary>
     public void Append(AbortedTransaction transaction)
     {
-        var entries = _entries ?? Load() ?? throw new IOException($"{Path} is damaged");
-        Span<byte> bytes = stackalloc byte[AbortedTransaction.EntryBytes];
-        transaction.Write(bytes);
+        AbortedTransaction[] entries = [.. Entries, transaction];
+        _unwrittenCount++;
+        _entries = entries;
+        try
+        {
+            Write();
+        }
+        catch (IOException fault) when (DiskFull.Is(fault))
+        {
+            // The next append tries again, and so does sealing.
+        }
+    }
+
+    /// <summary>Writes the entries that are only in memory.</summary>
+    public void Write()
+    {
+        if (!HasUnwritten)
+            return;
+        var from = _entries!.Length - _unwrittenCount;
+        var bytes = new byte[_unwrittenCount * AbortedTransaction.EntryBytes];
+        for (var i = 0; i < _unwrittenCount; i++)
+            _entries[from + i].Write(bytes.AsSpan(i * AbortedTransaction.EntryBytes));
         using (var file = disk.Open(Path, DiskOpen.OpenOrCreate))
-            file.Write((long)entries.Length * AbortedTransaction.EntryBytes, bytes);
-        _entries = [.. entries, transaction];
+            file.Write((long)from * AbortedTransaction.EntryBytes, bytes);
+        _unwrittenCount = 0;
     }
 
     /// <summary>Deletes all entries before they are rebuilt from the log.</summary>
     public void StartEmpty()
     {
         disk.DeleteFile(Path);
-        _entries = [];
+        (_entries, _unwrittenCount) = ([], 0);
     }
 
     /// <summary>
