@@ -12,11 +12,17 @@ namespace LogCluster.Cli.Offline;
 /// </summary>
 internal sealed class RepairedSegment
 {
+    /// <summary>The size of every batch that ends a transaction.</summary>
+    private const int MarkerBytes = 78;
+
     private readonly DataFile _file;
     private readonly IDiskFile _damaged;
     private readonly KnownLog _log;
     private readonly long _endOffset;
-    private readonly IReadOnlyList<AbortedTransaction> _aborted;
+
+    /// <summary>The markers that are known without their batches, by offset.</summary>
+    private readonly SortedDictionary<long, (long ProducerId, bool IsCommit)> _markers = [];
+    private readonly bool _knowsAborts;
     private readonly Dictionary<int, HeaderChange> _changes;
     private readonly List<HeaderChange> _corrected = [];
     private readonly List<SegmentPart> _parts = [];
@@ -29,7 +35,10 @@ internal sealed class RepairedSegment
     {
         (_file, _damaged, _log, _nextOffset) = (file, damaged, log, file.BaseOffset);
         _endOffset = endOffset ?? file.BaseOffset + int.MaxValue + 1L;
-        _aborted = IndexEntries.TransactionsOf(file.FilePath) ?? [];
+        var aborted = IndexEntries.TransactionsOf(file.FilePath);
+        _knowsAborts = aborted is not null || !File.Exists(Path.ChangeExtension(file.FilePath, SegmentFile.TransactionIndex));
+        foreach (var transaction in aborted ?? [])
+            _markers[transaction.LastOffset] = (transaction.ProducerId, IsCommit: false);
         var fileBytes = (int)damaged.Length;
         _changes = HeaderRepair.Find(damaged, fileBytes, file.BaseOffset, endOffset, log.Epochs).ToDictionary(change => change.Position);
         var position = AddFrom(0);
@@ -75,6 +84,9 @@ internal sealed class RepairedSegment
                 // A marker may begin the next epoch of its producer (KIP-890).
                 if (batch.IsControl && _log.ProducerEpochs.TryGetValue(batch.ProducerId, out var epoch) && batch.ProducerEpoch == epoch + 1)
                     _log.ProducerEpochs[batch.ProducerId] = batch.ProducerEpoch;
+                // A marker that the transaction index lacks was a commit.
+                if (batch is { IsControl: true, SizeBytes: MarkerBytes } && _knowsAborts && !isBehindDamage && _log.OpenTransactions.Contains(batch.ProducerId))
+                    _markers.TryAdd(_nextOffset, (batch.ProducerId, IsCommit: true));
                 break;
             }
 
@@ -92,24 +104,26 @@ internal sealed class RepairedSegment
             Add(new SegmentPart(reader.Position, reader.NextPosition, null));
             if (batch.HasProducerId)
                 _log.ProducerEpochs[batch.ProducerId] = batch.ProducerEpoch;
+            if (batch.IsControl)
+                _log.OpenTransactions.Remove(batch.ProducerId);
+            else if (batch.IsTransactional)
+                _log.OpenTransactions.Add(batch.ProducerId);
             (_timestampMs, _nextOffset, position) = (batch.MaxTimestampMs, offset + batch.LastOffsetDelta + 1, reader.NextPosition);
         }
 
         return position;
     }
 
-    /// <summary>
-    /// Replaces what was lost before an offset. The markers of aborted transactions are in the transaction index, too. Without its marker, consumers would also skip the producer's next
-    /// transactions.
-    /// </summary>
+    /// <summary>Replaces what was lost before an offset. Without its marker, a transaction would end as the next one of its producer does.</summary>
     private void Replace(long until)
     {
-        foreach (var aborted in _aborted.Where(aborted => aborted.LastOffset >= _nextOffset && aborted.LastOffset < until).ToList())
+        foreach (var (offset, (producerId, isCommit)) in _markers.Where(known => known.Key >= _nextOffset && known.Key < until).ToList())
         {
-            AddEmpty(aborted.LastOffset);
-            AddStep(0, $"written again: the marker that aborts a transaction of producer {aborted.ProducerId}");
+            AddEmpty(offset);
+            AddStep(0, $"written again: the marker that {(isCommit ? "commits" : "aborts")} a transaction of producer {producerId}");
             using var marker = new RecordBatchBuilder { BaseOffset = _nextOffset, LeaderEpoch = EpochOfNext };
-            new EndTransactionMarker(IsCommit: false, CoordinatorEpoch: 0).AppendTo(marker, aborted.ProducerId, _log.ProducerEpochs.GetValueOrDefault(aborted.ProducerId), _timestampMs);
+            new EndTransactionMarker(isCommit, CoordinatorEpoch: 0).AppendTo(marker, producerId, _log.ProducerEpochs.GetValueOrDefault(producerId), _timestampMs);
+            _log.OpenTransactions.Remove(producerId);
             Add(SegmentPart.Of(marker));
             _nextOffset++;
         }
@@ -121,7 +135,9 @@ internal sealed class RepairedSegment
     {
         if (until <= _nextOffset)
             return;
-        AddStep(until - _nextOffset, "replaced by an empty batch");
+        AddStep(until - _nextOffset, _log.OpenTransactions.Count == 0
+            ? "replaced by an empty batch"
+            : $"replaced by an empty batch. If it ended a transaction of producer {string.Join(" or ", _log.OpenTransactions)}, that now ends as the producer's next one does");
         using var empty = new RecordBatchBuilder { BaseOffset = _nextOffset, LastOffset = until - 1, LeaderEpoch = EpochOfNext, MaxTimestampMs = _timestampMs };
         Add(SegmentPart.Of(empty));
         _nextOffset = until;
@@ -159,6 +175,9 @@ internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset
 {
     /// <summary>The last epoch of each producer before the batch that is repaired.</summary>
     public Dictionary<long, short> ProducerEpochs { get; } = [];
+
+    /// <summary>The producers that are within a transaction there.</summary>
+    public SortedSet<long> OpenTransactions { get; } = [];
 
     public static KnownLog Read(string directory, TopicPartition partition)
     {

@@ -60,6 +60,27 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
         (await logctl.RunAsync($"log verify {partition}")).Succeeded();
     }
 
+    /// <summary>Otherwise the committed records would be lost if the producer aborts its next transaction.</summary>
+    [Fact]
+    public async Task A_damaged_marker_of_a_committed_transaction_is_written_again()
+    {
+        const int AttributesAt = 22, ControlFlag = 0x20, TypeAt = 69;
+        using var copy = new TemporaryDirectory();
+        CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
+        var partition = Path.Combine(copy.Path, "txn-0");
+        var (segment, original, commit) = (
+            from path in Directory.GetFiles(partition, "*.log").Order(StringComparer.Ordinal)
+            let bytes = File.ReadAllBytes(path)
+            from batch in Positions(bytes)
+            where (bytes[batch.Position + AttributesAt] & ControlFlag) != 0 && bytes[batch.Position + TypeAt] == 1
+            select (path, bytes, batch)).First();
+        await DamageAsync(segment, original, commit.Position + TypeAt);
+
+        var steps = (await new Logctl().RunAsync($"log repair {partition} --execute -o jsonl")).Succeeded().Objects;
+        Assert.Equal((commit.Offset, 0), (steps[0].GetProperty("offset").GetInt64(), steps[0].GetProperty("lostOffsets").GetInt32()));
+        Assert.Equal(1, (await File.ReadAllBytesAsync(segment))[commit.Position + TypeAt]);
+    }
+
     [Fact]
     public async Task Offsets_of_a_damaged_last_batch_are_not_used_again()
     {
