@@ -46,7 +46,7 @@ internal static class ControllerProbe
         return [.. asked.Concat(missing)
             .Select(status => status with { Id = named.Find(controller => controller.Address == status.Address).Id })
             // The configuration may still name a controller that has left.
-            .Where(status => status.Id > 0 || status.Responds || named.Count == 0)
+            .Where(status => status.Responds || named.Count == 0 || named.Exists(controller => controller.Address == status.Address))
             .OrderBy(status => status.Id).ThenBy(status => status.Address.ToString(), StringComparer.Ordinal)];
     }
 

@@ -99,14 +99,15 @@ internal static class PartitionsMoveCommand
             if (brokers?.Where(id => !registered.Contains(id)).Cast<int?>().FirstOrDefault() is { } unknown)
                 throw new LogctlException($"Broker {unknown} is not part of the cluster.");
             var selected = await TopicSelection.ResolveAsync(context.Cluster, TopicSelection.Parse(context.Get(names)));
-            if (brokers is null)
-                selected = [.. selected.Intersect((await context.Cluster.ListReassignmentsAsync()).Select(move => move.Partition))];
+            var cancelled = brokers is null ? (await context.Cluster.ListReassignmentsAsync()).IntersectBy(selected, move => move.Partition).ToList() : null;
+            if (cancelled is not null)
+                selected = [.. selected.Intersect(cancelled.Select(move => move.Partition))];
             if (selected.Count == 0)
                 throw new LogctlException("None of these partitions is moving.");
             var metadata = await context.Cluster.DescribeAsync(selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal));
             var results = context.Get(execute) ? await context.Cluster.ReassignAsync(selected.Select(partition => (partition, (IReadOnlyList<int>?)brokers))) : [];
-            if (context.Get(execute) && brokers is null)
-                await new MoveThrottle(context.Cluster, bytesPerSecond: null).RemoveLimitsAsync(await context.Cluster.ListReassignmentsAsync());
+            if (context.Get(execute) && cancelled is not null)
+                await new MoveThrottle(context.Cluster, bytesPerSecond: null).OnCancelledAsync(cancelled);
             var exitCode = ExitCode.Done;
             using (var rows = context.Rows("topic", "partition", "replicas", "newReplicas", "action"))
             {

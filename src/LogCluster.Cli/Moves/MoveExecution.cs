@@ -54,7 +54,7 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
                 {
                     throw new LogctlException(
                         $"{done} of {own.Count} partitions have moved, and {movingCount} are moving. To go on, run the same command again. " +
-                        "Begun moves go on with their throttle: logctl partitions moves lists them, and logctl partitions move --cancel stops them.");
+                        "Running moves continue and stay throttled: logctl partitions moves lists them, and logctl partitions move --cancel stops them.");
                 }
 
                 if (waiting.Count > 0 && movingCount <= UnderWayMax / 2)

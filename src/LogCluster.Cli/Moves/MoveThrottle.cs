@@ -34,6 +34,14 @@ internal sealed class MoveThrottle(Cluster cluster, long? bytesPerSecond)
         await LimitAsync([], underWay);
     }
 
+    /// <summary>Changes nothing if these moves had no limit.</summary>
+    public async Task OnCancelledAsync(IEnumerable<MoveUnderWay> cancelled)
+    {
+        await LiftLimitsAsync(cancelled);
+        if (HasLiftedLimits)
+            await RemoveLimitsAsync(await cluster.ListReassignmentsAsync());
+    }
+
     private async Task LiftLimitsAsync(IEnumerable<MoveUnderWay> moves)
     {
         var partitions = moves.ToLookup(move => move.Partition.Topic, move => $"{move.Partition.Partition}", StringComparer.Ordinal);

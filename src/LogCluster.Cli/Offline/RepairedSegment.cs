@@ -22,7 +22,6 @@ internal sealed class RepairedSegment
 
     /// <summary>The markers that are known without their batches, by offset.</summary>
     private readonly SortedDictionary<long, (long ProducerId, bool IsCommit)> _markers = [];
-    private readonly bool _knowsAborts;
     private readonly Dictionary<int, HeaderChange> _changes;
     private readonly List<HeaderChange> _corrected = [];
     private readonly List<SegmentPart> _parts = [];
@@ -35,9 +34,7 @@ internal sealed class RepairedSegment
     {
         (_file, _damaged, _log, _nextOffset) = (file, damaged, log, file.BaseOffset);
         _endOffset = endOffset ?? file.BaseOffset + int.MaxValue + 1L;
-        var aborted = IndexEntries.TransactionsOf(file.FilePath);
-        _knowsAborts = aborted is not null || !File.Exists(Path.ChangeExtension(file.FilePath, SegmentFile.TransactionIndex));
-        foreach (var transaction in aborted ?? [])
+        foreach (var transaction in IndexEntries.TransactionsOf(file.FilePath) ?? [])
             _markers[transaction.LastOffset] = (transaction.ProducerId, IsCommit: false);
         var fileBytes = (int)damaged.Length;
         _changes = HeaderRepair.Find(damaged, fileBytes, file.BaseOffset, endOffset, log.Epochs).ToDictionary(change => change.Position);
@@ -84,9 +81,8 @@ internal sealed class RepairedSegment
                 // A marker may begin the next epoch of its producer (KIP-890).
                 if (batch.IsControl && _log.ProducerEpochs.TryGetValue(batch.ProducerId, out var epoch) && batch.ProducerEpoch == epoch + 1)
                     _log.ProducerEpochs[batch.ProducerId] = batch.ProducerEpoch;
-                // A marker that the transaction index lacks was a commit.
-                if (batch is { IsControl: true, SizeBytes: MarkerBytes } && _knowsAborts && !isBehindDamage && _log.OpenTransactions.Contains(batch.ProducerId))
-                    _markers.TryAdd(_nextOffset, (batch.ProducerId, IsCommit: true));
+                if (!isBehindDamage && CorrectMarker(reader.Batch.Span) is var (marker, isCommit))
+                    (_markers[_nextOffset], _log.ProducerEpochs[marker.ProducerId]) = ((marker.ProducerId, isCommit), marker.ProducerEpoch);
                 break;
             }
 
@@ -112,6 +108,24 @@ internal sealed class RepairedSegment
         }
 
         return position;
+    }
+
+    /// <summary>The marker that differs from these bytes by one bit and has the right checksum; null without one. No field of a damaged batch can be trusted otherwise.</summary>
+    private static (RecordBatchHeader Header, bool IsCommit)? CorrectMarker(ReadOnlySpan<byte> damaged)
+    {
+        for (var bit = RecordBatchLayout.CrcAt * 8; damaged.Length == MarkerBytes && bit < MarkerBytes * 8; bit++)
+        {
+            var bytes = damaged.ToArray();
+            bytes[bit / 8] ^= (byte)(1 << (bit % 8));
+            var batches = new RecordBatchEnumerator(bytes);
+            if (!batches.MoveNext() || !batches.Current.IsCrcValid() || !batches.Current.Header.IsControl)
+                continue;
+            using var records = new RecordReader(batches.Current);
+            if (records.MoveNext() && EndTransactionMarker.TryRead(records.Current, out var marker))
+                return (batches.Current.Header, marker.IsCommit);
+        }
+
+        return null;
     }
 
     /// <summary>Replaces what was lost before an offset. Without its marker, a transaction would end as the next one of its producer does.</summary>

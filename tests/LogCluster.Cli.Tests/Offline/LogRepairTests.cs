@@ -36,7 +36,7 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
     {
         using var copy = new TemporaryDirectory();
         CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
-        copy.Write("journal-00000000000000000001-7", "");
+        copy.Write("journal-00000000000000000001", "");
         (await new Logctl().RunAsync($"log repair {Path.Combine(copy.Path, "plain-0")} --execute")).Failed(1, "Start the node, which restores them");
     }
 
@@ -61,10 +61,14 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
     }
 
     /// <summary>Otherwise the committed records would be lost if the producer aborts its next transaction.</summary>
-    [Fact]
-    public async Task A_damaged_marker_of_a_committed_transaction_is_written_again()
+    /// <param name="damagedAt">The type of the marker, its producer id, or its timestamp.</param>
+    [Theory]
+    [InlineData(69)]
+    [InlineData(50)]
+    [InlineData(30)]
+    public async Task A_damaged_marker_of_a_committed_transaction_is_written_again(int damagedAt)
     {
-        const int AttributesAt = 22, ControlFlag = 0x20, TypeAt = 69;
+        const int AttributesAt = 22, ControlFlag = 0x20, ProducerAt = 43, TypeAt = 69;
         using var copy = new TemporaryDirectory();
         CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
         var partition = Path.Combine(copy.Path, "txn-0");
@@ -74,11 +78,13 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
             from batch in Positions(bytes)
             where (bytes[batch.Position + AttributesAt] & ControlFlag) != 0 && bytes[batch.Position + TypeAt] == 1
             select (path, bytes, batch)).First();
-        await DamageAsync(segment, original, commit.Position + TypeAt);
+        await DamageAsync(segment, original, commit.Position + damagedAt);
 
         var steps = (await new Logctl().RunAsync($"log repair {partition} --execute -o jsonl")).Succeeded().Objects;
         Assert.Equal((commit.Offset, 0), (steps[0].GetProperty("offset").GetInt64(), steps[0].GetProperty("lostOffsets").GetInt32()));
-        Assert.Equal(1, (await File.ReadAllBytesAsync(segment))[commit.Position + TypeAt]);
+        var (repaired, producer) = (await File.ReadAllBytesAsync(segment), (commit.Position + ProducerAt)..(commit.Position + ProducerAt + sizeof(long) + sizeof(short)));
+        Assert.Equal(1, repaired[commit.Position + TypeAt]);
+        Assert.Equal(original[producer], repaired[producer]);
     }
 
     [Fact]
