@@ -22,7 +22,7 @@ internal sealed class LogLoader
     private readonly PartitionFiles _files;
     private readonly ProducerStateTable _producers;
     private readonly ProducerSnapshotFiles _snapshots;
-    private readonly TransactionIndexChecksums _checksums;
+    private readonly TransactionIndexChecksums _transactionIndexChecksums;
     private readonly LeaderEpochHistory _epochs;
     private bool _epochsLost;
     private readonly List<LogSegment> _unflushed = [];
@@ -44,7 +44,7 @@ internal sealed class LogLoader
         _files = PartitionFiles.CleanUp(disk, directory);
         _producers = new ProducerStateTable(config.ProducerIdExpirationMs);
         _snapshots = new ProducerSnapshotFiles(disk, directory, _files.SnapshotOffsets);
-        _checksums = new TransactionIndexChecksums(disk, directory, _files.HasTransactionIndexChecksums);
+        _transactionIndexChecksums = new TransactionIndexChecksums(disk, directory, _files.HasTransactionIndexChecksums);
         var epochs = LeaderEpochCheckpoint.Read(disk, directory);
         _epochs = new LeaderEpochHistory(disk, directory, epochs ?? []);
         _epochsLost = epochs is null;
@@ -77,7 +77,7 @@ internal sealed class LogLoader
         _snapshots.DeleteStray(segments.Select(segment => segment.BaseOffset).ToHashSet());
         segments.ForEach(segment => segment.CloseIdleFiles());
         var recoveryPoint = Math.Min(_options.WasCleanlyClosed ? logEndOffset : _options.RecoveryPoint, logEndOffset);
-        return new LoadedLog(segments, _unflushed, logStartOffset, logEndOffset, recoveryPoint, _producers, _snapshots, _checksums, _epochs, _report);
+        return new LoadedLog(segments, _unflushed, logStartOffset, logEndOffset, recoveryPoint, _producers, _snapshots, _transactionIndexChecksums, _epochs, _report);
     }
 
     private LogSegment OpenSegment(long baseOffset)
@@ -136,7 +136,7 @@ internal sealed class LogLoader
         try
         {
             // The transaction index is checked even after a clean stop: a lost entry would expose aborted records.
-            return segment.SizeBytes == 0 || (_files.HasIndexes(segment.BaseOffset) && _checksums.Confirms(segment) &&
+            return segment.SizeBytes == 0 || (_files.HasIndexes(segment.BaseOffset) && _transactionIndexChecksums.MatchesOrIsUnknown(segment) &&
                 (_options.WasCleanlyClosed || AreEntriesSound(segment, nextOffset)));
         }
         catch (IOException fault) when (!DeviceFault.Is(fault))

@@ -21,7 +21,7 @@ public sealed partial class PartitionLog : IDisposable
     private readonly ProducerStateTable _producers;
     private readonly Action<CompletedTransaction, long> _addAborted;
     private ProducerSnapshotFiles _snapshots;
-    private TransactionIndexChecksums _checksums;
+    private TransactionIndexChecksums _transactionIndexChecksums;
     private UnflushedParts _unflushed;
     private SegmentChanges _segmentChanges;
     private volatile LogView _view;
@@ -37,7 +37,7 @@ public sealed partial class PartitionLog : IDisposable
         _config = config;
         _producers = loaded.Producers;
         _snapshots = loaded.Snapshots;
-        _checksums = loaded.Checksums;
+        _transactionIndexChecksums = loaded.Checksums;
         _addAborted = (transaction, lastStableOffset) => ProducerReplay.AddAborted(Active, transaction, lastStableOffset);
         LeaderEpochs = loaded.Epochs;
         RecoveryReport = loaded.Report;
@@ -318,7 +318,7 @@ public sealed partial class PartitionLog : IDisposable
             ChangeOrFail(() => _unflushed.OnNamesChanged(_snapshots.Flush(isWholeDisk) | LeaderEpochs.Flush(isWholeDisk)));
             // A start trusts the indexes of the segments that this flush takes below the recovery point.
             if (_unflushed.HasNames)
-                _checksums.Write(_view.Segments);
+                _transactionIndexChecksums.Write(_view.Segments);
             return _unflushed.Plan(_view, nowMs);
         }
     }
@@ -539,7 +539,7 @@ public sealed partial class PartitionLog : IDisposable
             }
 
             if (_changed)
-                _checksums.Write(_view.Segments);
+                _transactionIndexChecksums.Write(_view.Segments);
             ChangeOrFail(() => _snapshots.Write(_producers, _view.LogStartOffset));
         }
     }

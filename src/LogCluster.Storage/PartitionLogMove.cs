@@ -56,7 +56,7 @@ public sealed partial class PartitionLog
     {
         Invariant.Check(copy.LogEndOffset == LogEndOffset && copy.LogStartOffset == LogStartOffset);
         (Disk, Directory, LeaderEpochs, CheckpointStale) = (copy.Disk, copy.Directory, copy.LeaderEpochs, copy.CheckpointStale);
-        (_snapshots, _checksums, _unflushed) = (copy._snapshots, copy._checksums, copy._unflushed);
+        (_snapshots, _transactionIndexChecksums, _unflushed) = (copy._snapshots, copy._transactionIndexChecksums, copy._unflushed);
         _segmentChanges = new SegmentChanges(Disk, Directory, _producers, _snapshots, _unflushed);
         Publish(copy._view.Segments, _view.LogStartOffset, _view.LogEndOffset, -1, 0);
     }

@@ -32,8 +32,8 @@ internal sealed class JournalReplay(
         try
         {
             var nextFrame = 1L;
-            foreach (var (path, firstFrame, mark) in found)
-                nextFrame = Read(path, firstFrame, mark, isLast: path == found[^1].Path);
+            foreach (var (path, firstFrame, syncMarker) in found)
+                nextFrame = Read(path, firstFrame, syncMarker, isLast: path == found[^1].Path);
             foreach (var (log, pieces) in _pieces)
                 Restore(log, pieces);
             if (_incomplete.Count > 0)
@@ -48,13 +48,13 @@ internal sealed class JournalReplay(
     }
 
     /// <summary>Returns the number after that of the last frame.</summary>
-    private long Read(string path, long firstFrame, int mark, bool isLast)
+    private long Read(string path, long firstFrame, int syncMarker, bool isLast)
     {
         var handle = disk.Open(path, DiskOpen.Existing);
         _handles.Add(handle);
         var file = new JournalFile(path) { IsOld = true };
         _files.Add(file);
-        var reader = new JournalReader(handle, firstFrame, mark);
+        var reader = new JournalReader(handle, firstFrame, syncMarker);
         foreach (var entry in reader.Read())
             Add(file, handle, entry);
         if (reader.IsDamaged || (reader.HasTornEnd && !isLast))

@@ -519,7 +519,7 @@ public sealed record LogDirectoryOptions
     /// <summary>Wall clock.</summary>
     public long NowMs { get; init; }
 
-    /// <summary>Source of the ids in the names of deleted, future and stray directories, and of the mark of the journal.</summary>
+    /// <summary>Source of the ids in the names of deleted, future and stray directories, and of the sync marker of the journal.</summary>
     public Random Random { get; init; } = new(0);
 
     /// <summary>The size at which the journal lets logs be flushed, so that it can delete files.</summary>

@@ -10,6 +10,9 @@ internal sealed class JournalFile(string path)
 {
     private const string Prefix = "journal-";
 
+    /// <summary>"LCJ1": the sync marker of files from earlier builds, whose names have none.</summary>
+    private const string FixedSyncMarker = "1279478321";
+
     private readonly Dictionary<IJournaledLog, long> _ends = [];
 
     public string Path => path;
@@ -39,19 +42,19 @@ internal sealed class JournalFile(string path)
     }
 
     /// <param name="firstFrame">The number of the first frame in the file.</param>
-    /// <param name="mark">The first bytes of each frame. In the name, no damage of the content can take it.</param>
-    public static string PathOf(string directory, long firstFrame, int mark) => System.IO.Path.Combine(directory, $"{Prefix}{firstFrame:D20}-{mark}");
+    /// <param name="syncMarker">The first bytes of each frame. The file name stores it, so it survives damaged content.</param>
+    public static string PathOf(string directory, long firstFrame, int syncMarker) => System.IO.Path.Combine(directory, $"{Prefix}{firstFrame:D20}-{syncMarker}");
 
     /// <summary>All files in a log directory, oldest first.</summary>
-    public static List<(string Path, long FirstFrame, int Mark)> FindAll(IDisk disk, string directory)
+    public static List<(string Path, long FirstFrame, int SyncMarker)> FindAll(IDisk disk, string directory)
     {
         var found = new List<(string, long, int)>();
         foreach (var name in disk.ListFiles(directory).Where(name => name.StartsWith(Prefix, StringComparison.Ordinal)))
         {
-            if (name.Split('-') is [_, var frameText, var markText] &&
-                long.TryParse(frameText, NumberStyles.None, CultureInfo.InvariantCulture, out var frame) && int.TryParse(markText, NumberStyles.None, CultureInfo.InvariantCulture, out var mark))
+            if ($"{name}-{FixedSyncMarker}".Split('-') is [_, var frameText, var markerText, ..] &&
+                long.TryParse(frameText, NumberStyles.None, CultureInfo.InvariantCulture, out var frame) && int.TryParse(markerText, NumberStyles.None, CultureInfo.InvariantCulture, out var syncMarker))
             {
-                found.Add((System.IO.Path.Combine(directory, name), frame, mark));
+                found.Add((System.IO.Path.Combine(directory, name), frame, syncMarker));
             }
         }
 

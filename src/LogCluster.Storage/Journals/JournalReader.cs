@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 namespace LogCluster.Storage.Journals;
 
 /// <summary>Reads a file of the journal after a crash. Skips damaged frames. Used once.</summary>
-internal sealed class JournalReader(IDiskFile file, long firstFrame, int mark)
+internal sealed class JournalReader(IDiskFile file, long firstFrame, int syncMarker)
 {
     private const int WindowBytes = 1 << 16;
 
@@ -34,7 +34,7 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame, int mark)
 
             foreach (var entry in JournalFrame.ReadEntries(frame, EndPosition))
                 yield return entry;
-            NextFrame = JournalFrame.ReadHeader(frame.AsSpan(0, JournalFrame.HeaderBytes), mark)!.Value.Number + 1;
+            NextFrame = JournalFrame.ReadHeader(frame.AsSpan(0, JournalFrame.HeaderBytes), syncMarker)!.Value.Number + 1;
             EndPosition += frame.Length;
         }
     }
@@ -43,7 +43,7 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame, int mark)
     private byte[]? ReadFrame(long position)
     {
         Span<byte> header = stackalloc byte[JournalFrame.HeaderBytes];
-        if (file.Read(position, header) < header.Length || JournalFrame.ReadHeader(header, mark) is not var (number, entriesBytes))
+        if (file.Read(position, header) < header.Length || JournalFrame.ReadHeader(header, syncMarker) is not var (number, entriesBytes))
             return null;
         if (number < NextFrame || entriesBytes > _fileBytes - position - header.Length)
             return null;
@@ -55,7 +55,7 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame, int mark)
     {
         var window = new byte[WindowBytes];
         Span<byte> wanted = stackalloc byte[sizeof(int)];
-        BinaryPrimitives.WriteInt32BigEndian(wanted, mark);
+        BinaryPrimitives.WriteInt32BigEndian(wanted, syncMarker);
         while (true)
         {
             var bytes = window.AsSpan(0, file.Read(position, window));
@@ -71,7 +71,7 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame, int mark)
             }
             else
             {
-                // The mark may begin in this window and end in the next one.
+                // The sync marker may begin in this window and end in the next one.
                 position += bytes.Length - wanted.Length;
             }
         }

@@ -24,7 +24,7 @@ public sealed class LogJournal : IDisposable
     private readonly IDisk _disk;
     private readonly string _directory;
     private readonly long _fileBytesMax;
-    private readonly int _mark;
+    private readonly int _syncMarker;
     private readonly Action<IOException> _failed;
     private readonly List<JournalFile> _files = [];
     private readonly List<IJournaledLog> _joined = [];
@@ -40,10 +40,10 @@ public sealed class LogJournal : IDisposable
     private volatile bool _isClosed;
 
     /// <param name="bytesMax">With more bytes, logs are flushed so that files can be deleted.</param>
-    /// <param name="mark">A positive number that clients cannot guess; see <see cref="JournalFrame"/>.</param>
+    /// <param name="syncMarker">A positive number that clients cannot guess; see <see cref="JournalFrame"/>.</param>
     /// <param name="failed">Called when the journal cannot be written or flushed. Nothing in it can be trusted then, so the log directory must go offline.</param>
-    internal LogJournal(IDisk disk, string directory, long bytesMax, int mark, Action<IOException> failed) =>
-        (_disk, _directory, _fileBytesMax, _mark, _failed, _next) = (disk, directory, bytesMax / FilesMax, mark, failed, new JournalFrame(mark, 1));
+    internal LogJournal(IDisk disk, string directory, long bytesMax, int syncMarker, Action<IOException> failed) =>
+        (_disk, _directory, _fileBytesMax, _syncMarker, _failed, _next) = (disk, directory, bytesMax / FilesMax, syncMarker, failed, new JournalFrame(syncMarker, 1));
 
     /// <summary>True for a log directory whose node has not stopped cleanly since it wrote to its journal.</summary>
     public static bool HasFilesIn(IDisk disk, string directory) => JournalFile.FindAll(disk, directory).Count > 0;
@@ -104,7 +104,7 @@ public sealed class LogJournal : IDisposable
         {
             if (_next.IsEmpty)
                 return false;
-            (_current, _next) = (_next, new JournalFrame(_mark, _next.Number + 1, (int)Math.Min(2L * _next.SizeBytes, CapacityBytesMax)));
+            (_current, _next) = (_next, new JournalFrame(_syncMarker, _next.Number + 1, (int)Math.Min(2L * _next.SizeBytes, CapacityBytesMax)));
             return true;
         }
     }
@@ -142,7 +142,7 @@ public sealed class LogJournal : IDisposable
         try
         {
             if (_file is null || (_position > 0 && _position + frame.Length > _fileBytesMax))
-                StartFile(JournalFile.PathOf(_directory, number, _mark));
+                StartFile(JournalFile.PathOf(_directory, number, _syncMarker));
             _file!.Write(_position, frame);
             return true;
         }
@@ -267,7 +267,7 @@ public sealed class LogJournal : IDisposable
     {
         lock (_files)
             _files.AddRange(files);
-        _next = new JournalFrame(_mark, nextFrame);
+        _next = new JournalFrame(_syncMarker, nextFrame);
         _syncedFrame = nextFrame - 1;
     }
 

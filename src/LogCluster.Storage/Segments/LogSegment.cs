@@ -287,7 +287,7 @@ internal sealed class LogSegment
     /// <summary>Writes the indexes to disk and releases their memory. A later append loads them again.</summary>
     public void Seal()
     {
-        Transactions.Write();
+        Transactions.WritePendingEntries();
         Times.Append(LargestTimestamp);
         Offsets.File.Seal();
         Times.File.Seal();

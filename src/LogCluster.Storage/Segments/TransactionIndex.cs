@@ -70,7 +70,7 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         _entries = entries;
         try
         {
-            Write();
+            WritePendingEntries();
         }
         catch (IOException fault) when (DiskFull.Is(fault))
         {
@@ -79,7 +79,7 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     }
 
     /// <summary>Writes the entries that are only in memory.</summary>
-    public void Write()
+    public void WritePendingEntries()
     {
         if (!HasUnwritten)
             return;

@@ -30,7 +30,7 @@ internal sealed class TransactionIndexChecksums
     }
 
     /// <summary>True if the index is as it was, or if its checksum is not known. Throws <see cref="IOException"/> if the index cannot be read.</summary>
-    public bool Confirms(LogSegment segment)
+    public bool MatchesOrIsUnknown(LogSegment segment)
     {
         var checksum = segment.Transactions.Checksum;
         return !_stored.TryGetValue(segment.BaseOffset, out var stored) || stored == checksum;
