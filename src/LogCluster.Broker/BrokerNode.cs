@@ -216,7 +216,7 @@ public sealed class BrokerNode(
             Partitions = replicas.Partitions,
             Quotas = replicas.Replication.Quotas,
             Moves = replicas.Replication.Moves,
-            ReplicationBudget = runtime.Budgets.ToFollowers,
+            InterBrokerBudget = runtime.Budgets.InterBroker,
             Groups = replicas.Groups,
             Transactions = replicas.Transactions,
             Markers = replicas.Markers,

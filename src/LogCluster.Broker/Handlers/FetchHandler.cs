@@ -50,7 +50,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         {
             var reader = FetchReader.Of(_broker, request, context.Version >= ReplicaStateVersion, context.Version >= FollowerReadVersion, usesTopicIds, _bytesMax);
             if (reader.IsReplica)
-                context.Connection.UseBudget(_broker.ReplicationBudget);
+                context.Connection.UseBudget(_broker.InterBrokerBudget);
             using var round = await ReadEnoughAsync(request, reader, session, session?.Targets ?? targets!);
             foreach (var (target, partition, read) in _broker.Metrics is null ? [] : round.Reads)
                 _broker.Metrics!.Records.Fetched(partition?.TopicPartition.Topic ?? target.Key.TopicName, read.LengthBytes, read.Error);

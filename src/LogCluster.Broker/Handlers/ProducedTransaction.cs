@@ -77,9 +77,9 @@ internal sealed class ProducedTransaction
         if (_version < AddingVersion)
             return;
         // With an epoch of its own, a transaction begins at 0 in each partition. Another sequence follows a batch that was refused and will come again.
-        // The log checks that itself if it knows the producer.
-        var early = _first.Where(first => first.BaseSequence != 0 && first.Partition.Log.FindProducer(_producer.ProducerId) is null);
-        foreach (var (partition, _, _) in early.Where(first => _admissions[first.Partition.TopicPartition] is { Error: ErrorCode.None, Guard: not null }))
+        // The log validates the sequences of known producers itself.
+        var ofUnknownProducer = _first.Where(first => first.BaseSequence != 0 && first.Partition.Log.FindProducer(_producer.ProducerId) is null);
+        foreach (var (partition, _, _) in ofUnknownProducer.Where(first => _admissions[first.Partition.TopicPartition] is { Error: ErrorCode.None, Guard: not null }))
             _admissions[partition.TopicPartition] = _admissions[partition.TopicPartition] with { Error = ErrorCode.OutOfOrderSequenceNumber };
     }
 

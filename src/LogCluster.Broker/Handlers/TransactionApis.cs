@@ -53,7 +53,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker) : ApiH
         }
 
         // The batches that wait for this request may hold all the memory of clients, on both brokers.
-        context.Connection.UseBudget(broker.ReplicationBudget);
+        context.Connection.UseBudget(broker.InterBrokerBudget);
         // Side by side, because one transaction may have to wait.
         var running = request.Transactions.Select(asked => (Asked: asked, Confirmed: RunAsync(asked.Topics, ofBroker: true, partitions => HandleAsync(asked, partitions)))).ToList();
         var response = new AddPartitionsToTxnResponse();
@@ -98,7 +98,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker) : ApiH
 
         ErrorCode Check(TopicPartition partition)
         {
-            // Brokers add the partitions of groups. No transaction could ever end in one of a transaction coordinator.
+            // Brokers may add __consumer_offsets, but never __transaction_state: a transaction there could never complete.
             if (ofBroker ? partition.Topic == CoordinatorTopicKind.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
                 return ErrorCode.TopicAuthorizationFailed;
             return image.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true ? ErrorCode.OperationNotAttempted : ErrorCode.UnknownTopicOrPartition;
@@ -168,7 +168,8 @@ internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHand
 
     protected override async ValueTask<WriteTxnMarkersResponse?> HandleAsync(WriteTxnMarkersRequest request, RequestContext context)
     {
-        context.Connection.UseBudget(broker.ReplicationBudget);
+        // Markers must not wait for memory that clients hold.
+        context.Connection.UseBudget(broker.InterBrokerBudget);
         var writing = request.Markers.ConvertAll(asked =>
         {
             var end = new EndTransactionMarker(asked.TransactionResult, asked.CoordinatorEpoch);

@@ -121,7 +121,7 @@ internal static class PartitionMetrics
             "logcluster.partitions.truncated",
             () => partitions.Unordered.Count(partition => partition.Log.RecoveryReport.DamagedFiles.Count > 0),
             null,
-            "Partitions whose log the last start truncated before damage. The records behind it are in files named *.damaged, and in other replicas if there are any.");
+            "Partitions that recovery truncated at a damaged batch during the last start. The records behind it are in files named *.damaged, and in other replicas if there are any.");
         meter.CreateObservableGauge(
             "logcluster.log.damaged.offset", () => Damage(partitions), null, "The first damaged offset of a log, until it is repaired. At most 100 logs have a series.");
         meter.CreateObservableGauge("logcluster.log.size", () => Sizes(partitions, topics), "By", "Bytes of the segments of a topic's logs.");

@@ -52,7 +52,7 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
                 foreach (var partition in all.Skip(first).Concat(all.Take(first)))
                     await ScrubAsync(partition);
                 do
-                    await Task.Delay(Limited(live.Current.Milliseconds("logcluster.scrub.interval.ms")), runtime.Time, _stop.Token);
+                    await Task.Delay(ClampDelay(live.Current.Milliseconds("logcluster.scrub.interval.ms")), runtime.Time, _stop.Token);
                 while (runtime.Time.GetElapsedTime(startedAt) < live.Current.Milliseconds("logcluster.scrub.interval.ms"));
             }
         }
@@ -62,7 +62,7 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
         }
     }
 
-    private static TimeSpan Limited(TimeSpan pause) => TimeSpan.FromTicks(Math.Clamp(pause.Ticks, PauseMin.Ticks, SettingsInterval.Ticks));
+    private static TimeSpan ClampDelay(TimeSpan pause) => TimeSpan.FromTicks(Math.Clamp(pause.Ticks, PauseMin.Ticks, SettingsInterval.Ticks));
 
     private async Task ScrubAsync(Partition partition)
     {
@@ -94,7 +94,7 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
     {
         var startedAt = runtime.Time.GetTimestamp();
         do
-            await Task.Delay(Limited(Left()), runtime.Time, _stop.Token);
+            await Task.Delay(ClampDelay(Left()), runtime.Time, _stop.Token);
         while (Left() >= PauseMin);
         _unpausedBytes = 0;
 

@@ -53,7 +53,7 @@ internal sealed record BrokerEnvironment
     public required DirectoryMoves Moves { get; init; }
 
     /// <summary>The memory of the connections on which other brokers fetch, or take part in transactions.</summary>
-    public required MemoryBudget ReplicationBudget { get; init; }
+    public required MemoryBudget InterBrokerBudget { get; init; }
 
     public required GroupCoordinator Groups { get; init; }
 

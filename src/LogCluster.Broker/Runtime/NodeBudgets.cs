@@ -9,9 +9,9 @@ namespace LogCluster.Broker.Runtime;
 /// do not stop the others. Sizes that the configuration leaves open follow the memory of the process.
 /// </summary>
 /// <param name="FromLeaders">For the records that this node fetches.</param>
-/// <param name="ToFollowers">For those that others fetch here, and for their requests about transactions. Together with the former, two nodes could each wait until the other one reads.</param>
+/// <param name="InterBroker">For those that others fetch here, and for their requests about transactions. Together with the former, two nodes could each wait until the other one reads.</param>
 internal sealed record NodeBudgets(
-    MemoryBudget ClientRequests, MemoryBudget ClientResponses, MemoryBudget ControllerRequests, MemoryBudget ControllerResponses, MemoryBudget FromLeaders, MemoryBudget ToFollowers)
+    MemoryBudget ClientRequests, MemoryBudget ClientResponses, MemoryBudget ControllerRequests, MemoryBudget ControllerResponses, MemoryBudget FromLeaders, MemoryBudget InterBroker)
 {
     private const long RequestBytesMax = 512L << 20;
     private const long ResponseBytesMax = 256L << 20;
@@ -19,7 +19,7 @@ internal sealed record NodeBudgets(
     /// <summary>Metadata batches and parts of snapshots have a few megabytes each.</summary>
     private const long ControllerBytesMax = 128L << 20;
 
-    public IReadOnlyList<MemoryBudget> All => [ClientRequests, ClientResponses, ControllerRequests, ControllerResponses, FromLeaders, ToFollowers];
+    public IReadOnlyList<MemoryBudget> All => [ClientRequests, ClientResponses, ControllerRequests, ControllerResponses, FromLeaders, InterBroker];
 
     public static NodeBudgets From(NodeConfig config, long memoryBytes)
     {

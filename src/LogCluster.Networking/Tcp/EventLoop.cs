@@ -33,13 +33,13 @@ internal sealed class EventLoop : SynchronizationContext
     private static readonly TimeSpan SpareThreadLifetime = TimeSpan.FromSeconds(20);
 
     [ThreadStatic]
-    private static EventLoop? _ofThread;
+    private static EventLoop? _current;
 
     [ThreadStatic]
     private static long _callbackStartedMs;
 
     private readonly ConcurrentQueue<(SendOrPostCallback Callback, object? State)> _queue = new();
-    private readonly ConcurrentQueue<TaskCompletionSource> _slowTurns = new();
+    private readonly ConcurrentQueue<TaskCompletionSource> _lowPriorityQueue = new();
     private readonly Sleepers _spareThreads = new();
     private readonly Sleepers _supervisor = new();
     private readonly ThreadStates _threads = new();
@@ -57,27 +57,27 @@ internal sealed class EventLoop : SynchronizationContext
     }
 
     /// <summary>The loop of clients and replicas. It starts when it is first used.</summary>
-    public static Lazy<EventLoop> Shared { get; } = new(() => new());
+    public static Lazy<EventLoop> DataPlane { get; } = new(() => new());
 
     /// <summary>The loop of the quorum and of heartbeats, which no client can keep busy.</summary>
-    public static Lazy<EventLoop> OfControllers { get; } = new(() => new());
+    public static Lazy<EventLoop> ControlPlane { get; } = new(() => new());
 
     public SocketPoller Poller { get; } = new();
 
     /// <summary>True on a thread of a loop whose current callback has run for long.</summary>
-    public static bool IsCallbackSlow => _ofThread is not null && Environment.TickCount64 - _callbackStartedMs > CallbackMsMax;
+    public static bool IsCallbackSlow => _current is not null && Environment.TickCount64 - _callbackStartedMs > CallbackMsMax;
 
-    private bool HasWork => !_queue.IsEmpty || !_slowTurns.IsEmpty;
+    private bool HasWork => !_queue.IsEmpty || !_lowPriorityQueue.IsEmpty;
 
     /// <summary>
-    /// Completes when slow work may go on. Only one such turn comes between two polls, so that other connections do not wait for all of them.
+    /// Completes when slow work may go on. Only one such waiter continues between two polls, so that other connections do not wait for all of them.
     /// </summary>
-    public static Task WaitForSlowTurnAsync()
+    public static Task YieldAfterSlowCallbackAsync()
     {
-        if (_ofThread is not { } loop)
+        if (_current is not { } loop)
             return Task.CompletedTask;
         var turn = new TaskCompletionSource();
-        loop._slowTurns.Enqueue(turn);
+        loop._lowPriorityQueue.Enqueue(turn);
         return turn.Task;
     }
 
@@ -95,7 +95,7 @@ internal sealed class EventLoop : SynchronizationContext
     public override void Post(SendOrPostCallback d, object? state)
     {
         _queue.Enqueue((d, state));
-        if (_ofThread == this)
+        if (_current == this)
             return;
         // Either this thread sees that another one polls, or that one sees the callback before it waits.
         Interlocked.MemoryBarrier();
@@ -107,7 +107,7 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void Work()
     {
-        _ofThread = this;
+        _current = this;
         SetSynchronizationContext(this);
         _threads.AddCurrent();
         do
@@ -128,7 +128,7 @@ internal sealed class EventLoop : SynchronizationContext
             next.Callback(next.State);
         }
 
-        if (!_slowTurns.TryDequeue(out var turn))
+        if (!_lowPriorityQueue.TryDequeue(out var turn))
             return;
         OnCallbackStarting();
         turn.SetResult();

@@ -15,9 +15,9 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private const int GrowthFactor = 16;
 
     /// <summary>
-    /// A first frame up to this size needs no budget. With it another broker moves its connection to the budget of brokers, also while clients have used up theirs.
+    /// A small first request bypasses the budget, so that another broker can identify itself when clients have exhausted theirs.
     /// </summary>
-    private const int FirstFrameBytesFree = 16 * 1024;
+    private const int UnbudgetedFirstFrameBytesMax = 16 * 1024;
 
     private readonly PolledSocket _socket;
     private readonly TcpNetworkOptions _options;
@@ -58,7 +58,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
         if (_receiver.IsEmpty)
             await _socket.Readable.WaitAsync();
         if (wasSlow)
-            await EventLoop.WaitForSlowTurnAsync();
+            await EventLoop.YieldAfterSlowCallbackAsync();
         // A closed connection must not go on with frames that were read ahead.
         if (_closing.IsCancellationRequested)
             throw ClosedHere();
@@ -102,7 +102,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     private async ValueTask<PooledBuffer> RentAsync(int size, int heldBytes)
     {
-        var budget = _hasReceived || size > FirstFrameBytesFree ? _receiveBudget : null;
+        var budget = _hasReceived || size > UnbudgetedFirstFrameBytesMax ? _receiveBudget : null;
         _hasReceived = true;
         if (budget is not null)
             await AcquireMemoryAsync(budget, size, heldBytes);

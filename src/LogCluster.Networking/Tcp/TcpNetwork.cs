@@ -7,11 +7,11 @@ namespace LogCluster.Networking.Tcp;
 /// <summary>The real network: TCP sockets on an <see cref="EventLoop"/>.</summary>
 public sealed class TcpNetwork(TcpNetworkOptions options) : INetwork
 {
-    private Lazy<EventLoop> Loop { get; init; } = EventLoop.Shared;
+    private Lazy<EventLoop> Loop { get; init; } = EventLoop.DataPlane;
 
     public INetwork WithReceiveBudget(MemoryBudget budget) => new TcpNetwork(options with { ReceiveBudget = budget }) { Loop = Loop };
 
-    public INetwork ForControllers() => new TcpNetwork(options) { Loop = EventLoop.OfControllers };
+    public INetwork ForControllers() => new TcpNetwork(options) { Loop = EventLoop.ControlPlane };
 
     public Task RunOnLoopAsync(Func<Task> work) => Loop.Value.RunAsync(work);
 

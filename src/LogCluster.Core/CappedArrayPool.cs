@@ -6,7 +6,7 @@ namespace LogCluster.Core;
 /// Rents arrays whose size a client decides. The shared pool would keep several of each size for each thread and processor: some requests of 60 MB left more
 /// than a gigabyte there. So huge arrays bypass it. Thread-safe.
 /// </summary>
-internal static class FrameArrays
+internal static class CappedArrayPool
 {
     /// <summary>Above the usual responses to followers.</summary>
     private const int PooledBytesMax = 16 << 20;
