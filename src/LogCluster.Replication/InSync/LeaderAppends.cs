@@ -8,8 +8,14 @@ namespace LogCluster.Replication.InSync;
 /// <summary>How producers and coordinators append to a partition that this node leads, and wait for its in-sync replicas. Thread-safe.</summary>
 public sealed class LeaderAppends
 {
+    /// <summary>The batches that a producer has in flight arrive within this time.</summary>
+    private static readonly TimeSpan InFlightTimeMax = TimeSpan.FromSeconds(5);
+
     private readonly Partition _partition;
     private readonly ReplicationContext _context;
+
+    /// <summary>The timestamp of the last batch that was refused for the moment; <see cref="long.MinValue"/> without one.</summary>
+    private long _postponedAt = long.MinValue;
 
     internal LeaderAppends(Partition partition, ReplicationContext context) => (_partition, _context) = (partition, context);
 
@@ -44,9 +50,9 @@ public sealed class LeaderAppends
         if (_partition.IsClosed)
             return ProduceResult.Refused(ErrorCode.UnknownTopicOrPartition);
         if (_partition.Leader is not { } leader)
-            return ProduceResult.Refused(NoLeader);
+            return Postpone(NoLeader);
         if (acks == -1 && !HasEnoughReplicas(leader, leader.InSync.Members.Length))
-            return ProduceResult.Refused(ErrorCode.NotEnoughReplicas);
+            return Postpone(ErrorCode.NotEnoughReplicas);
         if (_partition.Log.IsFailed)
         {
             _partition.ReportFailure();
@@ -72,11 +78,27 @@ public sealed class LeaderAppends
         // The checksum covers timestamps. The log sets offsets and epoch, which it does not cover.
         batch.StampTime(nowMs);
         var appended = _partition.AppendAsLeader(batch.Bytes, epoch, AppendOrigin.Client, nowMs, batch.Header.IsTransactional ? AdmissionOf(batch.Header, confirmed) : null);
+        if (appended.Error == ErrorCode.OutOfOrderSequenceNumber && MayFollowPostponed(batch.Header))
+            return ProduceResult.Refused(ErrorCode.NotEnoughReplicas, "An earlier batch was refused a moment ago, and has to be sent again first.");
         if (!appended.Succeeded)
             return Refuse(appended.Error);
         var appendTimeMs = validation.TimestampType == TimestampType.LogAppendTime ? appended.MaxTimestampMs : -1;
         return new ProduceResult(ErrorCode.None, null, appended.BaseOffset, appended.LastOffset, appendTimeMs, _partition.Log.LogStartOffset) { LeaderEpoch = epoch };
     }
+
+    private ProduceResult Postpone(ErrorCode error)
+    {
+        Volatile.Write(ref _postponedAt, _context.Time.GetTimestamp());
+        return ProduceResult.Refused(error);
+    }
+
+    /// <summary>
+    /// A node may become the leader between two batches that a producer sends again. After a sequence error for the second one, librdkafka takes another epoch and writes the first
+    /// one twice, if the log has it already. So for a moment such a batch gets an error that producers only retry.
+    /// </summary>
+    private bool MayFollowPostponed(in RecordBatchHeader batch) =>
+        Volatile.Read(ref _postponedAt) is var postponedAt and not long.MinValue && _context.Time.GetElapsedTime(postponedAt) < InFlightTimeMax &&
+        _partition.Log.FindProducer(batch.ProducerId) is not null;
 
     /// <summary>A method of its own, so that other batches allocate no closure.</summary>
     private Func<ErrorCode> AdmissionOf(RecordBatchHeader batch, TransactionGuard? confirmed) => () => Admit(batch, confirmed);

@@ -53,6 +53,36 @@ public sealed class GracefulStopTests
         });
     }
 
+    /// <summary>After a sequence error librdkafka would write the first batch again, under another epoch.</summary>
+    [Fact]
+    public void A_batch_gets_no_sequence_error_while_an_earlier_one_is_about_to_come_again()
+    {
+        using var cluster = TestCluster.Combined(3);
+        cluster.Run(async () =>
+        {
+            await cluster.CreateReplicatedAsync(Topic, 1);
+            var partition = await cluster.DescribeAsync(1, Topic);
+            var (leader, next) = (partition.LeaderId, partition.ReplicaNodes[1]);
+            using (var first = await cluster.ConnectAsync(leader))
+                Assert.Equal(ErrorCode.None, (await first.ProduceAsync(Topic, Batches.Idempotent(7, 0, 0, "a"))).ErrorCode);
+            using var connection = await cluster.ConnectAsync(next);
+            async Task<ErrorCode> ProduceAsync(int sequence) => (await connection.ProduceAsync(Topic, Batches.Idempotent(7, 0, sequence, "a"))).ErrorCode;
+
+            Assert.Equal(ErrorCode.NotLeaderOrFollower, await ProduceAsync(0));
+            var stop = cluster.End(leader);
+            while ((await cluster.DescribeAsync(next, Topic)).LeaderId != next)
+                await cluster.Delay(TimeSpan.FromMilliseconds(10));
+            await cluster.Delay(TimeSpan.FromMilliseconds(100));
+            Assert.Equal(ErrorCode.NotEnoughReplicas, await ProduceAsync(2));
+            Assert.Equal(ErrorCode.None, await ProduceAsync(0));
+
+            // A gap that stays is reported.
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, await ProduceAsync(2));
+            await stop;
+        });
+    }
+
     /// <summary>One record after the other until the node has stopped and another leads; returns the longest time without an acknowledgement.</summary>
     private static async Task<TimeSpan> ProduceUntilAsync(TestCluster cluster, int partition, int leader, Task stop)
     {

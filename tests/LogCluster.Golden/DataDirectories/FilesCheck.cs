@@ -61,7 +61,8 @@ internal static class FilesCheck
         log.Close(0);
         foreach (var (name, bytes) in files)
             Compare(report, $"{line.Text("name")}/{name}", bytes, Path.Combine(directory, name));
-        var extra = Directory.GetFiles(directory).Select(Path.GetFileName).Except(files.Keys, StringComparer.Ordinal).ToList();
+        // The checksums are a file of our own, which Kafka ignores.
+        var extra = Directory.GetFiles(directory).Select(Path.GetFileName).Except([.. files.Keys, "txnindex-checksums"], StringComparer.Ordinal).ToList();
         if (extra.Count > 0)
             report.Fail($"{line.Text("name")}: {string.Join(", ", extra)} should not be there");
         Directory.Delete(directory, recursive: true);
