@@ -46,7 +46,9 @@ async function main([bootstrap, topic, groupId, recordsPerCommit = 1]) {
 function run(args) {
   main(args).catch(error => {
     console.error(error)
-    process.exit(1)
+    // kafkajs does not retry when a node stops while the consumer starts.
+    if (error.retriable) setTimeout(() => run(args), 100)
+    else process.exit(1)
   })
 }
 
