@@ -3,8 +3,8 @@ using System.Buffers;
 namespace LogCluster.Core;
 
 /// <summary>
-/// Rents arrays whose size a client decides. The shared pool would keep several of each size for each thread and processor: some requests of 60 MB left more
-/// than a gigabyte there. So huge arrays bypass it. Thread-safe.
+/// Rents arrays whose size a client decides. The shared pool would keep several of each size for each thread and processor: six requests of 62 MB left a
+/// node at 730 MB. So huge arrays bypass it. Thread-safe.
 /// </summary>
 internal static class CappedArrayPool
 {
