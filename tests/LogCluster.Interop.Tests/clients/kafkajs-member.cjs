@@ -16,7 +16,7 @@ const roundrobin = config => ({
 async function main([bootstrap, topic, groupId, recordsPerCommit = 1]) {
   const kafka = new Kafka({ clientId: 'kafkajs', brokers: bootstrap.split(','), logLevel: logLevel.NOTHING, retry: { retries: 50, maxRetryTime: 1000 } })
   // When all nodes come back at once, it may read nothing before it refreshes its metadata, by default after five minutes.
-  const consumer = kafka.consumer({ groupId, sessionTimeout: 10000, heartbeatInterval: 1000, metadataMaxAge: 15000, partitionAssigners: [roundrobin] })
+  const consumer = kafka.consumer({ groupId, sessionTimeout: 10000, heartbeatInterval: 1000, metadataMaxAge: 5000, partitionAssigners: [roundrobin] })
   process.on('SIGTERM', () => consumer.disconnect().then(() => process.exit(0)))
   // Some errors end a consumer for good, such as a node that is killed at the wrong moment. An application begins again.
   consumer.on(consumer.events.CRASH, ({ payload }) => {
