@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using LogCluster.Core;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -10,7 +9,7 @@ namespace LogCluster.Broker.Coordination;
 /// <param name="addressOf">Where this node reaches another broker; null when that is unknown.</param>
 internal sealed class BrokerConnections(string clientId, Func<NodeId, PeerAddress?> addressOf, INetwork network, TimeProvider time) : IDisposable
 {
-    private readonly ConcurrentDictionary<NodeId, PeerClient> _clients = new();
+    private readonly PeerClients<NodeId> _clients = new(network, clientId, time);
 
     /// <summary>Throws <see cref="IOException"/> if the broker does not respond in time.</summary>
     public Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(NodeId broker, IRequest<TRequest, TResponse> request, short version, TimeSpan timeout)
@@ -18,12 +17,8 @@ internal sealed class BrokerConnections(string clientId, Func<NodeId, PeerAddres
         where TResponse : IMessage<TResponse>
     {
         var address = addressOf(broker) ?? throw new IOException($"The address of broker {broker} is unknown.");
-        return _clients.GetOrAdd(broker, _ => new PeerClient(network, clientId, time)).SendAsync(address, request, version, timeout);
+        return _clients.For(broker).SendAsync(address, request, version, timeout);
     }
 
-    public void Dispose()
-    {
-        foreach (var (_, client) in _clients.OrderBy(entry => entry.Key))
-            client.Dispose();
-    }
+    public void Dispose() => _clients.Dispose();
 }

@@ -14,10 +14,9 @@ namespace LogCluster.Broker.Quorum;
 /// </summary>
 internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSettings settings, INetwork network, TimeProvider time) : IRaftTransport, IDisposable
 {
-    private readonly ConcurrentDictionary<(NodeId Node, bool IsFetch), PeerClient> _clients = new();
+    private readonly PeerClients<(NodeId Node, bool IsFetch)> _clients = new(network, "raft-client-" + wire.Self.Id, time);
     private readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(settings.Timers.RequestTimeoutMs);
     private readonly ConcurrentDictionary<NodeId, bool> _silent = new();
-    private volatile bool _isDisposed;
 
     /// <summary>Called for responses to votes and fetches, with the sender's address and the error of the whole response.</summary>
     public Action<PeerAddress, ErrorCode>? Answered { get; set; }
@@ -79,12 +78,9 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
-        var client = _clients.GetOrAdd(connection, _ => new PeerClient(network, "raft-client-" + wire.Self.Id, time));
-        if (_isDisposed)
-            client.Dispose();
         try
         {
-            var response = await client.SendAsync(address, request, ApiVersions.Get(TRequest.Key).HighestStableVersion, _timeout);
+            var response = await _clients.For(connection).SendAsync(address, request, ApiVersions.Get(TRequest.Key).HighestStableVersion, _timeout);
             _silent.TryRemove(connection.Node, out _);
             return response;
         }
@@ -102,13 +98,7 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
             peers.Learn(new NodeId(node), host, port);
     }
 
-    public void Dispose()
-    {
-        _isDisposed = true;
-        // Sorted: the order of hashes differs from process to process.
-        foreach (var (_, client) in _clients.OrderBy(entry => entry.Key))
-            client.Dispose();
-    }
+    public void Dispose() => _clients.Dispose();
 }
 
 /// <summary>

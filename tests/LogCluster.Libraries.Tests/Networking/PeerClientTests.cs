@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using LogCluster.Core.Buffers;
 using LogCluster.Protocol;
 using LogCluster.Simulation;
@@ -41,6 +42,26 @@ public sealed class PeerClientTests
         {
             await Assert.ThrowsAsync<IOException>(() => client.SendAsync(Vanished, new ApiVersionsRequest(), 0, timeout));
             failedCount++;
+        }
+    }
+
+    /// <summary>A controller that resigns sends its last requests while it stops. That once ended a clean stop with an exception.</summary>
+    [Fact]
+    public async Task Clients_that_are_added_during_the_disposal_are_closed_too()
+    {
+        for (var round = 0; round < 200; round++)
+        {
+            var (clients, added) = (new PeerClients<int>(new SilentNetwork(), "test", new StoppedTime()), new ConcurrentQueue<PeerClient>());
+            var adding = Task.Run(() =>
+            {
+                for (var peer = 0; peer < 1_000; peer++)
+                    added.Enqueue(clients.For(peer));
+            });
+            SpinWait.SpinUntil(() => !added.IsEmpty);
+            clients.Dispose();
+            await adding;
+            var request = added.Last().SendAsync(Vanished, new ApiVersionsRequest(), 0, TimeSpan.FromSeconds(30));
+            await Assert.ThrowsAsync<IOException>(() => request.WaitAsync(TimeSpan.FromSeconds(30)));
         }
     }
 
