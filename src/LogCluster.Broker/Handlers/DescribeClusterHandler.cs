@@ -34,7 +34,6 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
 
     private void AddBrokers(DescribeClusterResponse response, bool withFenced, RequestContext context)
     {
-        response.ControllerId = node.Self.Value;
         foreach (var broker in node.Metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced || withFenced))
         {
             if (node.Advertised.AddressOf(broker, context.Connection) is { } address)
@@ -49,6 +48,8 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
                 });
             }
         }
+
+        response.ControllerId = node.ControllerAmong([.. response.Brokers.Where(listed => !listed.IsFenced).Select(listed => listed.BrokerId)]);
     }
 
     private void AddControllers(DescribeClusterResponse response, RequestContext context)

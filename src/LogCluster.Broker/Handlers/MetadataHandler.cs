@@ -24,7 +24,7 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
         var wanted = context.Version == 0 && request.Topics is { Count: 0 } ? null : request.Topics;
         var failures = wanted is not null && _autoCreate && request.AllowAutoTopicCreation ? await CreateMissingAsync(wanted) : null;
         var image = broker.Metadata.Current;
-        var response = new MetadataResponse { ClusterId = broker.ClusterId, ControllerId = broker.Self.Value };
+        var response = new MetadataResponse { ClusterId = broker.ClusterId };
         if (request.IncludeClusterAuthorizedOperations)
             response.ClusterAuthorizedOperations = AuthorizedOperations.OnCluster;
         foreach (var registered in image.Brokers.Values.Where(registered => !registered.IsFenced))
@@ -33,6 +33,7 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
                 response.Brokers.Add(new() { NodeId = registered.Id.Value, Host = address.Host, Port = address.Port, Rack = registered.Rack });
         }
 
+        response.ControllerId = broker.ControllerAmong([.. response.Brokers.Select(listed => listed.NodeId)]);
         response.Topics = wanted is null
             ? [.. image.Topics.Values.Select(topic => Describe(image, topic))]
             : [.. wanted.DistinctBy(topic => (topic.Name, topic.TopicId)).Select(topic => Find(image, topic, failures, context.Version))];

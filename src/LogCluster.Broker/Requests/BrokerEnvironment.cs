@@ -76,6 +76,12 @@ internal sealed record BrokerEnvironment
     /// <summary>Null on a node that measures nothing.</summary>
     public required BrokerMetrics? Metrics { get; init; }
 
+    /// <summary>
+    /// The broker that clients should take for the controller: any that forwards to it, but one of those in the same response. A broker that starts or stops is
+    /// not among them, and librdkafka would wait for its address until the call times out.
+    /// </summary>
+    public int ControllerAmong(IReadOnlyList<int> unfenced) => unfenced.Contains(Self.Value) ? Self.Value : unfenced is [var first, ..] ? first : NodeId.None.Value;
+
     /// <summary>The error for a partition that <see cref="Partitions"/> does not have: its topic is unknown, other brokers hold it, or its log could not be opened.</summary>
     public ErrorCode MissingPartition(bool byId, Uuid topicId, string topicName, int partition)
     {

@@ -30,4 +30,37 @@ public sealed class AdvertisedListenersTests
             Assert.Equal(("broker", 1234), (told.Host, told.Port));
         });
     }
+
+    /// <summary>librdkafka would wait for the address of any other controller until its call times out.</summary>
+    [Fact]
+    public void A_broker_that_is_still_fenced_names_a_listed_broker_as_the_controller()
+    {
+        using var cluster = TestCluster.Combined(3);
+        cluster.Stop(3);
+        cluster.Run(async () =>
+        {
+            var started = cluster.Begin(3);
+            using var connection = await ConnectAtOnceAsync(cluster, 3);
+            var metadata = await connection.CallAsync(new MetadataRequest { Topics = [] }, version: 12);
+            Assert.Equal([1, 2], metadata.Brokers.Select(broker => broker.NodeId));
+            Assert.Equal(1, metadata.ControllerId);
+            await started;
+            Assert.Equal(3, (await connection.CallAsync(new MetadataRequest { Topics = [] }, version: 12)).ControllerId);
+        });
+    }
+
+    private static async Task<TestConnection> ConnectAtOnceAsync(TestCluster cluster, int id)
+    {
+        while (true)
+        {
+            try
+            {
+                return await cluster.ConnectAsync(id);
+            }
+            catch (IOException)
+            {
+                await cluster.Delay(TimeSpan.FromMilliseconds(1));
+            }
+        }
+    }
 }
