@@ -53,17 +53,6 @@ internal abstract class Broker : IAsyncDisposable
         System.IO.Directory.Delete(Directory, recursive: true);
         return default;
     }
-
-    protected static Process Run(string file, params string[] args)
-    {
-        var start = new ProcessStartInfo(file, args) { UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true };
-        var process = Process.Start(start)!;
-        process.OutputDataReceived += (_, _) => { };
-        process.ErrorDataReceived += (_, _) => { };
-        process.BeginOutputReadLine();
-        process.BeginErrorReadLine();
-        return process;
-    }
 }
 
 internal sealed class LogClusterBroker(string executable, int port, string name = "LogCluster") : Broker(name, port)
@@ -74,7 +63,7 @@ internal sealed class LogClusterBroker(string executable, int port, string name 
 
     public override int ProcessId => _process!.Id;
 
-    public override void Start() => _process = Run(
+    public override void Start() => _process = NodeProcess.Start(
         executable, "--set", $"listeners=PLAINTEXT://127.0.0.1:{Port}", "--set", $"log.dirs={DataDirectory}");
 
     public override void Launch() => Start();
@@ -123,7 +112,7 @@ internal sealed class KafkaBroker(string scripts, int port) : Broker("Kafka", po
         Cluster("stop", Directory);
     }
 
-    public override void Launch() => _ = Run(Path.Combine(scripts, "cluster"), "restart", Directory, "1");
+    public override void Launch() => _ = NodeProcess.Start(Path.Combine(scripts, "cluster"), "restart", Directory, "1");
 
     protected override void Stop() => Cluster("stop", Directory);
 

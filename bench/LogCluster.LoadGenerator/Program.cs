@@ -16,7 +16,7 @@ using LogCluster.LoadGenerator.Workloads;
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] compaction [KEYS]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] crash [GIGABYTES]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] flushes [ROUNDS]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER,...] workloads [NAME,... | all] [--rounds N] [--seconds S] [--rate R] [--nodes 1|3]
+//        LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER,...] workloads [NAME,... | all] [--rounds N] [--seconds S] [--rate R | --percent P] [--nodes 1|3]
 if (Array.IndexOf(args, "groups") is var groups and > 0)
     return await GroupSuite.RunAsync(args[0], args[(groups + 1)..]);
 if (Array.IndexOf(args, "controllers") is var controllers and > 0)

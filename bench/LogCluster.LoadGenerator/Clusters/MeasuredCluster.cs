@@ -107,15 +107,7 @@ internal sealed class NodeCluster : MeasuredCluster
         .. _settings.SelectMany(setting => new[] { "--set", setting }),
     ];
 
-    public override void Start(int id)
-    {
-        var start = new ProcessStartInfo(_executable, SettingsOf(id)) { UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true };
-        var process = _processes[id - 1] = Process.Start(start)!;
-        process.OutputDataReceived += (_, _) => { };
-        process.ErrorDataReceived += (_, _) => { };
-        process.BeginOutputReadLine();
-        process.BeginErrorReadLine();
-    }
+    public override void Start(int id) => _processes[id - 1] = NodeProcess.Start(_executable, SettingsOf(id));
 
     public override void Kill(int id)
     {

@@ -4,8 +4,8 @@ namespace LogCluster.LoadGenerator.Workloads;
 
 /// <summary>
 /// A load on a cluster. The names are those of the OpenMessaging benchmark where it has the same load, and follow its pattern otherwise: <c>50p-10c</c> are
-/// 50 producers and a group of 10 consumers, and a last <c>10k</c> is the rate. With many topics, each client here uses all of them, because two cores cannot
-/// run thousands of clients.
+/// 50 producers and a group of 10 consumers, and a last <c>10k</c> is the rate. With many topics, each client here has a share of them, because two cores
+/// cannot run thousands of clients.
 /// </summary>
 /// <param name="RecordsPerSecond">Of all producers together; 0 for as many as the cluster acknowledges.</param>
 internal sealed record Workload(string Name, int RecordsPerSecond)
@@ -20,14 +20,15 @@ internal sealed record Workload(string Name, int RecordsPerSecond)
         new("1k-topic-1kb-4p-4c-10k", 10_000) { Topics = 1_000, Partitions = 1, Producers = 4, ConsumersPerGroup = 4 },
         new("1-topic-16-partitions-1kb-50p-10c-10k", 10_000) { Producers = 50, ConsumersPerGroup = 10 },
         new("max-rate-1-topic-16-partitions-50p-10c-1kb", 0) { Producers = 50, ConsumersPerGroup = 10 },
-        new("max-rate-64-topics-1-partition-0c-100b", 0) { Topics = 64, Partitions = 1, RecordBytes = 100, Groups = 0, LingerMs = 5 },
-        new("max-rate-1k-topics-1-partition-0c-100b", 0) { Topics = 1_000, Partitions = 1, RecordBytes = 100, Groups = 0, LingerMs = 5 },
+        new("max-rate-64-topics-1-partition-16p-0c-100b", 0) { Topics = 64, Partitions = 1, RecordBytes = 100, Producers = 16, Groups = 0, LingerMs = 5 },
+        new("max-rate-1k-topics-1-partition-16p-0c-100b", 0) { Topics = 1_000, Partitions = 1, RecordBytes = 100, Producers = 16, Groups = 0, LingerMs = 5 },
         new("1-topic-16-partitions-1kb-4p-no-linger-2k", 2_000) { Producers = 4, LingerMs = 0 },
         new("1-topic-16-partitions-1kb-random-keys-20k", 20_000) { HasRandomKeys = true },
         new("1-topic-16-partitions-1kb-acks-1", 50_000) { Acks = Acks.Leader },
         new("1-topic-16-partitions-1kb-10-groups-5k", 5_000) { Groups = 10 },
         new("1-topic-16-partitions-1kb-cold-reader-20k", 20_000) { ReadsColdData = true },
-        new("1-topic-16-partitions-1kb-retention", 50_000) { DeletesOldData = true },
+        new("1-topic-16-partitions-1kb-retention", 50_000) { RetentionBytes = 4_000_000 },
+        new("1-topic-16-partitions-1kb-long-run-10k", 10_000) { RetentionBytes = 128_000_000 },
     ];
 
     /// <summary>The short form: one load for each question that most users have.</summary>
@@ -60,6 +61,6 @@ internal sealed record Workload(string Name, int RecordsPerSecond)
     /// <summary>One more consumer reads old records from the disk meanwhile.</summary>
     public bool ReadsColdData { get; init; }
 
-    /// <summary>Retention deletes segments all the time.</summary>
-    public bool DeletesOldData { get; init; }
+    /// <summary>What each partition keeps, in two segments; null for everything.</summary>
+    public int? RetentionBytes { get; init; }
 }

@@ -6,6 +6,9 @@ namespace LogCluster.LoadGenerator.Workloads;
 /// <param name="Nodes">One or three.</param>
 internal sealed record WorkloadOptions(Workload[] Workloads, int Rounds, TimeSpan Time, int Nodes)
 {
+    /// <summary>Sets the rate of each workload to this share of the highest one that the other cluster holds; null keeps the rates.</summary>
+    public int? Percent { get; init; }
+
     private static readonly WorkloadOptions Default = new([.. Workload.All.Where(workload => Workload.Short.Contains(workload.Name))], 3, TimeSpan.FromSeconds(12), 1);
 
     /// <param name="args">Names with commas between, or <c>all</c>, and options with their values.</param>
@@ -26,6 +29,7 @@ internal sealed record WorkloadOptions(Workload[] Workloads, int Rounds, TimeSpa
                 "--rounds" => options with { Rounds = value },
                 "--seconds" => options with { Time = TimeSpan.FromSeconds(value) },
                 "--nodes" => options with { Nodes = value },
+                "--percent" => options with { Percent = value },
                 "--rate" => options with { Workloads = [.. options.Workloads.Select(workload => workload with { RecordsPerSecond = value })] },
                 _ => throw new ArgumentException($"Unknown option {pair[0]}."),
             };

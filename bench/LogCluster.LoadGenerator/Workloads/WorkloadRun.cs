@@ -19,19 +19,11 @@ internal static class WorkloadRun
     private static readonly TimeSpan WarmUpTime = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
-    /// <summary>Retention begins within a second at the rate of the workload.</summary>
-    private static readonly Dictionary<string, string> SmallLogs = new(StringComparer.Ordinal)
-    {
-        ["segment.bytes"] = "2000000",
-        ["retention.bytes"] = "4000000",
-        ["file.delete.delay.ms"] = "1000",
-    };
-
     /// <param name="run">Makes the names of topics and groups unique.</param>
     public static async Task<WorkloadFigures> MeasureAsync(MeasuredCluster cluster, Workload workload, int run, TimeSpan time)
     {
         List<string> topics = [.. Enumerable.Range(0, workload.Topics).Select(i => Text($"{workload.Name}-{run}-{i}"))];
-        await cluster.CreateAsync(topics, workload.Partitions, workload.DeletesOldData ? SmallLogs : null);
+        await cluster.CreateAsync(topics, workload.Partitions, workload.RetentionBytes is { } bytes ? Retaining(bytes) : null);
         var cold = Text($"cold-{run}");
         if (workload.ReadsColdData)
         {
@@ -55,7 +47,8 @@ internal static class WorkloadRun
         List<SteadyProducer> producers =
         [
             .. Enumerable.Range(0, workload.Producers)
-                .Select(first => new SteadyProducer(cluster.Bootstrap, load, i => new(topics[(int)((first + i) % topics.Count)], Confluent.Kafka.Partition.Any))),
+                .Select(producer => ShareOf(topics, producer, workload.Producers))
+                .Select(own => new SteadyProducer(cluster.Bootstrap, load, i => new(own[i % own.Length], Confluent.Kafka.Partition.Any))),
         ];
         await Task.Delay(WarmUpTime);
 
@@ -76,6 +69,17 @@ internal static class WorkloadRun
         return new(
             acknowledged.Count / seconds, endToEnd.Count / seconds, cpu / (acknowledged.Count * workload.RecordBytes / BytesPerGigabyte), resident, acknowledged, endToEnd);
     }
+
+    private static Dictionary<string, string> Retaining(int bytes) => new(StringComparer.Ordinal)
+    {
+        ["segment.bytes"] = Text($"{bytes / 2}"),
+        ["retention.bytes"] = Text($"{bytes}"),
+        ["file.delete.delay.ms"] = "1000",
+    };
+
+    /// <summary>librdkafka searches the list of its topics for each record. With a thousand in one producer, that search would set the rate.</summary>
+    private static string[] ShareOf(List<string> topics, int producer, int producers) =>
+        topics.Count < producers ? [.. topics] : [.. topics.Where((_, i) => i % producers == producer)];
 
     private static async Task UntilAssignedAsync(List<TailConsumer> consumers, int partitions)
     {

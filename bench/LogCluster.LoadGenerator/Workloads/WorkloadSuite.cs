@@ -11,6 +11,7 @@ internal static class WorkloadSuite
     private const int Port = 24_092;
     private const int OtherPort = 24_392;
     private static readonly TimeSpan JvmWarmUpTime = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan FullRateTime = TimeSpan.FromSeconds(15);
 
     /// <summary>The defaults are too long for runs of seconds.</summary>
     private static readonly string[] Settings = ["log.initial.task.delay.ms=1000", "log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=1000", "group.initial.rebalance.delay.ms=500"];
@@ -40,8 +41,9 @@ internal static class WorkloadSuite
             "",
             .. Table.Head,
         ]);
-        foreach (var workload in options.Workloads)
+        foreach (var listed in options.Workloads)
         {
+            var workload = options.Percent is { } percent ? listed with { RecordsPerSecond = await FullRateAsync(clusters.All[^1], listed) * percent / 100 } : listed;
             var rounds = await clusters.MeasureAsync(options.Rounds, (cluster, round) => WorkloadRun.MeasureAsync(cluster, workload, round, options.Time));
             Print(table, Table.Rows(workload.Name, rounds));
             // At the full rate, latencies only tell how long the queue of the client is.
@@ -50,6 +52,13 @@ internal static class WorkloadSuite
         }
 
         return 0;
+    }
+
+    /// <summary>The most records a second that a cluster takes from the producers, and gives to each group.</summary>
+    private static async Task<int> FullRateAsync(MeasuredCluster cluster, Workload workload)
+    {
+        var figures = await WorkloadRun.MeasureAsync(cluster, workload with { Name = $"{workload.Name}-full", RecordsPerSecond = 0 }, run: 0, FullRateTime);
+        return (int)(workload.Groups == 0 ? figures.RecordsIn : Math.Min(figures.RecordsIn, figures.RecordsOut / workload.Groups));
     }
 
     private static void Print(StreamWriter table, IEnumerable<string> lines)
