@@ -14,8 +14,10 @@ internal static partial class SmallBatchSuite
     private const int OtherPort = 23_392;
     private const int Partitions = 16;
     private const int Rounds = 3;
-    private const int RoundTrips = 5_000;
     private const int MeasuredSeconds = 8;
+
+    /// <summary>The tool has no warm-up. Of fewer, the slowest hundredth are those during which its JVM compiles.</summary>
+    private const int RoundTrips = 20_000;
 
     /// <summary>Until the JVM of a tool has compiled its code, and until that of a Kafka node has.</summary>
     private const int ToolWarmUpSeconds = 6, NodeWarmUpSeconds = 40;
