@@ -6,7 +6,7 @@ namespace LogCluster.Chaos.Reports;
 /// <summary>What a trial did, in numbers. Those of several trials can be added.</summary>
 /// <param name="Acknowledged">Records that were acknowledged with acks=all. The checker looked for each of them.</param>
 /// <param name="LeaderOnly">Records that were acknowledged with acks=1, which a leader may lose when it dies.</param>
-/// <param name="LeaderOnlyLost">How many of these are gone.</param>
+/// <param name="LeaderOnlyLost">How many of these are gone; none is counted in an interrupted trial.</param>
 /// <param name="LongestWaitMs">The longest time that a client had to wait, faults that stop the service excepted.</param>
 /// <param name="Waiting">That client.</param>
 internal sealed record Figures(int Trials, int Faults, long Acknowledged, long Unknown, long LeaderOnly, long LeaderOnlyLost, long Read, long Commits, long Transactions, long LongestWaitMs, string Waiting)
@@ -23,7 +23,7 @@ internal sealed record Figures(int Trials, int Faults, long Acknowledged, long U
             acknowledged[-1].LongCount(),
             history.Of<Produced>().LongCount(produced => produced.Outcome == Outcome.Unknown),
             acknowledged[1].LongCount(),
-            acknowledged[1].LongCount(produced => !history.Places.Contains(produced.Value)),
+            acknowledged[1].LongCount(produced => history.HasEnd && !history.Places.Contains(produced.Value)),
             history.Of<RecordRead>().LongCount(),
             history.Of<OffsetCommit>().LongCount(),
             history.Of<TransactionEnded>().LongCount(transaction => transaction.Outcome == Outcome.Ok),
