@@ -28,7 +28,8 @@ internal sealed record Workload(string Name, int RecordsPerSecond)
         new("1-topic-16-partitions-1kb-10-groups-5k", 5_000) { Groups = 10 },
         new("1-topic-16-partitions-1kb-cold-reader-20k", 20_000) { ReadsColdData = true },
         new("1-topic-16-partitions-1kb-retention", 50_000) { RetentionBytes = 4_000_000 },
-        new("1-topic-16-partitions-1kb-long-run-10k", 10_000) { RetentionBytes = 128_000_000 },
+        // For runs of many minutes, which would fill the disk. A short one does not reach the limit.
+        new("1-topic-16-partitions-1kb-keep-2gb", 10_000) { RetentionBytes = 128_000_000 },
     ];
 
     /// <summary>The short form: one load for each question that most users have.</summary>

@@ -43,7 +43,7 @@ internal static class WorkloadSuite
         ]);
         foreach (var listed in options.Workloads)
         {
-            var workload = options.Percent is { } percent ? listed with { RecordsPerSecond = await FullRateAsync(clusters.All[^1], listed) * percent / 100 } : listed;
+            var workload = options.Percent is { } percent ? await AtPercentOfAsync(clusters.All[^1], listed, percent) : listed;
             var rounds = await clusters.MeasureAsync(options.Rounds, (cluster, round) => WorkloadRun.MeasureAsync(cluster, workload, round, options.Time));
             Print(table, Table.Rows(workload.Name, rounds));
             // At the full rate, latencies only tell how long the queue of the client is.
@@ -54,11 +54,14 @@ internal static class WorkloadSuite
         return 0;
     }
 
-    /// <summary>The most records a second that a cluster takes from the producers, and gives to each group.</summary>
-    private static async Task<int> FullRateAsync(MeasuredCluster cluster, Workload workload)
+    /// <summary>Measures how many records a second a cluster takes from the producers and gives to each group. Returns the workload at a share of that rate.</summary>
+    private static async Task<Workload> AtPercentOfAsync(MeasuredCluster cluster, Workload workload, int percent)
     {
         var figures = await WorkloadRun.MeasureAsync(cluster, workload with { Name = $"{workload.Name}-full", RecordsPerSecond = 0 }, run: 0, FullRateTime);
-        return (int)(workload.Groups == 0 ? figures.RecordsIn : Math.Min(figures.RecordsIn, figures.RecordsOut / workload.Groups));
+        var fullRate = workload.Groups == 0 ? figures.RecordsIn : Math.Min(figures.RecordsIn, figures.RecordsOut / workload.Groups);
+        var rate = (int)(fullRate * percent / 100);
+        await Console.Error.WriteLineAsync(Text($"{cluster.Name} holds {fullRate:F0} records a second; {percent} % of that are {rate}."));
+        return workload with { Name = Text($"{workload.Name}-at-{percent}-percent"), RecordsPerSecond = rate };
     }
 
     private static void Print(StreamWriter table, IEnumerable<string> lines)
