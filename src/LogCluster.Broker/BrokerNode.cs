@@ -120,7 +120,8 @@ public sealed class BrokerNode(
     /// <see cref="BrokerConfigurationException"/>, <see cref="IOException"/> or <see cref="InvalidDataException"/> with one plain
     /// sentence when the node cannot start.
     /// </summary>
-    public async Task StartAsync(string baseDirectory)
+    /// <param name="stop">Ends a start that waits for other nodes. This node then stops cleanly, and the task is cancelled.</param>
+    public async Task StartAsync(string baseDirectory, CancellationToken stop = default)
     {
         var startedAt = time.GetTimestamp();
         var settings = NodeSettings.From(config, baseDirectory);
@@ -129,9 +130,15 @@ public sealed class BrokerNode(
             Log.LogSettingsWithoutEffect(string.Join(", ", keys));
         try
         {
-            await UnlessFailed(StartAsync(settings));
+            await UnlessFailed(StartAsync(settings, stop));
             var listeners = Addresses.Select(listener => $"{listener.Name}://{listener.Address}").Concat(settings.ControllerListeners.Select(listener => $"{listener.Name}://{listener.Address}"));
             Log.LogNodeStarted(Self, new Duration(time.GetElapsedTime(startedAt)), string.Join(", ", listeners));
+        }
+        catch (OperationCanceledException) when (stop.IsCancellationRequested)
+        {
+            // A node that still looks for its cluster has no data.
+            await (_replicas is null ? AbandonAsync() : StopAsync());
+            throw;
         }
         catch (Exception e)
         {
@@ -141,7 +148,7 @@ public sealed class BrokerNode(
         }
     }
 
-    private async Task StartAsync(NodeSettings settings)
+    private async Task StartAsync(NodeSettings settings, CancellationToken stop)
     {
         var runtime = _runtime = CreateRuntime();
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
@@ -149,7 +156,7 @@ public sealed class BrokerNode(
         // Kafka requires that somebody formats a controller that does not join the voters by itself. An id in the configuration replaces that.
         var discovers = storage.IsBlank && settings.DiscoversItsCluster && (settings.MayCreateCluster || !settings.IsController || clusterId is not null);
         _discovery = discovers ? new ClusterDiscovery(runtime, settings) : null;
-        var discovered = _discovery is null ? null : await _discovery.RunAsync(runtime.Budgets.ControllerLimits(config));
+        var discovered = _discovery is null ? null : await _discovery.RunAsync(runtime.Budgets.ControllerLimits(config)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
         var replicas = _replicas = new NodeReplicas(runtime, storage, config, Probe, _metrics);
         _ = runtime.Loops.RunAsync("failed log directories", () => storage.HandleFailuresAsync(replicas.Partitions, () => _service?.NotifyController(), Fail));
@@ -170,7 +177,7 @@ public sealed class BrokerNode(
         if (settings.IsBroker)
         {
             _service = new BrokerService(runtime, identity, environment, replicas, quorum);
-            await _service.StartAsync(settings.Listeners, Limits);
+            await _service.StartAsync(settings.Listeners, Limits, stop);
         }
 
         _isStarted = true;
@@ -297,7 +304,9 @@ public sealed class BrokerNode(
         _runtime?.Loops.Stop();
         // Connections close before partitions. Otherwise waiting requests would fail with UNKNOWN_TOPIC_OR_PARTITION.
         var disconnected = _service?.StopAsync();
-        _replicas?.Partitions.Close();
+        _quorum?.LocalController?.EndVoterChanges();
+        if (_replicas is not null)
+            await _replicas.EndRequestsAsync();
         var brokerEpoch = disconnected is null ? CleanShutdownMarker.NoBrokerEpoch : await disconnected;
         if (_replicas is not null)
             await _replicas.StopAsync();

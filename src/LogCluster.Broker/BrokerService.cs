@@ -27,10 +27,11 @@ internal sealed class BrokerService : IDisposable
     private readonly BrokerLifecycle _lifecycle;
     private readonly ConnectionServer _server;
     private readonly BrokerConnections _lagConnections;
+    private readonly long _previousEpoch;
 
     public BrokerService(NodeRuntime runtime, BrokerIdentity identity, BrokerEnvironment environment, NodeReplicas replicas, MetadataQuorum quorum)
     {
-        (_runtime, _environment, _replicas, _quorum) = (runtime, environment, replicas, quorum);
+        (_runtime, _environment, _replicas, _quorum, _previousEpoch) = (runtime, environment, replicas, quorum, identity.PreviousEpoch);
         var client = quorum.OpenClient("lifecycle", identity.HeartbeatInterval, identity.HeartbeatInterval, waitsUntilApplied: true);
         _lifecycle = new BrokerLifecycle(
             identity, replicas.Partitions.Directories, client, environment.Metadata, quorum.Applied, quorum.Raft, runtime.Time, runtime.Logging.Of(LogArea.Node));
@@ -56,10 +57,10 @@ internal sealed class BrokerService : IDisposable
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses { get; private set; } = [];
 
     /// <summary>Completes when the controller has unfenced this broker. Throws as <see cref="BrokerLifecycle.RegisterAsync"/> does.</summary>
-    public async Task StartAsync(IReadOnlyList<ListenerSpec> listeners, ProcessLimits limits)
+    public async Task StartAsync(IReadOnlyList<ListenerSpec> listeners, ProcessLimits limits, CancellationToken stop)
     {
         var config = _environment.Config;
-        await _lifecycle.RegisterAsync(config.Milliseconds("initial.broker.registration.timeout.ms"));
+        await _lifecycle.RegisterAsync(config.Milliseconds("initial.broker.registration.timeout.ms")).WaitAsync(stop);
         _replicas.SetStraysAside();
         _replicas.Live.Changed += current => SetConnectionsMax(current, limits);
         SetConnectionsMax(_replicas.Live.Current, limits);
@@ -73,7 +74,7 @@ internal sealed class BrokerService : IDisposable
         var timeout = config.Milliseconds("controller.socket.timeout.ms");
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));
         Addresses = [.. listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
-        await _lifecycle.StartAsync(_runtime.Loops);
+        await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
     }
 
     /// <summary>Has the controller hear at once what the next heartbeat says. From any thread.</summary>
@@ -92,14 +93,15 @@ internal sealed class BrokerService : IDisposable
         await _lifecycle.LeaveAsync(ControlledShutdownMax);
     }
 
-    /// <summary>Closes the connections at once, and completes when no request is under way. Returns the epoch of this broker's registration; -1 without one.</summary>
+    /// <summary>Closes the connections at once, and completes when no request is under way. Returns the epoch of this broker's last registration; -1 without one.</summary>
     public async Task<long> StopAsync()
     {
         Dispose();
         // Its clients are gone, so a request that waits for a controller needs no response.
         _environment.ControllerClient.Dispose();
         await _server.StopAsync();
-        return _lifecycle.BrokerEpoch;
+        // Without a registration of its own this process has acknowledged nothing, so the stop before it counts.
+        return _lifecycle.BrokerEpoch >= 0 ? _lifecycle.BrokerEpoch : _previousEpoch;
     }
 
     /// <summary>Ends the heartbeats.</summary>

@@ -159,16 +159,24 @@ internal sealed partial class NodeReplicas : IDisposable
         });
     }
 
-    /// <summary>After this nothing writes to a log. The partitions must be closed.</summary>
+    /// <summary>Closes the partitions, and ends whatever else a request may wait for: coordinators, other brokers, and the controller.</summary>
+    public async Task EndRequestsAsync()
+    {
+        Partitions.Close();
+        ProducerIds.Controller?.Dispose();
+        _confirmationConnections.Dispose();
+        _markerSender.Dispose();
+        await Transactions.StopAsync();
+        await Groups.StopAsync();
+    }
+
+    /// <summary>After this nothing writes to a log. No request may be under way.</summary>
     public async Task StopAsync()
     {
         await Replication.StopAsync();
         await _maintenance.StopAsync();
         await _cleaner.StopAsync();
         await _scrubber.StopAsync();
-        _markerSender.Dispose();
-        await Transactions.StopAsync();
-        await Groups.StopAsync();
         Dispose();
     }
 

@@ -11,8 +11,11 @@ namespace LogCluster.Server;
 /// <summary>Runs one node in this process until a signal or a failure ends it.</summary>
 internal static class NodeHost
 {
+    /// <summary>How long a signal during the start waits for a clean stop. Only the recovery of logs takes longer, and that follows an unclean stop anyway.</summary>
+    private static readonly TimeSpan InterruptedStartMax = TimeSpan.FromSeconds(8);
+
     /// <summary>
-    /// Returns the exit code. Disposes <paramref name="log"/>, which writes its last lines. A signal during the start, or a second one during the stop,
+    /// Returns the exit code. Disposes <paramref name="log"/>, which writes its last lines. A second signal during the stop
     /// ends the process at once; the next start recovers the logs.
     /// </summary>
     public static async Task<int> RunAsync(NodeConfig config, ConsoleLog log)
@@ -45,13 +48,18 @@ internal static class NodeHost
     /// <param name="isQuiet">Standard output is for a program, which finds the same in the log.</param>
     private static async Task<int> RunAsync(BrokerNode node, StopSignals signals, bool isQuiet)
     {
+        using var interruption = new CancellationTokenSource();
         // On another thread, because the recovery of logs blocks.
-        var start = Task.Run(() => node.StartAsync(Environment.CurrentDirectory));
+        var start = Task.Run(() => node.StartAsync(Environment.CurrentDirectory, interruption.Token), CancellationToken.None);
         // Do not wait until a node that failed to start has closed everything.
         if (await Task.WhenAny(start, node.Failed, signals.First) is var ended && ended == signals.First)
         {
-            Say("Stopped during the start");
-            return 0;
+            await Task.WhenAny(Task.WhenAll(interruption.CancelAsync(), start), signals.Second, Task.Delay(InterruptedStartMax, CancellationToken.None));
+            if (!start.IsCompletedSuccessfully)
+            {
+                Say("Stopped during the start");
+                return 0;
+            }
         }
 
         await ended;

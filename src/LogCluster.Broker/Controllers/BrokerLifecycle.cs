@@ -104,8 +104,10 @@ internal sealed partial class BrokerLifecycle(
         {
             var seen = applied.Current;
             if (metadata.Current.Brokers.GetValueOrDefault(identity.Self) is not { IsFenced: true } || await applied.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Closed)
-                return;
+                break;
         }
+
+        Gate.OnStartEnded();
     }
 
     private async Task RunAsync()
@@ -213,6 +215,7 @@ internal sealed partial class BrokerLifecycle(
     {
         _isEnded = true;
         _wakes.Close();
+        Gate.OnStartEnded();
     }
 
     private sealed class Waker(OffsetMonitor wakes) : IOffsetWaiter

@@ -5,26 +5,32 @@ namespace LogCluster.Broker.Controllers;
 /// <summary>
 /// Holds back clients' requests while this broker cannot know whether it still leads: after a long pause or disconnection the controller may have elected
 /// others. The requests wait for the next heartbeat, and for the metadata of that moment. They pass while no controller can be reached, as in Kafka.
-/// Thread-safe; the heartbeat loop reports to it.
+/// During a start they wait until the broker is unfenced: before that, it might send its clients only to dead brokers. Thread-safe; the heartbeat loop reports to it.
 /// </summary>
 internal sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
 {
     private readonly OffsetMonitor _decisions = new(time);
+    private readonly OffsetMonitor _starts = new(time);
     private long _confirmedAt = time.GetTimestamp();
     private volatile bool _isControllerGone;
 
     /// <summary>True when the controller may have made decisions about this broker that have not arrived here.</summary>
     public bool IsInDoubt => _isControllerGone || time.GetElapsedTime(Volatile.Read(ref _confirmedAt)) > silenceMax;
 
-    /// <summary>Completes at once, except after a silence.</summary>
+    /// <summary>Completes at once, except during the start and after a silence.</summary>
     public ValueTask PassAsync()
     {
+        if (_starts.Current == 0)
+            return WaitAsync(_starts, 1);
         // Read this first, so that a change after the checks ends the wait.
         var decisions = _decisions.Current;
-        return _isControllerGone || !IsInDoubt ? default : WaitAsync(decisions + 1);
+        return _isControllerGone || !IsInDoubt ? default : WaitAsync(_decisions, decisions + 1);
     }
 
-    private async ValueTask WaitAsync(long decision) => await _decisions.WaitForAsync(decision, silenceMax);
+    private async ValueTask WaitAsync(OffsetMonitor events, long count) => await events.WaitForAsync(count, silenceMax);
+
+    /// <summary>This broker is unfenced for the first time, or it stops before that.</summary>
+    public void OnStartEnded() => _starts.Advance(1);
 
     /// <summary>A controller responds again. Requests wait until <see cref="Confirm"/>.</summary>
     public void OnControllerBack() => _isControllerGone = false;

@@ -49,4 +49,7 @@ internal sealed class LocalController(StateMachineHost<ClusterController> host, 
     public Task<RemoveRaftVoterResponse> RemoveVoterAsync(RemoveRaftVoterRequest request) => voters.RemoveAsync(request);
 
     public Task<UpdateRaftVoterResponse> UpdateVoterAsync(UpdateRaftVoterRequest request) => voters.UpdateAsync(request);
+
+    /// <summary>For a node that stops: changes of the voters no longer wait for the timeouts of their requests.</summary>
+    public void EndVoterChanges() => voters.Stop();
 }

@@ -13,6 +13,7 @@ internal sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch)
     private readonly AsyncLock _lock = new();
     private ProducerIdBlock _block;
     private int _used;
+    private volatile int _failures;
 
     /// <summary>Set once this broker is registered.</summary>
     public ControllerClient? Controller { get; set; }
@@ -20,11 +21,19 @@ internal sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch)
     /// <summary>Null while no controller responds.</summary>
     public async ValueTask<long?> TryNextAsync()
     {
+        var failures = _failures;
         using var turn = await _lock.AcquireAsync();
         if (_used == _block.Count)
         {
-            if (await TryAllocateAsync() is not { } block)
+            // Those that queued behind a failed attempt fail with it. Otherwise each would wait for the timeouts of all earlier ones.
+            if (failures != _failures)
                 return null;
+            if (await TryAllocateAsync() is not { } block)
+            {
+                _failures++;
+                return null;
+            }
+
             (_block, _used) = (block, 0);
         }
 

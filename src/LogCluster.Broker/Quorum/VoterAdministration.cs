@@ -19,6 +19,11 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);
 
+    private volatile bool _isStopping;
+
+    /// <summary>Changes that wait time out soon. Those that are already in the log may still be committed.</summary>
+    public void Stop() => _isStopping = true;
+
     public async Task<AddRaftVoterResponse> AddAsync(AddRaftVoterRequest request)
     {
         var fault = Check(request.ClusterId, request.VoterId) ?? CheckVersion()
@@ -91,16 +96,25 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
         while (true)
         {
             var error = change();
-            var left = timeout - time.GetElapsedTime(started);
             if (error == ErrorCode.None && !waitsForCommit)
                 return null;
             if (error == ErrorCode.None)
-                return await raft.HighWatermark.WaitForAsync(raft.LogEndOffset, left) == WaitOutcome.Reached ? null : new Fault(ErrorCode.RequestTimedOut, onTimeout);
+                return await IsCommittedAsync(raft.LogEndOffset) ? null : new Fault(ErrorCode.RequestTimedOut, onTimeout);
             if (error != ErrorCode.RequestTimedOut)
                 return new Fault(error, Describe(error));
-            if (left <= TimeSpan.Zero)
+            if (IsOver())
                 return new Fault(error, onTimeout);
-            await Task.Delay(RetryInterval < left ? RetryInterval : left, time);
+            await Task.Delay(RetryInterval, time);
+        }
+
+        bool IsOver() => _isStopping || time.GetElapsedTime(started) >= timeout;
+
+        async Task<bool> IsCommittedAsync(long endOffset)
+        {
+            var outcome = WaitOutcome.TimedOut;
+            while (outcome == WaitOutcome.TimedOut && !IsOver())
+                outcome = await raft.HighWatermark.WaitForAsync(endOffset, RetryInterval);
+            return raft.HighWatermark.Current >= endOffset;
         }
     }
 

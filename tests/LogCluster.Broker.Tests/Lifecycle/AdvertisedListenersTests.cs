@@ -31,21 +31,30 @@ public sealed class AdvertisedListenersTests
         });
     }
 
+    [Fact]
+    public void A_broker_that_starts_responds_when_it_can_name_itself() => AssertEarlyMetadata(isQuorumLost: false, [1, 2, 3], controller: 3);
+
     /// <summary>librdkafka would wait for the address of any other controller until its call times out.</summary>
     [Fact]
-    public void A_broker_that_is_still_fenced_names_a_listed_broker_as_the_controller()
+    public void A_broker_that_stays_fenced_names_a_listed_broker_as_the_controller() => AssertEarlyMetadata(isQuorumLost: true, [1, 2], controller: 1);
+
+    private static void AssertEarlyMetadata(bool isQuorumLost, int[] brokers, int controller)
     {
         using var cluster = TestCluster.Combined(3);
         cluster.Stop(3);
         cluster.Run(async () =>
         {
-            var started = cluster.Begin(3);
+            _ = cluster.Begin(3);
             using var connection = await ConnectAtOnceAsync(cluster, 3);
+            if (isQuorumLost)
+            {
+                cluster.Kill(1);
+                cluster.Kill(2);
+            }
+
             var metadata = await connection.CallAsync(new MetadataRequest { Topics = [] }, version: 12);
-            Assert.Equal([1, 2], metadata.Brokers.Select(broker => broker.NodeId));
-            Assert.Equal(1, metadata.ControllerId);
-            await started;
-            Assert.Equal(3, (await connection.CallAsync(new MetadataRequest { Topics = [] }, version: 12)).ControllerId);
+            Assert.Equal(brokers, metadata.Brokers.Select(broker => broker.NodeId));
+            Assert.Equal(controller, metadata.ControllerId);
         });
     }
 
