@@ -38,6 +38,9 @@ internal sealed class LogCheckpoints
     /// <summary>As read at the start.</summary>
     public IReadOnlyDictionary<TopicPartition, long> HighWatermarks { get; }
 
+    /// <summary>As read at the start.</summary>
+    public IReadOnlyDictionary<TopicPartition, long> RecoveryPoints => _recoveryPoints;
+
     public long RecoveryPointOf(TopicPartition partition) => _recoveryPoints.GetValueOrDefault(partition);
 
     public long LogStartOffsetOf(TopicPartition partition) => _logStarts.GetValueOrDefault(partition);

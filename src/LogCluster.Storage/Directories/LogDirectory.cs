@@ -94,7 +94,7 @@ public sealed partial class LogDirectory : IDisposable
     public bool IsOffline => Fault is not null;
 
     /// <summary>
-    /// The broker epoch of the last clean stop. Null after a crash, at the first start, and when a log is damaged or could not be opened: the
+    /// The broker epoch of the last clean stop. Null after a crash, at the first start, and when a log is missing, too short, damaged or could not be opened: the
     /// controller must then not assume that this broker has every record.
     /// </summary>
     public long? PreviousBrokerEpoch => _isIncomplete ? null : _previousBrokerEpoch;
@@ -223,9 +223,13 @@ public sealed partial class LogDirectory : IDisposable
             TryOpenLog(found[i].Name, found[i].Partition, found[i].Logs);
         }
 
+        _isIncomplete |= _checkpoints.RecoveryPoints.Any(durable => EndOffsetOf(durable.Key) < durable.Value);
         LowerCheckpoints();
         ReplayJournal();
     }
+
+    /// <summary>0 for a partition whose directory is gone.</summary>
+    private long EndOffsetOf(TopicPartition partition) => (_logs.GetValueOrDefault(partition) ?? _futures.GetValueOrDefault(partition))?.LogEndOffset ?? 0;
 
     /// <summary>
     /// Recovery may have truncated a log below its recovery point. If the node crashed again before the next checkpoint, the old one would say that the records which replace the truncated

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Storage.Disk;
 using static LogCluster.Broker.Tests.Support.Requests;
 
 namespace LogCluster.Broker.Tests.Replication;
@@ -32,6 +33,41 @@ public sealed class DeathOfAllReplicasTests
             using var connection = await cluster.ConnectAsync(await cluster.UntilLedByAnotherAsync(1, "t", old: replaced));
             Assert.Equal(["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
             await cluster.UntilInSyncAsync(1, "t", Replicas);
+        });
+    }
+
+    /// <summary>The marker of a clean stop is still there, but must no longer vouch for the broker.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void The_records_survive_although_the_last_leader_loses_its_log_after_a_clean_stop(bool losesDirectory)
+    {
+        using var cluster = new TestCluster(["broker", "broker", "broker", "controller"]);
+        cluster.Run(async () =>
+        {
+            using var connection = await cluster.ConnectAsync(await cluster.CreateReplicatedAsync("t", 1, ("min.insync.replicas", "2")));
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Of("a", "b"))).ErrorCode);
+        });
+        for (var id = Replicas; id >= 1; id--)
+            cluster.Stop(id);
+        if (losesDirectory)
+        {
+            cluster.Machine(1).Disk.DeleteDirectory("/data/t-0");
+        }
+        else
+        {
+            using var segment = cluster.Machine(1).Disk.Open("/data/t-0/00000000000000000000.log", DiskOpen.Existing);
+            segment.SetLength(0);
+        }
+
+        for (var id = 1; id <= Replicas; id++)
+            cluster.Start(id);
+        cluster.Run(async () =>
+        {
+            await cluster.UntilInSyncAsync(1, "t", Replicas);
+            using var connection = await cluster.ConnectAsync((await cluster.DescribeAsync(1, "t")).LeaderId);
+            await cluster.Delay(TimeSpan.FromSeconds(1));
+            Assert.Equal(["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
         });
     }
 }
