@@ -304,9 +304,9 @@ public sealed class BrokerNode(
         _runtime?.Loops.Stop();
         // Connections close before partitions. Otherwise waiting requests would fail with UNKNOWN_TOPIC_OR_PARTITION.
         var disconnected = _service?.StopAsync();
-        _quorum?.LocalController?.EndVoterChanges();
+        _quorum?.LocalController?.AbortVoterChanges();
         if (_replicas is not null)
-            await _replicas.EndRequestsAsync();
+            await _replicas.AbortWaitsAsync();
         var brokerEpoch = disconnected is null ? CleanShutdownMarker.NoBrokerEpoch : await disconnected;
         if (_replicas is not null)
             await _replicas.StopAsync();

@@ -27,11 +27,10 @@ internal sealed class BrokerService : IDisposable
     private readonly BrokerLifecycle _lifecycle;
     private readonly ConnectionServer _server;
     private readonly BrokerConnections _lagConnections;
-    private readonly long _previousEpoch;
 
     public BrokerService(NodeRuntime runtime, BrokerIdentity identity, BrokerEnvironment environment, NodeReplicas replicas, MetadataQuorum quorum)
     {
-        (_runtime, _environment, _replicas, _quorum, _previousEpoch) = (runtime, environment, replicas, quorum, identity.PreviousEpoch);
+        (_runtime, _environment, _replicas, _quorum) = (runtime, environment, replicas, quorum);
         var client = quorum.OpenClient("lifecycle", identity.HeartbeatInterval, identity.HeartbeatInterval, waitsUntilApplied: true);
         _lifecycle = new BrokerLifecycle(
             identity, replicas.Partitions.Directories, client, environment.Metadata, quorum.Applied, quorum.Raft, runtime.Time, runtime.Logging.Of(LogArea.Node));
@@ -60,7 +59,7 @@ internal sealed class BrokerService : IDisposable
     public async Task StartAsync(IReadOnlyList<ListenerSpec> listeners, ProcessLimits limits, CancellationToken stop)
     {
         var config = _environment.Config;
-        await _lifecycle.RegisterAsync(config.Milliseconds("initial.broker.registration.timeout.ms")).WaitAsync(stop);
+        await _lifecycle.RegisterAsync(config.Milliseconds("initial.broker.registration.timeout.ms"), stop);
         _replicas.SetStraysAside();
         _replicas.Live.Changed += current => SetConnectionsMax(current, limits);
         SetConnectionsMax(_replicas.Live.Current, limits);
@@ -96,12 +95,12 @@ internal sealed class BrokerService : IDisposable
     /// <summary>Closes the connections at once, and completes when no request is under way. Returns the epoch of this broker's last registration; -1 without one.</summary>
     public async Task<long> StopAsync()
     {
+        var disconnected = _server.StopAsync();
         Dispose();
         // Its clients are gone, so a request that waits for a controller needs no response.
         _environment.ControllerClient.Dispose();
-        await _server.StopAsync();
-        // Without a registration of its own this process has acknowledged nothing, so the stop before it counts.
-        return _lifecycle.BrokerEpoch >= 0 ? _lifecycle.BrokerEpoch : _previousEpoch;
+        await disconnected;
+        return _lifecycle.EpochForShutdownMarker;
     }
 
     /// <summary>Ends the heartbeats.</summary>

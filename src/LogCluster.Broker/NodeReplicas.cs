@@ -36,6 +36,9 @@ internal sealed partial class NodeReplicas : IDisposable
     private readonly LogCleaner _cleaner;
     private readonly LogScrubber _scrubber;
 
+    /// <summary>For producer ids and replication.</summary>
+    private ControllerClient? _controller;
+
     public NodeReplicas(NodeRuntime runtime, NodeStorage storage, NodeConfig config, NodeProbe probe, BrokerMetrics? metrics)
     {
         (_runtime, _probe, _logger) = (runtime, probe, runtime.Logging.Of(LogArea.Storage));
@@ -151,7 +154,7 @@ internal sealed partial class NodeReplicas : IDisposable
         _maintenance.Start(_runtime.Loops);
         _cleaner.Start();
         _scrubber.Start();
-        ProducerIds.Controller = controller;
+        ProducerIds.Controller = _controller = controller;
         Replication.Start(Partitions, controller, () =>
         {
             _groupLeadership.Refresh();
@@ -160,10 +163,10 @@ internal sealed partial class NodeReplicas : IDisposable
     }
 
     /// <summary>Closes the partitions, and ends whatever else a request may wait for: coordinators, other brokers, and the controller.</summary>
-    public async Task EndRequestsAsync()
+    public async Task AbortWaitsAsync()
     {
         Partitions.Close();
-        ProducerIds.Controller?.Dispose();
+        _controller?.Dispose();
         _confirmationConnections.Dispose();
         _markerSender.Dispose();
         await Transactions.StopAsync();

@@ -11,7 +11,7 @@ namespace LogCluster.Server;
 /// <summary>Runs one node in this process until a signal or a failure ends it.</summary>
 internal static class NodeHost
 {
-    /// <summary>How long a signal during the start waits for a clean stop. Only the recovery of logs takes longer, and that follows an unclean stop anyway.</summary>
+    /// <summary>How long the process waits for a clean stop after a signal during the start. The recovery of logs after a crash may take minutes.</summary>
     private static readonly TimeSpan InterruptedStartMax = TimeSpan.FromSeconds(8);
 
     /// <summary>
@@ -55,10 +55,12 @@ internal static class NodeHost
         if (await Task.WhenAny(start, node.Failed, signals.First) is var ended && ended == signals.First)
         {
             await Task.WhenAny(Task.WhenAll(interruption.CancelAsync(), start), signals.Second, Task.Delay(InterruptedStartMax, CancellationToken.None));
+            if (start.IsFaulted)
+                await start;
             if (!start.IsCompletedSuccessfully)
             {
-                Say("Stopped during the start");
-                return 0;
+                Say(start.IsCanceled ? "Stopped during the start" : "Stopped during the start; the next one recovers the logs");
+                return signals.Second.IsCompleted ? 1 : 0;
             }
         }
 

@@ -44,24 +44,29 @@ internal sealed partial class BrokerLifecycle(
     /// <summary>The epoch of this broker's registration; -1 before it.</summary>
     public long BrokerEpoch => Volatile.Read(ref _brokerEpoch);
 
+    /// <summary>Until this process has registered, the marker of a clean stop keeps the previous broker epoch.</summary>
+    public long EpochForShutdownMarker => BrokerEpoch >= 0 ? BrokerEpoch : identity.PreviousEpoch;
+
     /// <summary>
     /// Registers this broker, and returns when it has applied its own registration. Throws <see cref="InvalidDataException"/> with one plain sentence when
     /// the controller rejects it, or when none responds within <paramref name="timeout"/>.
     /// </summary>
-    public async Task RegisterAsync(TimeSpan timeout)
+    /// <param name="stop">Does not end an attempt that is under way: the marker of a clean stop needs the epoch that it brings.</param>
+    public async Task RegisterAsync(TimeSpan timeout, CancellationToken stop)
     {
         var started = time.GetTimestamp();
         while (true)
         {
+            stop.ThrowIfCancellationRequested();
             var left = timeout - time.GetElapsedTime(started);
             if (_isEnded || left <= TimeSpan.Zero)
                 throw new InvalidDataException($"No controller registered this broker within {timeout.TotalMilliseconds} ms (initial.broker.registration.timeout.ms).");
             if (await TryRegisterAsync())
                 break;
-            await Task.Delay(identity.HeartbeatInterval / 10, time);
+            await Task.Delay(identity.HeartbeatInterval / 10, time, stop);
         }
 
-        await metadata.Registered;
+        await metadata.Registered.WaitAsync(stop);
     }
 
     private async Task<bool> TryRegisterAsync()
@@ -107,7 +112,7 @@ internal sealed partial class BrokerLifecycle(
                 break;
         }
 
-        Gate.OnStartEnded();
+        Gate.Open();
     }
 
     private async Task RunAsync()
@@ -215,7 +220,7 @@ internal sealed partial class BrokerLifecycle(
     {
         _isEnded = true;
         _wakes.Close();
-        Gate.OnStartEnded();
+        Gate.Open();
     }
 
     private sealed class Waker(OffsetMonitor wakes) : IOffsetWaiter

@@ -5,12 +5,13 @@ namespace LogCluster.Broker.Controllers;
 /// <summary>
 /// Holds back clients' requests while this broker cannot know whether it still leads: after a long pause or disconnection the controller may have elected
 /// others. The requests wait for the next heartbeat, and for the metadata of that moment. They pass while no controller can be reached, as in Kafka.
-/// During a start they wait until the broker is unfenced: before that, it might send its clients only to dead brokers. Thread-safe; the heartbeat loop reports to it.
+/// During a start they wait until the broker is unfenced, as it might name only dead brokers before. No request waits longer than <paramref name="silenceMax"/>.
+/// Thread-safe; the heartbeat loop reports to it.
 /// </summary>
 internal sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
 {
     private readonly OffsetMonitor _decisions = new(time);
-    private readonly OffsetMonitor _starts = new(time);
+    private readonly OffsetMonitor _opened = new(time);
     private long _confirmedAt = time.GetTimestamp();
     private volatile bool _isControllerGone;
 
@@ -20,8 +21,8 @@ internal sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     /// <summary>Completes at once, except during the start and after a silence.</summary>
     public ValueTask PassAsync()
     {
-        if (_starts.Current == 0)
-            return WaitAsync(_starts, 1);
+        if (_opened.Current == 0)
+            return WaitAsync(_opened, 1);
         // Read this first, so that a change after the checks ends the wait.
         var decisions = _decisions.Current;
         return _isControllerGone || !IsInDoubt ? default : WaitAsync(_decisions, decisions + 1);
@@ -29,8 +30,8 @@ internal sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
 
     private async ValueTask WaitAsync(OffsetMonitor events, long count) => await events.WaitForAsync(count, silenceMax);
 
-    /// <summary>This broker is unfenced for the first time, or it stops before that.</summary>
-    public void OnStartEnded() => _starts.Advance(1);
+    /// <summary>Called when this broker is unfenced for the first time, or stops before that.</summary>
+    public void Open() => _opened.Advance(1);
 
     /// <summary>A controller responds again. Requests wait until <see cref="Confirm"/>.</summary>
     public void OnControllerBack() => _isControllerGone = false;

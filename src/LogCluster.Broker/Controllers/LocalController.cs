@@ -51,5 +51,5 @@ internal sealed class LocalController(StateMachineHost<ClusterController> host, 
     public Task<UpdateRaftVoterResponse> UpdateVoterAsync(UpdateRaftVoterRequest request) => voters.UpdateAsync(request);
 
     /// <summary>For a node that stops: changes of the voters no longer wait for the timeouts of their requests.</summary>
-    public void EndVoterChanges() => voters.Stop();
+    public void AbortVoterChanges() => voters.Abort();
 }

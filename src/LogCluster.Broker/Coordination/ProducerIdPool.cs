@@ -25,7 +25,7 @@ internal sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch)
         using var turn = await _lock.AcquireAsync();
         if (_used == _block.Count)
         {
-            // Those that queued behind a failed attempt fail with it. Otherwise each would wait for the timeouts of all earlier ones.
+            // Requests that queued behind a failed allocation fail too, instead of each waiting for another timeout.
             if (failures != _failures)
                 return null;
             if (await TryAllocateAsync() is not { } block)

@@ -19,10 +19,10 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);
 
-    private volatile bool _isStopping;
+    private volatile bool _isAborted;
 
-    /// <summary>Changes that wait time out soon. Those that are already in the log may still be committed.</summary>
-    public void Stop() => _isStopping = true;
+    /// <summary>Pending changes fail with REQUEST_TIMED_OUT. Those that are already in the log may still be committed.</summary>
+    public void Abort() => _isAborted = true;
 
     public async Task<AddRaftVoterResponse> AddAsync(AddRaftVoterRequest request)
     {
@@ -107,7 +107,7 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
             await Task.Delay(RetryInterval, time);
         }
 
-        bool IsOver() => _isStopping || time.GetElapsedTime(started) >= timeout;
+        bool IsOver() => _isAborted || time.GetElapsedTime(started) >= timeout;
 
         async Task<bool> IsCommittedAsync(long endOffset)
         {

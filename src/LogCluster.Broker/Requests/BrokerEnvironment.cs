@@ -77,8 +77,8 @@ internal sealed record BrokerEnvironment
     public required BrokerMetrics? Metrics { get; init; }
 
     /// <summary>
-    /// The broker that clients should take for the controller: any that forwards to it, but one of those in the same response. A broker that starts or stops is
-    /// not among them, and librdkafka would wait for its address until the call times out.
+    /// The controller id for clients: this broker if the response lists it, otherwise the first listed one. Each broker forwards to the real controller.
+    /// librdkafka would wait for the address of an unlisted one until its call times out.
     /// </summary>
     public int ControllerAmong(IReadOnlyList<int> unfenced) => unfenced.Contains(Self.Value) ? Self.Value : unfenced is [var first, ..] ? first : NodeId.None.Value;
 

@@ -13,7 +13,7 @@ public sealed class PromptStopTests
     private static readonly TimeSpan Moment = TimeSpan.FromSeconds(1);
 
     [Fact]
-    public void Producers_that_wait_for_an_id_without_a_controller()
+    public void Producers_that_wait_for_an_id_do_not_delay_a_stop()
     {
         using var cluster = TestCluster.Combined(3);
         cluster.Run(async () =>
@@ -47,7 +47,7 @@ public sealed class PromptStopTests
     }
 
     [Fact]
-    public void A_member_that_waits_for_a_rebalance()
+    public void A_pending_rebalance_does_not_delay_a_stop()
     {
         using var cluster = TestCluster.Combined(1);
         cluster.Run(1, async first =>
@@ -61,7 +61,7 @@ public sealed class PromptStopTests
     }
 
     [Fact]
-    public void A_new_voter_that_never_catches_up()
+    public void A_new_voter_that_never_catches_up_does_not_delay_a_stop()
     {
         using var cluster = TestCluster.Combined(1);
         cluster.Run(1, async connection =>
