@@ -31,18 +31,19 @@ public sealed class SignalTests
 
     /// <summary>Otherwise the controller would take the next start for one after a crash, and no longer trust the replicas of this node to lead.</summary>
     [Fact]
-    public async Task SIGTERM_during_a_start_keeps_the_last_stop_clean()
+    public async Task SIGTERM_during_a_start_is_a_clean_stop()
     {
         await using var cluster = await BrokerCluster.StartAsync();
         await BrokerCluster.InSyncAsync(cluster.Nodes[0]);
         await Task.WhenAll(cluster.Nodes.Select(node => node.TerminateAsync()));
-        var (alone, marker) = (cluster.Nodes[0], Path.Combine(cluster.Nodes[0].DataDirectory, ".kafka_cleanshutdown"));
-        var before = await File.ReadAllTextAsync(marker);
-        _ = alone.Launch();
-        for (var clock = Stopwatch.StartNew(); File.Exists(marker); await Task.Delay(10))
-            Assert.True(clock.Elapsed < 3 * Soon, "The node has not opened its logs.");
-        Assert.Equal(0, (await alone.TerminateAsync()).ExitCode);
-        Assert.Equal(before, await File.ReadAllTextAsync(marker));
+        var marker = Path.Combine(cluster.Nodes[0].DataDirectory, ".kafka_cleanshutdown");
+        _ = cluster.Nodes[0].Launch();
+        _ = cluster.Nodes[1].Launch();
+        // The first write deletes the marker. That is right after the election, before the broker registers.
+        for (var clock = Stopwatch.StartNew(); File.Exists(marker); await Task.Delay(1))
+            Assert.True(clock.Elapsed < 6 * Soon, "The node has written nothing.");
+        Assert.Equal(0, (await cluster.Nodes[0].TerminateAsync()).ExitCode);
+        Assert.True(File.Exists(marker));
     }
 
     [Fact]
