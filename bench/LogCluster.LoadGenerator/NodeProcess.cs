@@ -4,8 +4,8 @@ using System.Diagnostics;
 namespace LogCluster.LoadGenerator;
 
 /// <summary>
-/// Starts a measured node in a session of its own, as Kafka's script does. Linux shares the processors among sessions first. In the session of the clients, the one
-/// busy thread of a node would get no more than each of their hundreds.
+/// Starts a measured node in a session of its own, as Kafka's script does. Linux shares the processors among sessions first. In the clients' session, the node's
+/// one busy thread would compete with hundreds of client threads.
 /// </summary>
 internal static class NodeProcess
 {

@@ -36,7 +36,7 @@ internal sealed partial class NodeReplicas : IDisposable
     private readonly LogCleaner _cleaner;
     private readonly LogScrubber _scrubber;
 
-    /// <summary>For producer ids and replication.</summary>
+    /// <summary>Producer ids and replication share this client.</summary>
     private ControllerClient? _controller;
 
     public NodeReplicas(NodeRuntime runtime, NodeStorage storage, NodeConfig config, NodeProbe probe, BrokerMetrics? metrics)

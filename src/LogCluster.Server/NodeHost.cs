@@ -15,8 +15,8 @@ internal static class NodeHost
     private static readonly TimeSpan InterruptedStartMax = TimeSpan.FromSeconds(8);
 
     /// <summary>
-    /// Returns the exit code. Disposes <paramref name="log"/>, which writes its last lines. A second signal during the stop
-    /// ends the process at once; the next start recovers the logs.
+    /// Returns the exit code. Disposes <paramref name="log"/>, which writes its last lines. A second signal ends the process at once;
+    /// the next start recovers the logs.
     /// </summary>
     public static async Task<int> RunAsync(NodeConfig config, ConsoleLog log)
     {

@@ -16,7 +16,7 @@ internal static partial class SmallBatchSuite
     private const int Rounds = 3;
     private const int MeasuredSeconds = 8;
 
-    /// <summary>The tool has no warm-up. Of fewer, the slowest hundredth are those during which its JVM compiles.</summary>
+    /// <summary>The tool has no warm-up. In a shorter run, the start of its JVM would set the 99th percentile.</summary>
     private const int RoundTrips = 20_000;
 
     /// <summary>Until the JVM of a tool has compiled its code, and until that of a Kafka node has.</summary>

@@ -4,7 +4,7 @@ namespace LogCluster.LoadGenerator.Workloads;
 
 /// <summary>
 /// A load on a cluster. The names are those of the OpenMessaging benchmark where it has the same load, and follow its pattern otherwise: <c>50p-10c</c> are
-/// 50 producers and a group of 10 consumers, and a last <c>10k</c> is the rate. With many topics, each client here has a share of them, because two cores
+/// 50 producers and a group of 10 consumers, and a last <c>10k</c> is the rate. With many topics, each producer here writes to some of them, because two cores
 /// cannot run thousands of clients.
 /// </summary>
 /// <param name="RecordsPerSecond">Of all producers together; 0 for as many as the cluster acknowledges.</param>
@@ -28,7 +28,7 @@ internal sealed record Workload(string Name, int RecordsPerSecond)
         new("1-topic-16-partitions-1kb-10-groups-5k", 5_000) { Groups = 10 },
         new("1-topic-16-partitions-1kb-cold-reader-20k", 20_000) { ReadsColdData = true },
         new("1-topic-16-partitions-1kb-retention", 50_000) { RetentionBytes = 4_000_000 },
-        // For runs of many minutes, which would fill the disk. A short one does not reach the limit.
+        // Retention keeps a run of many minutes from filling the disk. A short run does not reach the limit.
         new("1-topic-16-partitions-1kb-keep-2gb", 10_000) { RetentionBytes = 128_000_000 },
     ];
 
@@ -62,6 +62,6 @@ internal sealed record Workload(string Name, int RecordsPerSecond)
     /// <summary>One more consumer reads old records from the disk meanwhile.</summary>
     public bool ReadsColdData { get; init; }
 
-    /// <summary>What each partition keeps, in two segments; null for everything.</summary>
+    /// <summary>The topics' <c>retention.bytes</c>. A segment has half that size. Null means that retention deletes nothing.</summary>
     public int? RetentionBytes { get; init; }
 }

@@ -6,7 +6,7 @@ namespace LogCluster.LoadGenerator.Workloads;
 /// <param name="Nodes">One or three.</param>
 internal sealed record WorkloadOptions(Workload[] Workloads, int Rounds, TimeSpan Time, int Nodes)
 {
-    /// <summary>Sets the rate of each workload to this share of the highest one that the other cluster holds; null keeps the rates.</summary>
+    /// <summary>Runs each workload at this percentage of the other cluster's highest rate. With null, each workload keeps its own rate.</summary>
     public int? Percent { get; init; }
 
     private static readonly WorkloadOptions Default = new([.. Workload.All.Where(workload => Workload.Short.Contains(workload.Name))], 3, TimeSpan.FromSeconds(12), 1);

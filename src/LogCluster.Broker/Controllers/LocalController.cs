@@ -50,6 +50,6 @@ internal sealed class LocalController(StateMachineHost<ClusterController> host, 
 
     public Task<UpdateRaftVoterResponse> UpdateVoterAsync(UpdateRaftVoterRequest request) => voters.UpdateAsync(request);
 
-    /// <summary>For a node that stops: changes of the voters no longer wait for the timeouts of their requests.</summary>
+    /// <summary>Fails pending changes of the voters, so that they do not delay a stop.</summary>
     public void AbortVoterChanges() => voters.Abort();
 }
