@@ -27,7 +27,7 @@ public sealed class MixedCompactionTests
         using (var admin = StockClient.Admin(cluster.Bootstrap))
             await admin.CreateTopicsAsync(moves.Select(move => Compacted(move.Topic, move.From)));
         foreach (var (topic, _, _) in moves)
-            Write(cluster.Bootstrap, topic);
+            await WriteAsync(cluster.Bootstrap, topic);
         foreach (var (topic, _, _) in moves)
             await CompactedAsync(cluster.Bootstrap, topic);
         await cluster.MoveAsync([.. moves.Select(move => (move.Topic, 0, new[] { move.To.Id }))]);
@@ -55,13 +55,13 @@ public sealed class MixedCompactionTests
         },
     };
 
-    private static void Write(string bootstrap, string topic)
+    /// <summary>One round after the other. A new leader may refuse the first batch, and its retry must not follow later values of the same keys.</summary>
+    private static async Task WriteAsync(string bootstrap, string topic)
     {
         using var producer = StockClient.Producer(bootstrap);
         var padding = new string('.', ValueBytes);
-        for (var i = 0; i < Keys * Rounds; i++)
-            producer.Produce(topic, new() { Key = $"{i % Keys}", Value = $"{i / Keys} {padding}" });
-        Assert.Equal(0, producer.Flush(StockClient.Patience));
+        for (var round = 0; round < Rounds; round++)
+            await Task.WhenAll(Enumerable.Range(0, Keys).Select(key => producer.ProduceAsync(topic, new() { Key = $"{key}", Value = $"{round} {padding}" })));
     }
 
     private static async Task CompactedAsync(string bootstrap, string topic)
