@@ -5,10 +5,16 @@ using LogCluster.Interop.Processes;
 
 namespace LogCluster.Chaos.Clients;
 
-/// <summary>Clients in JavaScript. Each is a process that prints what it does. Disposing stops it.</summary>
+/// <summary>Clients in JavaScript. Each is a process that prints what it does. Disposing stops it, and saves its error output beside the history.</summary>
 internal sealed class ScriptClient : IAsyncDisposable
 {
     private const int RecordsPerCommit = 10;
+
+    /// <summary>
+    /// When its coordinator stops, kafkajs comes back as a new member, and the group waits for the former one. Each new coordinator begins that wait again,
+    /// so it must be shorter than the time between two faults.
+    /// </summary>
+    private const int RebalanceTimeoutMs = 2_000;
 
     private readonly HistoryWriter _history;
     private readonly string _name;
@@ -43,7 +49,7 @@ internal sealed class ScriptClient : IAsyncDisposable
             history.Add(words[1] == "R"
                 ? new RecordRead(group, partition, Number(words[3]), words[4], timeMs, group)
                 : new OffsetCommit(group, partition, Number(words[3]), timeMs, timeMs, words[1] == "C" ? Outcome.Ok : Outcome.Unknown));
-        }, "kafkajs-member.cjs", bootstrap, topic, group, $"{RecordsPerCommit}");
+        }, "kafkajs-member.cjs", bootstrap, topic, group, $"{RecordsPerCommit}", $"{RebalanceTimeoutMs}");
     }
 
     private static long Number(string text) => long.Parse(text, CultureInfo.InvariantCulture);
@@ -62,5 +68,6 @@ internal sealed class ScriptClient : IAsyncDisposable
         }
 
         await _process.DisposeAsync();
+        await File.WriteAllLinesAsync(Path.Combine(_history.Directory, $"{_name}.log"), _process.ErrorLines);
     }
 }

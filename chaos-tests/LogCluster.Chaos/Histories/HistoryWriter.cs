@@ -9,6 +9,9 @@ internal sealed class HistoryWriter(string path) : IDisposable
 
     public static long NowMs => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
 
+    /// <summary>The directory of the trial.</summary>
+    public string Directory { get; } = Path.GetDirectoryName(path)!;
+
     /// <summary>True when every reader has read every acknowledged record.</summary>
     public bool IsAllRead
     {

@@ -31,13 +31,15 @@ internal sealed class MemberProcess : IAsyncDisposable
         _process.BeginErrorReadLine();
     }
 
-    /// <summary>The error output, for the message of a failed test.</summary>
-    public string Errors
+    /// <summary>The end of the error output, for the message of a failed test.</summary>
+    public string Errors => string.Join('\n', ErrorLines.TakeLast(20));
+
+    public string[] ErrorLines
     {
         get
         {
             lock (_errors)
-                return string.Join('\n', _errors.TakeLast(20));
+                return [.. _errors];
         }
     }
 

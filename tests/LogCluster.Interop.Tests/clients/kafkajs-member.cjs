@@ -1,6 +1,6 @@
 // A member of a consumer group in kafkajs, until SIGTERM. Prints what it reads and what it has committed, with the time in ms:
 //   TIME R PARTITION OFFSET VALUE      TIME C PARTITION COMMITTED      TIME U PARTITION OFFSET: a commit whose outcome is unknown
-//   node kafkajs-member.cjs BOOTSTRAP TOPIC GROUP [RECORDS_PER_COMMIT]
+//   node kafkajs-member.cjs BOOTSTRAP TOPIC GROUP [RECORDS_PER_COMMIT [REBALANCE_TIMEOUT_MS]]
 const { Kafka, AssignerProtocol, PartitionAssigners, logLevel } = require('kafkajs')
 
 // The other clients call it by this name, and a group needs one that all of its members have.
@@ -13,16 +13,17 @@ const roundrobin = config => ({
   }),
 })
 
-async function main([bootstrap, topic, groupId, recordsPerCommit = 1]) {
-  const kafka = new Kafka({ clientId: 'kafkajs', brokers: bootstrap.split(','), logLevel: logLevel.NOTHING, retry: { retries: 50, maxRetryTime: 1000 } })
+async function main(args) {
+  const [bootstrap, topic, groupId, recordsPerCommit = 1, rebalanceTimeout = 60000] = args
+  const kafka = new Kafka({ clientId: 'kafkajs', brokers: bootstrap.split(','), logLevel: logLevel.WARN, retry: { retries: 50, maxRetryTime: 1000 } })
   // When all nodes come back at once, it may read nothing before it refreshes its metadata, by default after five minutes.
-  const consumer = kafka.consumer({ groupId, sessionTimeout: 10000, heartbeatInterval: 1000, metadataMaxAge: 5000, partitionAssigners: [roundrobin] })
+  const consumer = kafka.consumer({ groupId, sessionTimeout: 10000, rebalanceTimeout: Number(rebalanceTimeout), heartbeatInterval: 1000, metadataMaxAge: 5000, partitionAssigners: [roundrobin] })
   process.on('SIGTERM', () => consumer.disconnect().then(() => process.exit(0)))
   // Some errors end a consumer for good, such as a node that is killed at the wrong moment. An application begins again.
   consumer.on(consumer.events.CRASH, ({ payload }) => {
-    console.error(payload.error)
-    if (!payload.restart) consumer.disconnect().finally(() => run([bootstrap, topic, groupId, recordsPerCommit]))
+    if (!payload.restart) consumer.disconnect().finally(() => run(args))
   })
+  consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => console.error(`${new Date().toISOString()} joined as ${payload.memberId} after ${payload.duration} ms`))
   await consumer.connect()
   await consumer.subscribe({ topic, fromBeginning: true })
   let read = 0
