@@ -53,6 +53,30 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
         }
     }
 
+    /// <summary>Completes when the leader of each partition responds. Kafka takes seconds to create a thousand logs, after it has confirmed their topics.</summary>
+    public async Task UntilLedAsync(IEnumerable<string> topics, int partitions)
+    {
+        using var admin = Admin();
+        List<TopicPartitionOffsetSpec> ends =
+        [
+            .. from topic in topics
+               from partition in Enumerable.Range(0, partitions)
+               select new TopicPartitionOffsetSpec { TopicPartition = new(topic, partition), OffsetSpec = OffsetSpec.Latest() },
+        ];
+        for (var clock = Stopwatch.StartNew(); ; await Task.Delay(RetryDelay))
+        {
+            try
+            {
+                await admin.ListOffsetsAsync(ends);
+                return;
+            }
+            catch (KafkaException) when (clock.Elapsed < Patience)
+            {
+                // A partition is not known yet, or has no log.
+            }
+        }
+    }
+
     protected abstract int ProcessIdOf(int id);
 
     /// <summary>Starts a stopped node, and may return before it is ready.</summary>

@@ -50,8 +50,15 @@ internal sealed class TailConsumer
     {
         while (!_isStopping)
         {
-            if (_consumer.Consume(PollTime) is { } record)
-                _latencies.Add(SteadyProducer.AgeOf(record.Message.Value));
+            try
+            {
+                if (_consumer.Consume(PollTime) is { } record)
+                    _latencies.Add(SteadyProducer.AgeOf(record.Message.Value));
+            }
+            catch (ConsumeException e) when (e.Error.Code == ErrorCode.UnknownTopicOrPart)
+            {
+                // It asked a node that had not heard of the new topic, and will ask again.
+            }
         }
     }
 }

@@ -24,6 +24,7 @@ internal static class WorkloadRun
     {
         List<string> topics = [.. Enumerable.Range(0, workload.Topics).Select(i => Text($"{workload.Name}-{run}-{i}"))];
         await cluster.CreateAsync(topics, workload.Partitions, workload.RetentionBytes is { } bytes ? Retaining(bytes) : null);
+        await cluster.UntilLedAsync(topics, workload.Partitions);
         var cold = Text($"cold-{run}");
         if (workload.ReadsColdData)
         {
