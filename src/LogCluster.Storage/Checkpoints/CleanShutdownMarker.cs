@@ -10,7 +10,7 @@ public static class CleanShutdownMarker
 {
     public const string FileName = ".kafka_cleanshutdown";
 
-    /// <summary>For markers of a version without a broker epoch.</summary>
+    /// <summary>For a broker that may have lost records, and for markers of a version without a broker epoch.</summary>
     public const long NoBrokerEpoch = -1;
 
     /// <summary>The broker epoch of the last clean stop. Null after a crash, or when the marker cannot be read: recovering the logs is always safe.</summary>

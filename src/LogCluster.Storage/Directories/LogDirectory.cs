@@ -461,12 +461,14 @@ public sealed partial class LogDirectory : IDisposable
                 if (_metadataLog is not null)
                     all.Add(_metadataLog);
                 // A log whose directory was deleted from outside has nothing left to save.
-                CloseAll([.. all.Where(log => !log.IsFailed && _disk.DirectoryExists(log.Directory))], nowMs);
+                var present = all.FindAll(log => _disk.DirectoryExists(log.Directory));
+                CloseAll(present.FindAll(log => !log.IsFailed), nowMs);
                 WriteCheckpoints();
                 if (all.Exists(log => log.IsFailed))
                     return;
                 Journal.Delete();
-                CleanShutdownMarker.Write(_disk, Path, brokerEpoch);
+                // With an epoch, the marker tells the controller that this broker still has all of its records.
+                CleanShutdownMarker.Write(_disk, Path, present.Count == all.Count ? brokerEpoch : CleanShutdownMarker.NoBrokerEpoch);
             }
             finally
             {

@@ -36,11 +36,19 @@ public sealed class DeathOfAllReplicasTests
         });
     }
 
+    public enum Loss
+    {
+        DirectoryBeforeTheStop,
+        Directory,
+        Batches,
+    }
+
     /// <summary>The marker of a clean stop is still there, but must no longer vouch for the broker.</summary>
     [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void The_records_survive_although_the_last_leader_loses_its_log_after_a_clean_stop(bool losesDirectory)
+    [InlineData(Loss.DirectoryBeforeTheStop)]
+    [InlineData(Loss.Directory)]
+    [InlineData(Loss.Batches)]
+    public void The_records_survive_although_the_last_leader_stops_cleanly_and_loses_its_log(Loss loss)
     {
         using var cluster = new TestCluster(["broker", "broker", "broker", "controller"]);
         cluster.Run(async () =>
@@ -48,13 +56,14 @@ public sealed class DeathOfAllReplicasTests
             using var connection = await cluster.ConnectAsync(await cluster.CreateReplicatedAsync("t", 1, ("min.insync.replicas", "2")));
             Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Of("a", "b"))).ErrorCode);
         });
-        for (var id = Replicas; id >= 1; id--)
+        for (var id = Replicas; id > 1; id--)
             cluster.Stop(id);
-        if (losesDirectory)
-        {
+        if (loss == Loss.DirectoryBeforeTheStop)
             cluster.Machine(1).Disk.DeleteDirectory("/data/t-0");
-        }
-        else
+        cluster.Stop(1);
+        if (loss == Loss.Directory)
+            cluster.Machine(1).Disk.DeleteDirectory("/data/t-0");
+        if (loss == Loss.Batches)
         {
             using var segment = cluster.Machine(1).Disk.Open("/data/t-0/00000000000000000000.log", DiskOpen.Existing);
             segment.SetLength(0);
