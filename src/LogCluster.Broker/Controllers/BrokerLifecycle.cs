@@ -67,6 +67,8 @@ internal sealed partial class BrokerLifecycle(
         }
 
         await metadata.Registered.WaitAsync(stop);
+        // A broker that is stopping must not go on to be unfenced, also when it had nothing to wait for.
+        stop.ThrowIfCancellationRequested();
     }
 
     private async Task<bool> TryRegisterAsync()
