@@ -52,6 +52,8 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
             MetadataRecoveryStrategy = MetadataRecoveryStrategy.None,
             // It looks for another coordinator of the group only when one of its connections opens or closes (confluentinc/librdkafka#5511).
             ConnectionsMaxIdleMs = 3_000,
+            // A producer that hangs is left behind. It must not create its topic in a later cluster with the same addresses.
+            AllowAutoCreateTopics = false,
             SocketTimeoutMs = 10_000,
             LingerMs = 1,
             ReconnectBackoffMs = 20,
