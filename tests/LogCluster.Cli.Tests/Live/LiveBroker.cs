@@ -30,8 +30,6 @@ public sealed class LiveBroker : IAsyncLifetime
         if (_timed is { } made)
             return made;
         _timed = await NewTopicAsync();
-        // Such old records would go with the first run of the retention.
-        (await Logctl.RunAsync($"config alter topic/{_timed} --set retention.ms=-1")).Succeeded();
         for (var i = 0; i < 10; i++)
             (await Logctl.RunAsync($"produce {_timed} --timestamp {1_700_000_000_000 + i * 1000}", $"{i}")).Succeeded();
         return _timed;
@@ -39,7 +37,8 @@ public sealed class LiveBroker : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _broker = await BrokerProcess.StartAsync();
+        // Tests write records with timestamps of years ago, which retention would delete at its next check.
+        _broker = await BrokerProcess.StartAsync("log.retention.ms=-1");
         Logctl = new Logctl(_broker.Bootstrap);
     }
 
