@@ -41,6 +41,9 @@ public sealed class BrokerClient : IDisposable
     /// <summary>Completes, but never fails, when the connection has closed for any reason.</summary>
     public Task Closed => _receiving;
 
+    /// <summary>True as soon as requests fail, which is a moment before <see cref="Closed"/> completes.</summary>
+    public bool IsBroken => Volatile.Read(ref _broken) is not null;
+
     /// <summary>Throws <see cref="IOException"/> when the broker cannot be reached within <paramref name="timeout"/>, or the caller gives up.</summary>
     public static async Task<BrokerClient> ConnectAsync(
         INetwork network, PeerAddress broker, string clientId, TimeProvider time, TimeSpan timeout, CancellationToken abandoned = default)

@@ -33,7 +33,7 @@ internal sealed class BrokerConnection : IDisposable
     /// <summary>The broker's response to ApiVersions.</summary>
     public ApiVersionsResponse Versions { get; }
 
-    public bool IsBroken => _client.Closed.IsCompleted;
+    public bool IsBroken => _client.IsBroken;
 
     /// <summary>Throws <see cref="IOException"/> when there is no broker at the address.</summary>
     public static async Task<BrokerConnection> OpenAsync(PeerAddress address, string clientId, TimeSpan timeout)

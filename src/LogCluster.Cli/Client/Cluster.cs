@@ -90,6 +90,23 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
         throw new NoBrokerException(faults);
     }
 
+    /// <summary>Calls any broker, and another one of the bootstrap list if the connection breaks. So the call must be safe to repeat.</summary>
+    public async Task<T> CallAnyAsync<T>(Func<BrokerConnection, Task<T>> call)
+    {
+        for (var attempt = 1; ; attempt++)
+        {
+            var any = await AnyAsync();
+            try
+            {
+                return await call(any);
+            }
+            catch (IOException) when (attempt < bootstrap.Count)
+            {
+                any.Dispose();
+            }
+        }
+    }
+
     public async Task<BrokerConnection> ConnectAsync(NodeId node)
     {
         _brokers ??= await DescribeAsync([]);
@@ -118,18 +135,22 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
     /// Connects to a broker for a change of metadata, which every broker forwards to the active controller. Fails the command when there is
     /// none for a while, instead of waiting for a response that cannot come.
     /// </summary>
-    public async Task<BrokerConnection> ControllerAsync()
+    public async Task<BrokerConnection> ControllerAsync() =>
+        await WaitForControllerAsync() ? await AnyAsync() : throw new LogctlException("The controllers have no majority, so nothing can be changed. See: logctl health");
+
+    /// <summary>As <see cref="HasControllerAsync"/>, but outlasts a slow election.</summary>
+    public async Task<bool> WaitForControllerAsync()
     {
         var delay = new RetryDelay(timeout < ChangePatience ? timeout : ChangePatience);
         using var notice = Waits.Begin(() => Gaps.HasNoController ? "a majority of the controllers" : null);
         while (!await HasControllerAsync())
         {
             if (!await delay.WaitAsync())
-                throw new LogctlException("The controllers have no majority, so nothing can be changed. See: logctl health");
+                return false;
             Volatile.Write(ref _controllerMissedAt, 0);
         }
 
-        return await AnyAsync();
+        return true;
     }
 
     public async Task<QuorumInfo> DescribeQuorumAsync() => await TryDescribeQuorumAsync() ??
@@ -141,8 +162,7 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
     /// <summary>Returns null, and notes the gap, when the controllers have no leader.</summary>
     public async Task<QuorumInfo?> TryDescribeQuorumAsync()
     {
-        var any = await AnyAsync();
-        if (!any.Supports(ApiKey.DescribeQuorum))
+        if (!(await AnyAsync()).Supports(ApiKey.DescribeQuorum))
             return null;
         if (Volatile.Read(ref _controllerMissedAt) is var missedAt and > 0 && Stopwatch.GetElapsedTime(missedAt) < QuorumMemory)
         {
@@ -150,22 +170,28 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
             return null;
         }
 
-        var patience = timeout < QuorumPatience ? timeout : QuorumPatience;
         try
         {
-            // A late response would hold up the next requests, so this one has its own connection.
-            using var own = await BrokerConnection.OpenAsync(any.Address, ClientId, patience);
-            using var response = await own.SendAsync(QuorumInfo.Request);
-            var quorum = QuorumInfo.From(response.Body);
+            var quorum = await CallAnyAsync(any => RequestQuorumAsync(any.Address));
             Gaps.HasNoController = false;
             return quorum;
         }
-        catch (Exception e) when (e is IOException or LogctlException)
+        catch (Exception e) when (e is IOException or TimeoutException or (LogctlException and not NoBrokerException))
         {
             Volatile.Write(ref _controllerMissedAt, Stopwatch.GetTimestamp());
             Gaps.HasNoController = true;
             return null;
         }
+    }
+
+    /// <summary>Throws <see cref="TimeoutException"/> if the broker finds no controller, and <see cref="IOException"/> if the broker itself is gone.</summary>
+    private async Task<QuorumInfo> RequestQuorumAsync(PeerAddress broker)
+    {
+        var patience = timeout < QuorumPatience ? timeout : QuorumPatience;
+        // A late response would hold up the next requests, so this one has its own connection.
+        using var own = await BrokerConnection.OpenAsync(broker, ClientId, patience);
+        using var response = await own.SendAsync(QuorumInfo.Request, timeout: System.Threading.Timeout.InfiniteTimeSpan).WaitAsync(patience);
+        return QuorumInfo.From(response.Body);
     }
 
     /// <summary>Connects to these brokers at the same time, and returns the ids of those that do not respond.</summary>
@@ -226,8 +252,7 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
             Topics = topics?.Select(topic => new MetadataRequest.MetadataRequestTopic { Name = topic }).ToList(),
             AllowAutoTopicCreation = false,
         };
-        var broker = await AnyAsync();
-        using var response = await broker.SendAsync(request);
+        using var response = await CallAnyAsync(any => any.SendAsync(request));
         response.Body.ErrorCode.ThrowIfError("Metadata");
         _brokers = ClusterMetadata.From(response.Body);
         if (_brokers.Topics.Count > 0)

@@ -64,9 +64,9 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
             _leader = NodeId.None;
             if (error == ErrorCode.NetworkException && cluster.Gaps.WrongAddress is { } wrong)
                 throw new LogctlException(wrong.Sentence);
-            if (error is ErrorCode.NetworkException or ErrorCode.LeaderNotAvailable && !await cluster.HasControllerAsync())
+            if (error is ErrorCode.NetworkException or ErrorCode.LeaderNotAvailable && !await cluster.WaitForControllerAsync())
                 throw LeaderCalls.NoLeaderEver(partition);
-            if (error == ErrorCode.RequestTimedOut && !await cluster.HasControllerAsync())
+            if (error == ErrorCode.RequestTimedOut && !await cluster.WaitForControllerAsync())
                 throw new LogctlException($"{partition}: an in-sync replica does not respond, and the controllers have no majority to remove it from the ISR. The leader has the records and may still commit them. With --acks 1 it is enough.");
             if (!await delay.WaitAsync())
                 throw new LogctlException($"{partition}: {error.Describe()}.");

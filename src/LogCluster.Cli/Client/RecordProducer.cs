@@ -109,8 +109,7 @@ internal sealed record ProducerIdentity(long Id, short Epoch)
         var delay = new RetryDelay(cluster.Timeout);
         while (true)
         {
-            var broker = await cluster.AnyAsync();
-            var request = broker.SendAsync(new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = cluster.TimeoutMs, ProducerEpoch = -1 });
+            var request = cluster.CallAnyAsync(any => any.SendAsync(new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = cluster.TimeoutMs, ProducerEpoch = -1 }));
             if (await Task.WhenAny(request, Task.Delay(Patience)) != request)
                 await RequireControllerAsync(cluster);
             using var response = await request;
@@ -125,7 +124,7 @@ internal sealed record ProducerIdentity(long Id, short Epoch)
 
     private static async Task RequireControllerAsync(Cluster cluster)
     {
-        if (!await cluster.HasControllerAsync())
+        if (!await cluster.WaitForControllerAsync())
             throw new LogctlException("The controllers have no majority, so a new producer gets no id; --acks 1 needs none. See: logctl health");
     }
 }

@@ -159,23 +159,31 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         (await new Logctl(cluster.Nodes[0].Bootstrap).RunAsync("topics list --timeout 2")).Failed(1, cluster.Nodes[0].Bootstrap);
 
         // A producer goes on with the next leader.
-        Assert.Equal(0, await typed);
+        (await typed).Succeeded();
         Assert.Equal(Enumerable.Range(0, TypedLines).Select(i => $"{i}"), (await logctl.RunAsync("consume typed")).Succeeded().Lines);
     }
 
-    /// <summary>Types one line after the other, and returns the exit code.</summary>
-    private static async Task<int> TypeAsync(Process typing)
+    /// <summary>Types one line after the other, until the command ends.</summary>
+    private static async Task<CommandResult> TypeAsync(Process typing)
     {
-        for (var i = 0; i < TypedLines; i++)
+        try
         {
-            await typing.StandardInput.WriteAsync($"{i}\n");
-            await typing.StandardInput.FlushAsync();
-            await Task.Delay(TypingPause);
+            for (var i = 0; i < TypedLines; i++)
+            {
+                await typing.StandardInput.WriteAsync($"{i}\n");
+                await typing.StandardInput.FlushAsync();
+                await Task.Delay(TypingPause);
+            }
+
+            typing.StandardInput.Close();
+        }
+        catch (IOException)
+        {
+            // The command ended early. Its errors show why.
         }
 
-        typing.StandardInput.Close();
         await typing.WaitForExitAsync();
-        return typing.ExitCode;
+        return new CommandResult("the producer", typing.ExitCode, "", await typing.StandardError.ReadToEndAsync());
     }
 
     private static string Ids(JsonElement row, string column) => string.Join(' ', row.GetProperty(column).EnumerateArray().Select(id => id.GetInt32()));

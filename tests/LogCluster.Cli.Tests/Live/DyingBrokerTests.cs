@@ -1,0 +1,82 @@
+using System.Buffers.Binary;
+using System.Net;
+using System.Net.Sockets;
+using LogCluster.Cli.Tests.Support;
+
+namespace LogCluster.Cli.Tests.Live;
+
+/// <summary>The first broker of the bootstrap list dies while a command waits for its response.</summary>
+public sealed class DyingBrokerTests(LiveBroker live) : IClassFixture<LiveBroker>
+{
+    private const short Metadata = 3;
+    private const short InitProducerId = 22;
+    private const short DescribeQuorum = 55;
+
+    [Theory]
+    [InlineData(Metadata)]
+    [InlineData(InitProducerId)]
+    public async Task A_producer_goes_on_with_the_next_broker(short fatalApi)
+    {
+        var topic = await live.NewTopicAsync();
+        using var dying = new DyingProxy(live.Broker.Port, fatalApi);
+        (await Through(dying).RunAsync($"produce {topic}", "one")).Succeeded();
+        Assert.True(dying.HasDied);
+        Assert.Equal(["one"], (await live.Logctl.RunAsync($"consume {topic}")).Succeeded().Lines);
+    }
+
+    [Fact]
+    public async Task A_dead_broker_is_not_taken_for_a_lost_majority()
+    {
+        using var dying = new DyingProxy(live.Broker.Port, DescribeQuorum);
+        Assert.Equal("leader", (await Through(dying).RunAsync("quorum describe -o jsonl")).Succeeded().Objects.Single().GetProperty("role").GetString());
+        Assert.True(dying.HasDied);
+    }
+
+    private Logctl Through(DyingProxy dying) => new($"{dying.Address},{live.Broker.Bootstrap}");
+
+    /// <summary>Passes on requests to a port of this machine. The first request of one API ends the listener and its connection.</summary>
+    private sealed class DyingProxy : IDisposable
+    {
+        private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
+
+        public DyingProxy(int target, short fatalApi)
+        {
+            _listener.Start();
+            Address = $"{_listener.LocalEndpoint}";
+            _ = AcceptAsync(target, fatalApi);
+        }
+
+        public string Address { get; }
+
+        public bool HasDied { get; private set; }
+
+        private async Task AcceptAsync(int target, short fatalApi)
+        {
+            while (true)
+                _ = PassAsync(await _listener.AcceptTcpClientAsync(), target, fatalApi);
+        }
+
+        private async Task PassAsync(TcpClient accepted, int target, short fatalApi)
+        {
+            using var client = accepted;
+            using var server = new TcpClient();
+            await server.ConnectAsync(IPAddress.Loopback, target);
+            _ = server.GetStream().CopyToAsync(client.GetStream());
+            var size = new byte[sizeof(int)];
+            while (true)
+            {
+                await client.GetStream().ReadExactlyAsync(size);
+                var request = new byte[BinaryPrimitives.ReadInt32BigEndian(size)];
+                await client.GetStream().ReadExactlyAsync(request);
+                if (BinaryPrimitives.ReadInt16BigEndian(request) == fatalApi)
+                    break;
+                await server.GetStream().WriteAsync((byte[])[.. size, .. request]);
+            }
+
+            HasDied = true;
+            _listener.Stop();
+        }
+
+        public void Dispose() => _listener.Dispose();
+    }
+}
