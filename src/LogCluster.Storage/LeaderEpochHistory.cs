@@ -4,15 +4,15 @@ namespace LogCluster.Storage;
 
 /// <summary>
 /// The start offset of each leader epoch in one log (KIP-101, KIP-279). The log changes it under its lock; entries and look-ups can be read from
-/// any thread, as each change replaces the immutable list. A change is written at once. <see cref="Flush"/> makes it durable, before the recovery
-/// point passes it.
+/// any thread, as each change replaces the immutable list. A change is written at once. The next flush of the log makes it durable, before the
+/// recovery point passes it.
 /// </summary>
 public sealed class LeaderEpochHistory
 {
     private readonly IDisk _disk;
     private readonly string _directory;
     private volatile EpochStart[] _entries;
-    private bool _durable = true;
+    private bool _isUnflushed;
     private bool _mayStayStale;
 
     internal LeaderEpochHistory(IDisk disk, string directory, IEnumerable<EpochStart> entries)
@@ -150,7 +150,7 @@ public sealed class LeaderEpochHistory
         try
         {
             LeaderEpochCheckpoint.Write(_disk, _directory, entries);
-            _durable = false;
+            _isUnflushed = true;
         }
         catch (IOException fault) when (_mayStayStale && !DeviceFault.Is(fault))
         {
@@ -160,15 +160,11 @@ public sealed class LeaderEpochHistory
         _entries = entries;
     }
 
-    /// <summary>Flushes the file; true when the directory must be flushed as well.</summary>
-    /// <param name="isWholeDisk">The caller flushes the whole disk next.</param>
-    internal bool Flush(bool isWholeDisk = false)
+    /// <summary>The path of the file if it was written since the last call. The caller flushes it.</summary>
+    internal string? TakeUnflushed()
     {
-        if (_durable)
-            return false;
-        if (!isWholeDisk)
-            _disk.FlushFile(Path.Combine(_directory, LeaderEpochCheckpoint.FileName));
-        _durable = true;
-        return true;
+        var path = _isUnflushed ? Path.Combine(_directory, LeaderEpochCheckpoint.FileName) : null;
+        _isUnflushed = false;
+        return path;
     }
 }

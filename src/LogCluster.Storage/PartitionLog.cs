@@ -309,13 +309,15 @@ public sealed partial class PartitionLog : IDisposable
     /// <summary>Makes all appended batches durable and advances the recovery point. Appends continue meanwhile. A failure fails the log.</summary>
     public void Flush(long nowMs) => FinishFlush(BeginFlush(nowMs));
 
-    /// <param name="isWholeDisk">The caller flushes the whole disk next.</param>
-    internal FlushPlan BeginFlush(long nowMs, bool isWholeDisk = false)
+    internal FlushPlan BeginFlush(long nowMs)
     {
         lock (_sync)
         {
             CheckUsable();
-            ChangeOrFail(() => _unflushed.OnNamesChanged(_snapshots.Flush(isWholeDisk) | LeaderEpochs.Flush(isWholeDisk)));
+            foreach (var snapshot in _snapshots.TakeUnflushed())
+                _unflushed.OnWritten(snapshot);
+            if (LeaderEpochs.TakeUnflushed() is { } epochs)
+                _unflushed.OnWritten(epochs);
             // A start trusts the indexes of the segments that this flush takes below the recovery point.
             if (_unflushed.HasNames)
                 _transactionIndexChecksums.Write(_view.Segments);
@@ -406,11 +408,21 @@ public sealed partial class PartitionLog : IDisposable
             PublishWith(_view.LogStartOffset);
     }
 
-    /// <summary>Unlinks the files of segments that were deleted file.delete.delay.ms ago and have no readers; returns how many segments.</summary>
+    /// <summary>
+    /// Unlinks the files of segments that were deleted file.delete.delay.ms ago and have no readers; returns how many segments. Appends continue meanwhile,
+    /// because the system takes long to free a large file.
+    /// </summary>
     public int PurgeDeleted(long nowMs)
     {
-        lock (_sync)
-            return _segmentChanges.PurgeDeleted(nowMs);
+        for (var purged = 0; ; purged++)
+        {
+            LogSegment? due;
+            lock (_sync)
+                due = _segmentChanges.TakePurgeable(nowMs);
+            if (due is null)
+                return purged;
+            due.UnlinkDeletedFiles();
+        }
     }
 
     /// <summary>

@@ -137,19 +137,15 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
         }
     }
 
-    /// <summary>Unlinks the files of deleted segments that are due and have no readers; returns how many segments.</summary>
-    public int PurgeDeleted(long nowMs)
+    /// <summary>A deleted segment that is due and has no readers; null without one. Only once: the next start retries a file that cannot be unlinked.</summary>
+    public LogSegment? TakePurgeable(long nowMs)
     {
-        var due = _deleted.Where(deleted => deleted.DueMs <= nowMs && !deleted.Segment.IsLeased).ToList();
-        foreach (var deleted in due)
-        {
-            // Only once: the next start retries a file that cannot be unlinked, and the others are unlinked now.
-            _deleted.Remove(deleted);
-            foreach (var extension in SegmentFile.Extensions)
-                disk.DeleteFile(deleted.Segment.NameOf(extension).Path + SegmentFile.Deleted);
-        }
-
-        return due.Count;
+        var index = _deleted.FindIndex(deleted => deleted.DueMs <= nowMs && !deleted.Segment.IsLeased);
+        if (index < 0)
+            return null;
+        var segment = _deleted[index].Segment;
+        _deleted.RemoveAt(index);
+        return segment;
     }
 }
 

@@ -15,6 +15,9 @@ namespace LogCluster.Storage;
 internal sealed class UnflushedParts(IDisk disk, string directory, long recoveryPoint, long nowMs)
 {
     private readonly List<LogSegment> _sealed = [];
+
+    /// <summary>Snapshots and the file of the leader epochs, each with the count of changed names after it was written.</summary>
+    private readonly List<(string Path, long NameChanges)> _smallFiles = [];
     private long _recoveryPoint = recoveryPoint;
     private long _lastFlushMs = nowMs;
     private int _truncations;
@@ -49,6 +52,9 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
     public long FlushedNameChanges => _flushedNameChanges;
 
     public void OnNamesChanged(bool changed = true) => _nameChanges += changed ? 1 : 0;
+
+    /// <summary>A small file was created or replaced.</summary>
+    public void OnWritten(string path) => _smallFiles.Add((path, ++_nameChanges));
 
     /// <summary>The directory and its <c>partition.metadata</c> are new.</summary>
     public void OnDirectoryCreated()
@@ -86,7 +92,11 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
     {
         _lastFlushMs = nowMs;
         var active = view.Segments[^1];
-        var plan = new FlushPlan(disk, directory, view.LogEndOffset, _truncations, HasNames ? _nameChanges : null) { IsDirectoryNew = _isDirectoryNew };
+        var plan = new FlushPlan(disk, directory, view.LogEndOffset, _truncations, HasNames ? _nameChanges : null)
+        {
+            IsDirectoryNew = _isDirectoryNew,
+            SmallFiles = [.. _smallFiles.Select(file => file.Path)],
+        };
         foreach (var segment in _sealed)
             plan.Add(segment, isSealed: true);
         if (!_sealed.Contains(active) && view.LogEndOffset > _recoveryPoint && active.SizeBytes > 0)
@@ -99,6 +109,7 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
         if (plan.Directory != directory)
             return;
         _flushedNameChanges = Math.Max(_flushedNameChanges, plan.NameChanges ?? 0);
+        _smallFiles.RemoveAll(file => file.NameChanges <= _flushedNameChanges);
         _isDirectoryNew &= !plan.IsDirectoryNew;
         _sealed.RemoveAll(plan.HasSealed);
         if (plan.Truncations == _truncations)
@@ -129,6 +140,8 @@ internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, i
 
     public bool IsDirectoryNew { get; init; }
 
+    public required IReadOnlyList<string> SmallFiles { get; init; }
+
     public bool HasSealed(LogSegment segment) => _segments.Contains((segment, true));
 
     /// <summary>Adds a segment, unless the log has deleted it.</summary>
@@ -150,6 +163,8 @@ internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, i
                 return;
             foreach (var (segment, isSealed) in _segments)
                 segment.Flush(isSealed);
+            foreach (var path in SmallFiles)
+                FlushUnlessDeleted(path);
             if (IsDirectoryNew)
             {
                 var metadata = UnflushedParts.MetadataPath(directory);
@@ -165,6 +180,18 @@ internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, i
         {
             foreach (var (segment, _) in _segments)
                 segment.Release();
+        }
+    }
+
+    private void FlushUnlessDeleted(string path)
+    {
+        try
+        {
+            disk.FlushFile(path);
+        }
+        catch (FileNotFoundException)
+        {
+            // Retention or a truncation has deleted the snapshot since the flush was planned.
         }
     }
 }

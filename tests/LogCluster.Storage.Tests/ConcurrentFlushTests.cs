@@ -6,7 +6,7 @@ using LogCluster.Storage.Tests.Support;
 
 namespace LogCluster.Storage.Tests;
 
-/// <summary>Two threads flush one log, like the maintenance and a request with flush.messages.</summary>
+/// <summary>The maintenance waits for the disk, while a request appends to the same log or flushes it.</summary>
 public sealed class ConcurrentFlushTests
 {
     private const string FirstSegment = "00000000000000000000.log";
@@ -18,7 +18,7 @@ public sealed class ConcurrentFlushTests
     [Fact]
     public async Task The_recovery_point_waits_for_the_slower_of_two_flushes()
     {
-        using var slow = new SlowFlushes(_disk, FirstSegment);
+        using var slow = new SlowDisk(_disk, FirstSegment);
         var log = Open(slow);
         Append(log);
         log.Roll(0);
@@ -38,7 +38,7 @@ public sealed class ConcurrentFlushTests
     [Fact]
     public async Task A_flush_beside_one_that_fails_fails_too()
     {
-        using var slow = new SlowFlushes(_disk, FirstSegment);
+        using var slow = new SlowDisk(_disk, FirstSegment);
         var log = Open(slow);
         Append(log);
         var first = Task.Run(() => log.Flush(0));
@@ -57,7 +57,7 @@ public sealed class ConcurrentFlushTests
     [Fact]
     public async Task A_flush_does_not_fail_a_log_that_is_truncated_meanwhile()
     {
-        using var slow = new SlowFlushes(_disk, FirstSegment);
+        using var slow = new SlowDisk(_disk, FirstSegment);
         var log = Open(slow);
         Append(log);
         log.Roll(0);
@@ -67,6 +67,43 @@ public sealed class ConcurrentFlushTests
         slow.Resume();
         await flush;
         Assert.False(log.IsFailed);
+    }
+
+    [Theory]
+    [InlineData(FirstSegment)]
+    [InlineData(".snapshot")]
+    [InlineData("leader-epoch-checkpoint")]
+    public async Task An_append_does_not_wait_for_the_flush_of_any_file(string file)
+    {
+        using var slow = new SlowDisk(_disk, file);
+        var log = Open(slow);
+        Append(log);
+        log.Roll(0);
+        await AppendDuringAsync(slow, log, () => log.Flush(0));
+        Assert.Equal(1, log.RecoveryPoint);
+    }
+
+    [Fact]
+    public async Task An_append_does_not_wait_while_a_deleted_segment_is_unlinked()
+    {
+        using var slow = new SlowDisk(_disk, FirstSegment + ".deleted");
+        var log = Open(slow);
+        Append(log);
+        log.Roll(0);
+        log.AdvanceLogStartOffset(1);
+        Assert.Equal(1, log.DeleteOldSegments(1, 0));
+        await AppendDuringAsync(slow, log, () => log.PurgeDeleted(long.MaxValue));
+        Assert.DoesNotContain(_disk.ListFiles(TestLog.Directory), name => name.EndsWith(".deleted", StringComparison.Ordinal));
+    }
+
+    /// <summary>If the append waited for the maintenance, the slow call would time out and fail it.</summary>
+    private static async Task AppendDuringAsync(SlowDisk slow, PartitionLog log, Action maintenance)
+    {
+        var running = Task.Run(maintenance);
+        Assert.True(slow.Begun.Wait(TimeSpan.FromSeconds(30)));
+        Append(log);
+        slow.Resume();
+        await running;
     }
 
     private static PartitionLog Open(IDisk disk, long recoveryPoint = 0)

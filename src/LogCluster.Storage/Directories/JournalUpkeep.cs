@@ -26,7 +26,7 @@ internal static class JournalUpkeep
         var isWholeDisk = logs.Count > FlushedSinglyMax && TryFlushAll(disk, directory);
         var plans = new List<(PartitionLog Log, FlushPlan Plan)>();
         foreach (var log in logs)
-            UnlessUnusable(() => plans.Add((log, log.BeginFlush(nowMs, isWholeDisk && IsHere(log.Directory)))));
+            UnlessUnusable(() => plans.Add((log, log.BeginFlush(nowMs))));
         if (isWholeDisk)
             TryFlushAll(disk, directory);
         foreach (var (log, plan) in plans)

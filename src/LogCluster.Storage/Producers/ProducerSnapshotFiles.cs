@@ -94,15 +94,11 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
         disk.DeleteFile(PathOf(offset));
     }
 
-    /// <summary>Makes all snapshots durable; true when the directory must be flushed as well.</summary>
-    /// <param name="isWholeDisk">The caller flushes the whole disk next.</param>
-    public bool Flush(bool isWholeDisk = false)
+    /// <summary>The paths of the snapshots that were written since the last call. The caller flushes them.</summary>
+    public List<string> TakeUnflushed()
     {
-        if (_unflushed.Count == 0)
-            return false;
-        foreach (var offset in isWholeDisk ? [] : _unflushed)
-            disk.FlushFile(PathOf(offset));
+        List<string> paths = [.. _unflushed.Select(PathOf)];
         _unflushed.Clear();
-        return true;
+        return paths;
     }
 }

@@ -370,6 +370,13 @@ internal sealed class LogSegment
         }
     }
 
+    /// <summary>Unlinks the files under the names that the deletion of the segment gave them. Needs no lock.</summary>
+    public void UnlinkDeletedFiles()
+    {
+        foreach (var extension in SegmentFile.Extensions)
+            _disk.DeleteFile(NameOf(extension).Path + SegmentFile.Deleted);
+    }
+
     /// <summary>Closes the files when the log closes; leased ones stay open until their readers are done.</summary>
     public void Close()
     {

@@ -79,7 +79,7 @@ public sealed class LogMoveTests : IDisposable
     [Fact]
     public async Task A_move_that_is_cancelled_and_begun_again_during_its_last_flush_does_not_finish()
     {
-        using var disk = new SlowFlushes(_disk, ".log");
+        using var disk = new SlowDisk(_disk, ".log");
         using var set = Open(disk);
         var log = Create(set);
         Append(log, 5);

@@ -3,17 +3,25 @@ using Microsoft.Win32.SafeHandles;
 
 namespace LogCluster.Storage.Tests.Support;
 
-/// <summary>A disk that delays the flushes of one file until the test resumes them.</summary>
-internal sealed class SlowFlushes(IDisk disk, string slowFile) : IDisk, IDisposable
+/// <summary>A disk that delays the flushes and the deletion of one file until the test resumes them.</summary>
+internal sealed class SlowDisk(IDisk disk, string slowFile) : IDisk, IDisposable
 {
     private readonly ManualResetEventSlim _resume = new();
 
-    /// <summary>Set when the first flush of the file has begun.</summary>
+    /// <summary>Set when the first slow call has begun.</summary>
     public ManualResetEventSlim Begun { get; } = new();
 
     public void Resume() => _resume.Set();
 
-    public IDiskFile Open(string path, DiskOpen mode) => new SlowFile(this, disk.Open(path, mode), path.EndsWith(slowFile, StringComparison.Ordinal));
+    public IDiskFile Open(string path, DiskOpen mode) => new SlowFile(this, disk.Open(path, mode), path);
+
+    private void DelayIfSlow(string path)
+    {
+        if (!path.EndsWith(slowFile, StringComparison.Ordinal))
+            return;
+        Begun.Set();
+        Assert.True(_resume.Wait(TimeSpan.FromSeconds(30)));
+    }
 
     public bool DirectoryExists(string path) => disk.DirectoryExists(path);
 
@@ -29,7 +37,11 @@ internal sealed class SlowFlushes(IDisk disk, string slowFile) : IDisk, IDisposa
 
     public void Rename(string from, string to) => disk.Rename(from, to);
 
-    public void DeleteFile(string path) => disk.DeleteFile(path);
+    public void DeleteFile(string path)
+    {
+        DelayIfSlow(path);
+        disk.DeleteFile(path);
+    }
 
     public void DeleteDirectory(string path) => disk.DeleteDirectory(path);
 
@@ -49,7 +61,7 @@ internal sealed class SlowFlushes(IDisk disk, string slowFile) : IDisk, IDisposa
         _resume.Dispose();
     }
 
-    private sealed class SlowFile(SlowFlushes owner, IDiskFile file, bool isSlow) : IDiskFile
+    private sealed class SlowFile(SlowDisk owner, IDiskFile file, string path) : IDiskFile
     {
         public long Length => file.Length;
 
@@ -63,12 +75,7 @@ internal sealed class SlowFlushes(IDisk disk, string slowFile) : IDisk, IDisposa
 
         public void Flush()
         {
-            if (isSlow)
-            {
-                owner.Begun.Set();
-                Assert.True(owner._resume.Wait(TimeSpan.FromSeconds(30)));
-            }
-
+            owner.DelayIfSlow(path);
             file.Flush();
         }
 
