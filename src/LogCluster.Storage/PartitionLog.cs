@@ -421,7 +421,14 @@ public sealed partial class PartitionLog : IDisposable
                 due = _segmentChanges.TakePurgeable(nowMs);
             if (due is null)
                 return purged;
-            due.UnlinkDeletedFiles();
+            try
+            {
+                due.UnlinkDeletedFiles();
+            }
+            catch (DirectoryNotFoundException)
+            {
+                // The log was deleted or moved meanwhile. Its files go with the directory.
+            }
         }
     }
 
