@@ -32,12 +32,15 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
 
     private readonly Dictionary<(string Address, bool ForMetadata), Task<BrokerConnection>> _connections = [];
     private BrokerConnection? _any;
+
+    /// <summary>The bootstrap list, with the brokers that have failed a call at its end.</summary>
+    private volatile IReadOnlyList<PeerAddress> _candidates = bootstrap;
     private ClusterMetadata? _brokers;
     private ClusterMetadata? _topics;
     private long _controllerMissedAt;
 
     /// <summary>The bootstrap list, beginning with the broker that responds.</summary>
-    public IEnumerable<PeerAddress> Addresses => _any is { } known ? bootstrap.Prepend(known.Address).Distinct() : bootstrap;
+    public IEnumerable<PeerAddress> Addresses => _any is { } known ? _candidates.Prepend(known.Address).Distinct() : _candidates;
 
     /// <summary>The timeout of a request.</summary>
     public TimeSpan Timeout => timeout;
@@ -59,11 +62,11 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
             return known;
         var faults = new List<IOException>();
         var slow = new List<PeerAddress>();
-        foreach (var address in bootstrap)
+        foreach (var address in _candidates)
         {
             try
             {
-                return _any = bootstrap.Count > 1 ? await ConnectAsync(address, forMetadata: true).WaitAsync(BootstrapPatience) : await ConnectAsync(address, forMetadata: true);
+                return _any = _candidates.Count > 1 ? await ConnectAsync(address, forMetadata: true).WaitAsync(BootstrapPatience) : await ConnectAsync(address, forMetadata: true);
             }
             catch (IOException fault)
             {
@@ -90,9 +93,12 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
         throw new NoBrokerException(faults);
     }
 
-    /// <summary>Calls any broker, and another one of the bootstrap list if the connection breaks. So the call must be safe to repeat.</summary>
+    /// <summary>
+    /// Calls any broker, and another one of the bootstrap list if the connection breaks within the timeout. So the call must be safe to repeat.
+    /// </summary>
     public async Task<T> CallAnyAsync<T>(Func<BrokerConnection, Task<T>> call)
     {
+        var delay = new RetryDelay(timeout);
         for (var attempt = 1; ; attempt++)
         {
             var any = await AnyAsync();
@@ -100,8 +106,11 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
             {
                 return await call(any);
             }
-            catch (IOException) when (attempt < bootstrap.Count)
+            catch (IOException) when (attempt < _candidates.Count)
             {
+                if (!await delay.WaitAsync())
+                    throw;
+                _candidates = [.. _candidates.OrderBy(address => address == any.Address)];
                 any.Dispose();
             }
         }

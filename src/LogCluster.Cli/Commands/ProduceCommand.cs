@@ -32,7 +32,7 @@ internal static class ProduceCommand
         if (partition is { } wanted && topic.Find(wanted) is null)
             throw new LogctlException($"Topic {topic.Name} has no partition {wanted}; it has {topic.Partitions.Count}.");
         List<TopicPartition> targets = [.. topic.Places.Select(place => place.Id).Where(id => partition is null || id.Partition == partition)];
-        var reachable = await context.Cluster.WithoutLostAsync(targets);
+        var reachable = await context.Cluster.WithoutLostAsync(targets, outlastsElection: true);
         if (reachable.Count == 0)
             throw LeaderCalls.NoLeaderEver(targets[0]);
         var settings = new ProducerSettings

@@ -32,9 +32,17 @@ public sealed class DyingBrokerTests(LiveBroker live) : IClassFixture<LiveBroker
         Assert.True(dying.HasDied);
     }
 
+    [Fact]
+    public async Task A_broker_that_accepts_connections_again_is_not_the_next_choice()
+    {
+        using var dying = new DyingProxy(live.Broker.Port, Metadata) { KeepsListening = true };
+        (await Through(dying).RunAsync($"consume {await live.NewTopicAsync()}")).Succeeded();
+        Assert.True(dying.HasDied);
+    }
+
     private Logctl Through(DyingProxy dying) => new($"{dying.Address},{live.Broker.Bootstrap}");
 
-    /// <summary>Passes on requests to a port of this machine. The first request of one API ends the listener and its connection.</summary>
+    /// <summary>Passes on requests to a port of this machine. A request of one API ends its connection, and the listener.</summary>
     private sealed class DyingProxy : IDisposable
     {
         private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
@@ -47,6 +55,8 @@ public sealed class DyingBrokerTests(LiveBroker live) : IClassFixture<LiveBroker
         }
 
         public string Address { get; }
+
+        public bool KeepsListening { get; init; }
 
         public bool HasDied { get; private set; }
 
@@ -74,7 +84,8 @@ public sealed class DyingBrokerTests(LiveBroker live) : IClassFixture<LiveBroker
             }
 
             HasDied = true;
-            _listener.Stop();
+            if (!KeepsListening)
+                _listener.Stop();
         }
 
         public void Dispose() => _listener.Dispose();
