@@ -50,7 +50,9 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
                 Report(done, own.Count);
                 if (Stopwatch.GetElapsedTime(_checkedAt) > TargetPatience)
                     await CheckTargetsAsync(underWay.Where(move => own.Contains(move.Partition)));
-                if (done < own.Count && (cancellation.IsCancellationRequested || Stopwatch.GetElapsedTime(_started) > patience))
+                // However short the wait, the first moves begin.
+                var isOverdue = movingCount + done > 0 && Stopwatch.GetElapsedTime(_started) > patience;
+                if (done < own.Count && (cancellation.IsCancellationRequested || isOverdue))
                 {
                     throw new LogctlException(
                         $"{done} of {own.Count} partitions have moved, and {movingCount} are moving. To go on, run the same command again. " +
