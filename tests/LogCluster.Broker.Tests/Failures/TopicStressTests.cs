@@ -92,10 +92,11 @@ public sealed class TopicStressTests
     private async Task<List<string>> ProduceKeptAsync()
     {
         var acknowledged = new List<string>();
-        for (var i = 0; _clock.Elapsed < Duration; i++)
+        bool GoesOn() => _clock.Elapsed < Duration || (acknowledged.Count == 0 && _clock.Elapsed < Duration * 10);
+        for (var i = 0; GoesOn(); i++)
         {
             using var connection = await ConnectToLeaderAsync();
-            while ((await connection.ProduceAsync(Kept, Batches.Of($"{i}"))).ErrorCode == ErrorCode.None && _clock.Elapsed < Duration)
+            while ((await connection.ProduceAsync(Kept, Batches.Of($"{i}"))).ErrorCode == ErrorCode.None && GoesOn())
                 acknowledged.Add($"{i++}");
         }
 

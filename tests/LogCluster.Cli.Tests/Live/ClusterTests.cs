@@ -145,9 +145,16 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
     {
         Assert.Contains("describe", (await Logctl.RunAsync("[suggest:14] 'logctl topics '")).Succeeded().Lines);
         var topic = await live.NewTopicAsync();
-        Assert.Contains(topic, (await Logctl.RunAsync("[suggest:23] 'logctl topics describe '")).Succeeded().Lines);
+        await UntilSuggestedAsync(topic, "logctl topics describe ");
         (await Logctl.RunAsync($"offsets commit {topic}-readers --offset {topic}:0=0 --execute")).Succeeded();
-        Assert.Contains($"{topic}-readers", (await Logctl.RunAsync("[suggest:19] 'logctl offsets lag '")).Succeeded().Lines);
+        await UntilSuggestedAsync($"{topic}-readers", "logctl offsets lag ");
         Assert.Contains("jsonl", (await Logctl.RunAsync("[suggest:28] 'logctl topics list --output '")).Succeeded().Lines);
+    }
+
+    /// <summary>Completion suggests nothing rather than make the user wait, so a busy machine may need another attempt.</summary>
+    private async Task UntilSuggestedAsync(string name, string typed)
+    {
+        for (var i = 0; !(await Logctl.RunAsync($"[suggest:{typed.Length}] '{typed}'")).Succeeded().Lines.Contains(name); i++)
+            Assert.True(i < 10, $"{name} is not suggested");
     }
 }

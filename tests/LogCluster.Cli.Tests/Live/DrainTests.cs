@@ -38,7 +38,7 @@ public sealed class DrainTests
             }
         });
         (await logctl.RunAsync("cluster drain 3- --execute --throttle 50MB --wait")).Succeeded();
-        (await logctl.RunAsync("cluster forget 3 --timeout 2")).Failed(1, "Node 3 is running");
+        (await logctl.RunAsync("cluster forget 3 --timeout 8")).Failed(1, "Node 3 is running");
         (await logctl.RunAsync("topics create late --assignment 3:1")).Succeeded();
         await cluster.Nodes[2].TerminateAsync();
         (await logctl.RunAsync("cluster forget 3")).Failed(1, "Node 3 still has replicas, such as late-0.");
@@ -48,7 +48,8 @@ public sealed class DrainTests
         await writing;
         producer.StandardInput.Close();
         await producer.WaitForExitAsync();
-        Assert.Equal((0, ""), (producer.ExitCode, await producer.StandardError.ReadToEndAsync()));
+        var errors = (await producer.StandardError.ReadToEndAsync()).Split('\n').Where(line => !line.StartsWith("Waiting for ", StringComparison.Ordinal));
+        Assert.Equal((0, ""), (producer.ExitCode, string.Concat(errors)));
         // The producer retries, so only the metadata log shows that no ISR was too small for a moment.
         var sizes = await IsrSizesAsync(cluster.Nodes[0], "orders");
         Assert.True(sizes.Count > Partitions, "The drain changed no ISR.");

@@ -133,7 +133,7 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
     [Fact]
     public async Task Commands_work_while_a_node_is_down()
     {
-        await using var cluster = await BrokerCluster.StartAsync("broker.session.timeout.ms=3000", "offsets.topic.num.partitions=3");
+        await using var cluster = await BrokerCluster.StartAsync("offsets.topic.num.partitions=3");
         var logctl = new Logctl(cluster.Bootstrap);
         (await logctl.RunAsync("topics create orders --assignment 1:2:3,2:3:1,3:1:2")).Succeeded();
         (await logctl.RunAsync("offsets commit readers --offset orders:0=0 --offset orders:1=0 --offset orders:2=0 --execute")).Succeeded();

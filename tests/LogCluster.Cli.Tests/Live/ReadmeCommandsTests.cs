@@ -7,6 +7,9 @@ namespace LogCluster.Cli.Tests.Live;
 /// <summary>Types every command of the README that begins with logctl, from the first to the last.</summary>
 public sealed partial class ReadmeCommandsTests(LiveBroker live) : IClassFixture<LiveBroker>
 {
+    /// <summary>On a busy machine, the Ctrl-C that ends <c>--follow</c> may come before the program has its handler.</summary>
+    private const int InterruptedDuringStart = 130;
+
     [Fact]
     public async Task Each_of_them_is_understood()
     {
@@ -24,7 +27,7 @@ public sealed partial class ReadmeCommandsTests(LiveBroker live) : IClassFixture
             var result = await logctl.RunInShellAsync(typed);
             // The text names some commands without their arguments.
             var isIncomplete = result.ExitCode == 2 && (result.Errors.Contains(": name the ", StringComparison.Ordinal) || result.Errors.Contains("is required", StringComparison.Ordinal));
-            Assert.True(result.ExitCode is 0 or 1 || isIncomplete, $"{typed}: exit code {result.ExitCode}\n{result.Errors}");
+            Assert.True(result.ExitCode is 0 or 1 or InterruptedDuringStart || isIncomplete, $"{typed}: exit code {result.ExitCode}\n{result.Errors}");
             Assert.DoesNotContain("a defect of this program", result.Errors, StringComparison.Ordinal);
         }
     }

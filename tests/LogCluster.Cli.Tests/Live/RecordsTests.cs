@@ -20,7 +20,9 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
     public async Task A_terminal_shows_progress_after_a_second()
     {
         var topic = await live.NewTopicAsync();
-        var shown = (await Logctl.RunOnTerminalAsync($"produce {topic}", "(echo one; sleep 3; echo two)")).Succeeded();
+        // The pause begins when the producer has started.
+        var input = $"(echo one; until {Logctl.Executable} consume {topic} | grep -q one; do sleep 0.1; done; sleep 3; echo two)";
+        var shown = (await Logctl.RunOnTerminalAsync($"produce {topic}", input)).Succeeded();
         Assert.Contains("records written, ", shown.Output, StringComparison.Ordinal);
         Assert.Equal(["one", "two"], (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines);
     }

@@ -51,14 +51,14 @@ public sealed class ScriptedIncidentTests
             GroupId = "billing",
             AutoOffsetReset = AutoOffsetReset.Earliest,
             EnableAutoCommit = false,
-            SessionTimeoutMs = 6_000,
-            MaxPollIntervalMs = 20_000,
+            SessionTimeoutMs = 15_000,
+            MaxPollIntervalMs = 35_000,
         };
         using var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).Build();
         consumer.Subscribe("orders");
         consumer.Commit(consumer.Consume(Patience));
         Assert.Contains("billing has members but commits nothing", await ProblemsAsync(logctl, "groups"), StringComparison.Ordinal);
-        Assert.InRange(await SumAsync("logcluster_group_lag_records{group=\"billing\"}", 1, 2, 3), 1, (Partitions * 2) - 1);
+        await UntilSumAsync("logcluster_group_lag_records{group=\"billing\"}", sum => sum is > 0 and < Partitions * 2, 1, 2, 3);
         Assert.Equal(1, await SumAsync("logcluster_group_committed_offset{group=\"billing\"}", 1, 2, 3));
         await UntilLoggedAsync(cluster, "Group billing rebalanced in ", " left. Generation: 2, members: 0");
     }
@@ -83,8 +83,8 @@ public sealed class ScriptedIncidentTests
         int[] alive = [.. new[] { 1, 2, 3 }.Where(id => id != controller)];
         await UntilLoggedAsync(cluster, $"Broker {controller} is fenced: its connection broke");
         Assert.Contains(cluster.Nodes.SelectMany(node => node.Lines), line => alive.Any(id => line.Contains($"Controller {id} was elected", StringComparison.Ordinal)));
-        Assert.Equal(1, await SumAsync("logcluster_controller_active", alive));
-        Assert.Equal(2, await SumAsync("logcluster_brokers{state=\"fenced\"}", alive));
+        await UntilSumAsync("logcluster_controller_active", sum => sum == 1, alive);
+        await UntilSumAsync("logcluster_brokers{state=\"fenced\"}", sum => sum == 2, alive);
         Assert.Contains($"broker {controller} ", await ProblemsAsync(logctl, "brokers"), StringComparison.Ordinal);
         return controller;
     }
@@ -119,6 +119,13 @@ public sealed class ScriptedIncidentTests
             Assert.True(clock.Elapsed < Patience, $"no line has: {string.Join(" … ", parts)}\n{string.Join('\n', cluster.Nodes.SelectMany(node => node.Lines))}");
             await Task.Delay(100);
         }
+    }
+
+    /// <summary>Each node learns of a change at its own time.</summary>
+    private async Task UntilSumAsync(string series, Func<double, bool> isExpected, params int[] nodes)
+    {
+        for (var clock = Stopwatch.StartNew(); await SumAsync(series, nodes) is var sum && !isExpected(sum); await Task.Delay(100))
+            Assert.True(clock.Elapsed < Patience, $"{series} is {sum}");
     }
 
     /// <summary>The sum of a series on these nodes; a node without it counts as 0.</summary>

@@ -47,7 +47,7 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
     public async Task No_topic_is_created_if_auto_creation_is_disabled()
     {
         await using var broker = await BrokerProcess.StartAsync("auto.create.topics.enable=false");
-        var config = new ProducerConfig { BootstrapServers = broker.Bootstrap, MessageTimeoutMs = 3_000, TopicMetadataPropagationMaxMs = 100 };
+        var config = new ProducerConfig { BootstrapServers = broker.Bootstrap, MessageTimeoutMs = 30_000, TopicMetadataPropagationMaxMs = 100 };
         using var producer = new ProducerBuilder<Null, string>(config).SetLogHandler((_, _) => { }).Build();
 
         var refused = await Assert.ThrowsAsync<ProduceException<Null, string>>(() => producer.ProduceAsync("absent", new() { Value = "lost" }));

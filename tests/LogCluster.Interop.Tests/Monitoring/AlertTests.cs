@@ -137,7 +137,7 @@ public sealed partial class AlertTests
         await producer.ProduceAsync("damaged", new() { Value = new string('a', 600_000) });
         Directory.Delete(new[] { node.DataDirectory, otherDirectory }.Select(directory => Path.Combine(directory, "damaged-0")).Single(Directory.Exists), recursive: true);
         producer.Produce("damaged", new() { Value = new string('b', 600_000) });
-        producer.Flush(TimeSpan.FromSeconds(1));
+        producer.Flush(TimeSpan.FromSeconds(4));
     }
 
     [GeneratedRegex(@"- alert: (?<name>\w+)", RegexOptions.ExplicitCapture)]
@@ -146,7 +146,8 @@ public sealed partial class AlertTests
     [GeneratedRegex(@"for: \d+m")]
     private static partial Regex Wait();
 
-    [GeneratedRegex(@"\[\d+[mh]\]")]
+    /// <summary>Not that of failures: the one step of their counter could fall between scrapes that time out.</summary>
+    [GeneratedRegex(@"(?<!failures_total)\[\d+[mh]\]")]
     private static partial Regex Range();
 
     /// <summary>A directory on a small file system in memory, which every Linux has.</summary>

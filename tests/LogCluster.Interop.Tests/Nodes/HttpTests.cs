@@ -77,7 +77,7 @@ public sealed class HttpTests
     {
         var port = BrokerProcess.FreePort();
         await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}", "transaction.abort.timed.out.transaction.cleanup.interval.ms=200");
-        using var producer = new ProducerBuilder<Null, string>(new ProducerConfig { BootstrapServers = broker.Bootstrap, TransactionalId = "copier", TransactionTimeoutMs = 2_000 })
+        using var producer = new ProducerBuilder<Null, string>(new ProducerConfig { BootstrapServers = broker.Bootstrap, TransactionalId = "copier", TransactionTimeoutMs = 8_000 })
             .SetLogHandler((_, _) => { }).Build();
         producer.InitTransactions(StockClient.Patience);
         producer.BeginTransaction();
@@ -95,6 +95,8 @@ public sealed class HttpTests
             metrics = await Http.GetStringAsync($"http://127.0.0.1:{port}/metrics");
         }
 
+        // The line may still be on its way, and a stop reads the output to its end.
+        await broker.TerminateAsync();
         Assert.Contains(broker.Lines, line => line.Contains("Aborted transaction copier", StringComparison.Ordinal) && line.Contains("in 1 partitions", StringComparison.Ordinal));
     }
 

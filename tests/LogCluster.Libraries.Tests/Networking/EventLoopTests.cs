@@ -84,10 +84,12 @@ public sealed class EventLoopTests
     public async Task Connections_with_slow_requests_let_others_go_first()
     {
         const int Clients = 30;
-        var slowCount = 0;
+        var (slowCount, slowCountWhenServed) = (0, 0);
         await using var server = new TestServer();
         server.Handler = bytes =>
         {
+            if (bytes[0] == 1)
+                Volatile.Write(ref slowCountWhenServed, Volatile.Read(ref slowCount));
             for (var endMs = Environment.TickCount64 + 40; bytes[0] == 0 && Environment.TickCount64 < endMs;)
                 Thread.SpinWait(100);
             Interlocked.Add(ref slowCount, bytes[0] == 0 ? 1 : 0);
@@ -99,11 +101,11 @@ public sealed class EventLoopTests
             await client.SendAsync(Enumerable.Repeat<byte[]>([0, 0, 0, 1, 0], 20).SelectMany(frame => frame).ToArray());
         await TestServer.UntilAsync(() => Volatile.Read(ref slowCount) >= 2 * Clients);
 
-        var before = Volatile.Read(ref slowCount);
         await other.SendAsync(new byte[] { 0, 0, 0, 1, 1 });
+        var slowCountWhenSent = Volatile.Read(ref slowCount);
         await other.ReceiveAsync(new byte[5]).WaitAsync(Patience);
         // In the order of their arrival, each slow client would have had a turn.
-        Assert.InRange(Volatile.Read(ref slowCount) - before, 0, Environment.ProcessorCount + (Clients / 2));
+        Assert.InRange(Volatile.Read(ref slowCountWhenServed), 1, slowCountWhenSent + Environment.ProcessorCount + (Clients / 2));
         Array.ForEach(slow, client => client.Dispose());
     }
 

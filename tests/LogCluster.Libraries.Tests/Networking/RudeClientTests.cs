@@ -55,7 +55,8 @@ public sealed class RudeClientTests
             return Task.FromResult<WireWriter?>(frame);
         };
         await BeginFrameAsync(socket, size: 10, sentBytes: 10);
-        await TestServer.UntilAsync(() => server.ConnectionCount == 0);
+        // There is no connection before the server has accepted it, either.
+        await TestServer.UntilAsync(() => region.TimesLent > 0 && server.ConnectionCount == 0);
         Assert.Equal(1, region.TimesLent);
         Assert.Empty(server.Failures);
         await AssertServesAsync(server);
