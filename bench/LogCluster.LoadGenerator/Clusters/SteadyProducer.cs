@@ -38,6 +38,7 @@ internal sealed partial class SteadyProducer
     private readonly Lock _lock = new();
     private volatile bool _isStopping;
     private volatile Latencies _latencies = new();
+    private volatile Latencies _delays = new();
     private long _lastAcknowledged;
     private TimeSpan _longestGap;
     private int _failed;
@@ -68,12 +69,15 @@ internal sealed partial class SteadyProducer
 
     public Latencies Latencies => _latencies;
 
+    /// <summary>How late records were handed to the client. Below the full rate that is the time that the machine makes any thread wait, whatever the broker does.</summary>
+    public Latencies Delays => _delays;
+
     public int Failed => Volatile.Read(ref _failed);
 
     /// <summary>Resets the latencies and the gaps.</summary>
     public void Forget()
     {
-        _latencies = new();
+        (_latencies, _delays) = (new(), new());
         lock (_lock)
             (_longestGap, _lastAcknowledged) = (TimeSpan.Zero, Stopwatch.GetTimestamp());
     }
@@ -116,6 +120,7 @@ internal sealed partial class SteadyProducer
         {
             var due = _load.RecordsPerSecond == 0 ? Stopwatch.GetTimestamp() : started + (long)(i / _load.RecordsPerSecond * Stopwatch.Frequency);
             SleepUntil(due);
+            _delays.Add(Stopwatch.GetElapsedTime(due));
             payload[i % payload.Length].CopyTo(message.Value, 0);
             BinaryPrimitives.WriteInt64LittleEndian(message.Value, due);
             Random.Shared.NextBytes(message.Key.AsSpan());

@@ -25,7 +25,9 @@ internal static class WorkloadSuite
         ("99 %", "F2", figures => figures.Acknowledged.At(0.99)),
         ("end to end, median ms", "F2", figures => figures.EndToEnd.At(0.5)),
         ("99 %", "F2", figures => figures.EndToEnd.At(0.99)),
-        ("99.9 %", "F2", figures => figures.EndToEnd.At(0.999)));
+        ("99.9 %", "F2", figures => figures.EndToEnd.At(0.999)),
+        ("delay before the client, 99 %", "F2", figures => figures.Delays.At(0.99)),
+        ("steal time, %", "F0", figures => figures.StolenPercent));
 
     /// <param name="args">See <see cref="WorkloadOptions"/>.</param>
     public static async Task<int> RunAsync(SuiteOptions suite, string[] args)
