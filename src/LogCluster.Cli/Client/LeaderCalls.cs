@@ -68,13 +68,12 @@ internal static class LeaderCalls
     /// <summary>
     /// Omits partitions whose leader does not respond and cannot be replaced, and notes the gap. All others are worth waiting for.
     /// </summary>
-    /// <param name="outlastsElection">For a command that would otherwise fail, and not only show less.</param>
-    public static async Task<List<TopicPartition>> WithoutLostAsync(this Cluster cluster, List<TopicPartition> partitions, bool outlastsElection = false)
+    public static async Task<List<TopicPartition>> WithoutLostAsync(this Cluster cluster, List<TopicPartition> partitions)
     {
         var metadata = await cluster.DescribeCachedAsync([.. partitions.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal)]);
         var leaders = partitions.Select(partition => LeaderOf(metadata, partition).Value).ToHashSet();
         var silent = await cluster.FindSilentAsync(metadata.Brokers.Values.Where(broker => leaders.Contains(broker.Id.Value)));
-        if (silent.Count == 0 || (outlastsElection ? await cluster.WaitForControllerAsync() : await cluster.TryDescribeQuorumAsync() is not null))
+        if (silent.Count == 0 || await cluster.TryDescribeQuorumAsync() is not null)
             return partitions;
         foreach (var id in silent)
             cluster.Gaps.AddBroker(id);

@@ -32,9 +32,16 @@ internal static class ProduceCommand
         if (partition is { } wanted && topic.Find(wanted) is null)
             throw new LogctlException($"Topic {topic.Name} has no partition {wanted}; it has {topic.Partitions.Count}.");
         List<TopicPartition> targets = [.. topic.Places.Select(place => place.Id).Where(id => partition is null || id.Partition == partition)];
-        var reachable = await context.Cluster.WithoutLostAsync(targets, outlastsElection: true);
+        var reachable = await context.Cluster.WithoutLostAsync(targets);
         if (reachable.Count == 0)
-            throw LeaderCalls.NoLeaderEver(targets[0]);
+        {
+            if (!await context.Cluster.WaitForControllerAsync())
+                throw LeaderCalls.NoLeaderEver(targets[0]);
+            // It was only a slow election. Other leaders will come, so nothing is missing.
+            context.Cluster.Gaps.Take();
+            reachable = targets;
+        }
+
         var settings = new ProducerSettings
         {
             Codec = context.Get(options.Codec),
