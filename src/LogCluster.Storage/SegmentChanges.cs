@@ -137,7 +137,7 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
         }
     }
 
-    /// <summary>A deleted segment that is due and has no readers; null without one. Only once: the next start retries a file that cannot be unlinked.</summary>
+    /// <summary>Removes and returns a deleted segment that is due and has no readers, or null. If unlinking fails, the next start retries.</summary>
     public LogSegment? TakePurgeable(long nowMs)
     {
         var index = _deleted.FindIndex(deleted => deleted.DueMs <= nowMs && !deleted.Segment.IsLeased);
