@@ -33,7 +33,7 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
     private readonly Dictionary<(string Address, bool ForMetadata), Task<BrokerConnection>> _connections = [];
     private BrokerConnection? _any;
 
-    /// <summary>The bootstrap list, with the brokers that have failed a call at its end.</summary>
+    /// <summary>The bootstrap list. A broker that fails a call moves to the end.</summary>
     private volatile IReadOnlyList<PeerAddress> _candidates = bootstrap;
     private ClusterMetadata? _brokers;
     private ClusterMetadata? _topics;
@@ -147,7 +147,7 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
     public async Task<BrokerConnection> ControllerAsync() =>
         await WaitForControllerAsync() ? await AnyAsync() : throw new LogctlException("The controllers have no majority, so nothing can be changed. See: logctl health");
 
-    /// <summary>As <see cref="HasControllerAsync"/>, but outlasts a slow election.</summary>
+    /// <summary>Waits up to ten seconds for an active controller; returns false if none is elected.</summary>
     public async Task<bool> WaitForControllerAsync()
     {
         var delay = new RetryDelay(timeout < ChangePatience ? timeout : ChangePatience);

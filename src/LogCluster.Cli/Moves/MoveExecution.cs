@@ -24,6 +24,7 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
     private readonly long _started = Stopwatch.GetTimestamp();
     /// <summary>The brokers that were out of service at the last check.</summary>
     private HashSet<int> _missing = [];
+    private bool _hasBegun;
     private long _checkedAt = Stopwatch.GetTimestamp();
     private long _respondedAt = Stopwatch.GetTimestamp();
     private long _reportedAt = Stopwatch.GetTimestamp();
@@ -51,7 +52,8 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
                 if (Stopwatch.GetElapsedTime(_checkedAt) > TargetPatience)
                     await CheckTargetsAsync(underWay.Where(move => own.Contains(move.Partition)));
                 // However short the wait, the first moves begin.
-                var isOverdue = movingCount + done > 0 && Stopwatch.GetElapsedTime(_started) > patience;
+                _hasBegun |= movingCount + done > 0;
+                var isOverdue = _hasBegun && Stopwatch.GetElapsedTime(_started) > patience;
                 if (done < own.Count && (cancellation.IsCancellationRequested || isOverdue))
                 {
                     throw new LogctlException(
