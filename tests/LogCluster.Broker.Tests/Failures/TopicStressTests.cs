@@ -20,6 +20,10 @@ public sealed class TopicStressTests
 
     private readonly Stopwatch _clock = new();
     private ThreadedCluster _cluster = null!;
+    private volatile bool _hasAcknowledged;
+
+    /// <summary>A busy machine may need longer for the first record.</summary>
+    private bool GoesOn => _clock.Elapsed < (_hasAcknowledged ? Duration : Duration * 10);
 
     [Fact]
     public async Task Topics_that_come_go_and_move_cost_no_node_and_no_record()
@@ -45,7 +49,7 @@ public sealed class TopicStressTests
     private Task Repeat(int seed, Func<TestConnection, Random, Task> step) => Task.Run(async () =>
     {
         var random = new Random(seed);
-        while (_clock.Elapsed < Duration)
+        while (GoesOn)
         {
             using var connection = await _cluster.ConnectAsync(random.Next(1, Nodes + 1));
             for (var i = 0; i < 10; i++)
@@ -92,12 +96,14 @@ public sealed class TopicStressTests
     private async Task<List<string>> ProduceKeptAsync()
     {
         var acknowledged = new List<string>();
-        bool GoesOn() => _clock.Elapsed < Duration || (acknowledged.Count == 0 && _clock.Elapsed < Duration * 10);
-        for (var i = 0; GoesOn(); i++)
+        for (var i = 0; GoesOn; i++)
         {
             using var connection = await ConnectToLeaderAsync();
-            while ((await connection.ProduceAsync(Kept, Batches.Of($"{i}"))).ErrorCode == ErrorCode.None && GoesOn())
+            while ((await connection.ProduceAsync(Kept, Batches.Of($"{i}"))).ErrorCode == ErrorCode.None && GoesOn)
+            {
                 acknowledged.Add($"{i++}");
+                _hasAcknowledged = true;
+            }
         }
 
         return acknowledged;

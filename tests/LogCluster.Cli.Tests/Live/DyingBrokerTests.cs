@@ -2,10 +2,12 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Interop.Brokers;
+using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests.Live;
 
-/// <summary>The first broker of the bootstrap list dies while a command waits for its response.</summary>
+/// <summary>A broker that a command needs dies while the command starts.</summary>
 public sealed class DyingBrokerTests(LiveBroker live) : IClassFixture<LiveBroker>
 {
     private const short Metadata = 3;
@@ -38,6 +40,27 @@ public sealed class DyingBrokerTests(LiveBroker live) : IClassFixture<LiveBroker
         using var dying = new DyingProxy(live.Broker.Port, Metadata) { KeepsListening = true };
         (await Through(dying).RunAsync($"consume {await live.NewTopicAsync()}")).Succeeded();
         Assert.True(dying.HasDied);
+    }
+
+    [Fact]
+    public async Task A_producer_waits_for_a_slow_election()
+    {
+        await using var cluster = await BrokerCluster.StartAsync();
+        var logctl = new Logctl(cluster.Nodes[0].Bootstrap);
+        (await logctl.RunAsync("topics create orders --assignment 2:1:3 --config min.insync.replicas=1")).Succeeded();
+        Signals.Send(cluster.Nodes[2].ProcessId, Signals.Pause);
+        await cluster.Nodes[1].KillAsync();
+
+        using var producer = logctl.Start("produce orders");
+        await producer.StandardInput.WriteAsync("one");
+        producer.StandardInput.Close();
+        while (await producer.StandardError.ReadLineAsync() is var line && line != "Waiting for a majority of the controllers")
+            Assert.StartsWith("Waiting for ", line, StringComparison.Ordinal);
+        Signals.Send(cluster.Nodes[2].ProcessId, Signals.Resume);
+
+        await producer.WaitForExitAsync();
+        Assert.True(producer.ExitCode == 0, await producer.StandardError.ReadToEndAsync());
+        Assert.Equal(["one"], (await logctl.RunAsync("consume orders")).Succeeded().Lines);
     }
 
     private Logctl Through(DyingProxy dying) => new($"{dying.Address},{live.Broker.Bootstrap}");

@@ -27,7 +27,8 @@ public sealed partial class ReadmeCommandsTests(LiveBroker live) : IClassFixture
             var result = await logctl.RunInShellAsync(typed);
             // The text names some commands without their arguments.
             var isIncomplete = result.ExitCode == 2 && (result.Errors.Contains(": name the ", StringComparison.Ordinal) || result.Errors.Contains("is required", StringComparison.Ordinal));
-            Assert.True(result.ExitCode is 0 or 1 or InterruptedDuringStart || isIncomplete, $"{typed}: exit code {result.ExitCode}\n{result.Errors}");
+            var isCutShort = result.ExitCode == InterruptedDuringStart && Logctl.RunsUntilInterrupted(typed);
+            Assert.True(result.ExitCode is 0 or 1 || isCutShort || isIncomplete, $"{typed}: exit code {result.ExitCode}\n{result.Errors}");
             Assert.DoesNotContain("a defect of this program", result.Errors, StringComparison.Ordinal);
         }
     }

@@ -21,7 +21,7 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
     {
         var topic = await live.NewTopicAsync();
         // The pause begins when the producer has started.
-        var input = $"(echo one; until {Logctl.Executable} consume {topic} | grep -q one; do sleep 0.1; done; sleep 3; echo two)";
+        var input = $"(echo one; for i in $(seq 20); do {Logctl.Executable} consume {topic} | grep -q one && break; sleep 0.5; done; sleep 3; echo two)";
         var shown = (await Logctl.RunOnTerminalAsync($"produce {topic}", input)).Succeeded();
         Assert.Contains("records written, ", shown.Output, StringComparison.Ordinal);
         Assert.Equal(["one", "two"], (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines);

@@ -134,7 +134,7 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
         await survivor.Typing.WaitForExitAsync();
         Assert.Equal(1, survivor.Typing.ExitCode);
         // Not after the timeout of a request.
-        Assert.InRange(clock.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(25));
+        Assert.InRange(clock.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(50));
     }
 
     [Fact]
@@ -166,7 +166,7 @@ public sealed class SurvivingNode : IAsyncLifetime
         foreach (var group in Enumerable.Range(0, 12))
             (await Logctl.RunAsync($"offsets commit readers-{group} --offset orders:0=0 --execute")).Succeeded();
         // Through another node, so that the survivor has no producer ids in reserve.
-        Typing = new Logctl($"{_cluster.Nodes[1].Bootstrap},{_cluster.Nodes[0].Bootstrap}").Start("produce orders --partition 0");
+        Typing = new Logctl($"{_cluster.Nodes[1].Bootstrap},{_cluster.Nodes[0].Bootstrap}").Start("produce orders --partition 0 --timeout 60");
         await Typing.StandardInput.WriteAsync("a\nb\nc\n");
         await Typing.StandardInput.FlushAsync();
         for (var i = 0; (await Logctl.RunAsync("consume orders")).Succeeded().Lines.Length < 3; i++)

@@ -46,7 +46,9 @@ internal sealed class Logctl
 
     /// <summary>Runs a line as a shell does, with logctl as a command. One that repeats its output or waits for records ends after some seconds.</summary>
     public Task<CommandResult> RunInShellAsync(string line) => RunAsync(line, Start("bash",
-        ["-c", $"logctl() {{ timeout --preserve-status --signal=INT {(line.Contains("--follow", StringComparison.Ordinal) || line.Contains("--watch", StringComparison.Ordinal) ? 3 : 60)} {Executable} \"$@\"; }}; {line}"]), null);
+        ["-c", $"logctl() {{ timeout --preserve-status --signal=INT {(RunsUntilInterrupted(line) ? 3 : 60)} {Executable} \"$@\"; }}; {line}"]), null);
+
+    public static bool RunsUntilInterrupted(string line) => line.Contains("--follow", StringComparison.Ordinal) || line.Contains("--watch", StringComparison.Ordinal);
 
     private static async Task<CommandResult> RunAsync(string typed, Process started, byte[]? input)
     {

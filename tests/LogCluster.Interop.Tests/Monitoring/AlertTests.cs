@@ -146,7 +146,7 @@ public sealed partial class AlertTests
     [GeneratedRegex(@"for: \d+m")]
     private static partial Regex Wait();
 
-    /// <summary>Not that of failures: the one step of their counter could fall between scrapes that time out.</summary>
+    /// <summary>Skips the range of the failure counter: its single increase could fall between scrapes that time out.</summary>
     [GeneratedRegex(@"(?<!failures_total)\[\d+[mh]\]")]
     private static partial Regex Range();
 

@@ -55,7 +55,7 @@ public sealed class RudeClientTests
             return Task.FromResult<WireWriter?>(frame);
         };
         await BeginFrameAsync(socket, size: 10, sentBytes: 10);
-        // There is no connection before the server has accepted it, either.
+        // The count is also 0 before the server accepts the connection.
         await TestServer.UntilAsync(() => region.TimesLent > 0 && server.ConnectionCount == 0);
         Assert.Equal(1, region.TimesLent);
         Assert.Empty(server.Failures);
