@@ -30,7 +30,7 @@ internal sealed record Workload(string Name, int RecordsPerSecond)
         new("1-topic-16-partitions-1kb-retention", 50_000) { RetentionBytes = 4_000_000 },
         // Retention keeps a run of many minutes from filling the disk. A short run does not reach the limit.
         new("1-topic-16-partitions-1kb-keep-2gb", 10_000) { RetentionBytes = 128_000_000 },
-        // Segments of the default size, a gigabyte. The first one is deleted after a minute.
+        // Segments of a gigabyte, about the default size. The first one is deleted after a minute.
         new("1-topic-1-partition-1kb-keep-2gb", 50_000) { Partitions = 1, RetentionBytes = 2_000_000_000 },
     ];
 
