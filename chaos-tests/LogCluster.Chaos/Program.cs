@@ -20,7 +20,7 @@ if (options.ComparesKafka && KafkaTools.Missing is { } missing)
 var artifacts = Path.Combine(Repository.Root, "artifacts/chaos");
 Product[] products = options.ComparesKafka ? [new OwnProduct(), new KafkaProduct()] : [new OwnProduct()];
 var network = await Network.CreateAsync(Cluster.Size);
-var report = new Report(artifacts);
+var report = new Report(artifacts, Environment.GetEnvironmentVariable("CHAOS_MISTAKE") ?? "");
 var clock = Stopwatch.StartNew();
 var seed = options.Seed;
 do
@@ -36,6 +36,7 @@ do
         foreach (var product in products)
         {
             var directory = Path.Combine(artifacts, $"{scenario.Name}-{seed}{(product is KafkaProduct ? "-kafka" : "")}");
+            Console.WriteLine($"running {scenario.Name} on {product.Name}, seed {seed}");
             report.Add(scenario, await TrialRun.RunAsync(scenario, product, network, seed, directory));
         }
 

@@ -9,7 +9,8 @@ namespace LogCluster.Chaos.Reports;
 /// Prints a line for each trial and writes <c>report.txt</c> and <c>report.html</c>. It deletes the files of a trial without a violation. Not
 /// thread-safe.
 /// </summary>
-internal sealed class Report(string directory)
+/// <param name="mistake">The mistake that our nodes have on purpose; empty without one.</param>
+internal sealed class Report(string directory, string mistake)
 {
     private const int FindingsShownMax = 10;
 
@@ -43,6 +44,10 @@ internal sealed class Report(string directory)
         var result = new TrialResult(scenario, history.Trial, Figures.Of(history), Checker.Check(history)) { Chart = TimelineChart.Draw(history) };
         Say($"{(result.Findings.Count == 0 ? "passed" : "FAILED")} {scenario.Name} on {result.Trial.Product}, seed {result.Trial.Seed}: {result.Figures}");
         Say($"  {string.Join("; ", history.Of<FaultInjected>().Select(fault => $"{fault.Name}, {fault.Target}"))}");
+        if (mistake.Length > 0 && result.IsOwn)
+            Say($"  the nodes had the mistake {mistake} on purpose");
+        if (history.Of<Interrupted>().Any())
+            Say("  the trial was interrupted, so lost writes may not have been counted");
         foreach (var replaced in history.Of<ClientReplaced>())
             Say($"  {replaced.Client} stood still and was replaced, {replaced.AtMs - result.Trial.StartMs} ms after the start");
         foreach (var rule in result.Findings.GroupBy(finding => finding.Rule, StringComparer.Ordinal))
@@ -56,7 +61,7 @@ internal sealed class Report(string directory)
         if (result.Findings.Count == 0)
             Directory.Delete(Path.GetDirectoryName(path)!, recursive: true);
         else
-            Say($"  repeat it with: make chaos SCENARIO={scenario.Name} SEED={result.Trial.Seed}{(result.IsOwn ? "" : " KAFKA=yes")}; its files are in {Path.GetDirectoryName(path)} until then");
+            Say($"  repeat it with: make chaos SCENARIO={scenario.Name} SEED={result.Trial.Seed}{(!result.IsOwn ? " KAFKA=yes" : mistake.Length > 0 ? $" MISTAKE={mistake}" : "")}; its files are in {Path.GetDirectoryName(path)} until then");
 
         // A long run would fill the page with charts that look alike.
         foreach (var earlier in _results.Where(earlier => earlier.Findings.Count == 0 && earlier.Scenario == scenario && earlier.Trial.Product == result.Trial.Product))
