@@ -71,9 +71,8 @@ internal sealed class LogLoader
             RebuildEpochs(segments);
         _epochs.TrimTo(logStartOffset, logEndOffset);
         // A crash may bring back snapshots that were deleted together with truncated records.
-        _snapshots.DeleteAbove(Math.Min(_recoveredFrom ?? logEndOffset, logEndOffset));
-        if (_producersOffset != logEndOffset)
-            ProducerReplay.Rebuild(_producers, _snapshots, segments, logStartOffset, logEndOffset, _options.NowMs);
+        _snapshots.DeleteAbove(_recoveredFrom is null ? logEndOffset : segments[^1].BaseOffset);
+        ReplayProducers(segments, logEndOffset);
         _snapshots.DeleteStray(segments.Select(segment => segment.BaseOffset).ToHashSet());
         segments.ForEach(segment => segment.CloseIdleFiles());
         var recoveryPoint = Math.Min(_options.WasCleanlyClosed ? logEndOffset : _options.RecoveryPoint, logEndOffset);
@@ -89,6 +88,7 @@ internal sealed class LogLoader
         return new LogSegment(_disk, _directory, baseOffset, _config.Indexes, (int)info.LengthBytes, _files.HasTransactionIndex(baseOffset))
         {
             CreatedMs = info.LastModifiedMs,
+            LastAppendMs = info.LastModifiedMs,
         };
     }
 
@@ -112,6 +112,8 @@ internal sealed class LogLoader
             var isActive = i == segments.Count - 1;
             var nextBase = isActive ? long.MaxValue : segments[i + 1].BaseOffset;
             var truncated = false;
+            if (i > 0 && (_recoveredFrom is not null || !_snapshots.Has(segments[i].BaseOffset)))
+                RebuildSnapshot(segments, segments[i].BaseOffset);
             if (!_options.WasCleanlyClosed && nextBase >= _options.RecoveryPoint)
                 (endOffset, truncated) = Recover(segments, i, nextBase, mayTruncate: true);
             else if (!AreIndexesSound(segments[i], nextBase))
@@ -129,6 +131,31 @@ internal sealed class LogLoader
         }
 
         return endOffset;
+    }
+
+    private void ReplayProducers(List<LogSegment> segments, long endOffset)
+    {
+        if (_producersOffset == endOffset)
+            return;
+        var isStartCompacted = _options.CompactedOffset > Math.Max(_options.LogStartOffset, segments[0].BaseOffset);
+        ProducerReplay.Rebuild(_producers, _snapshots, segments, endOffset, isStartCompacted, _options.NowMs);
+        _producersOffset = endOffset;
+    }
+
+    /// <summary>Each segment needs one at its start: when retention has deleted the segments before, only it knows their producers.</summary>
+    private void RebuildSnapshot(List<LogSegment> segments, long baseOffset)
+    {
+        ReplayProducers(segments, baseOffset);
+        _snapshots.Delete(baseOffset);
+        try
+        {
+            _snapshots.Write(_producers);
+            _report.SnapshotsRebuilt++;
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            // The log must open on a full disk, so that retention can make room. The next start tries again.
+        }
     }
 
     private bool AreIndexesSound(LogSegment segment, long nextOffset)
@@ -196,8 +223,7 @@ internal sealed class LogLoader
         if (mayTruncate && !_options.WasCleanlyClosed)
             _recoveredFrom ??= segment.BaseOffset;
         CorrectHeaders(segment, fileBytes, nextBase);
-        if (_producersOffset != segment.BaseOffset)
-            ProducerReplay.Rebuild(_producers, _snapshots, segments, _options.LogStartOffset, segment.BaseOffset, _options.NowMs);
+        ReplayProducers(segments, segment.BaseOffset);
         segment.StartIndexes();
         using (var reader = new BatchReader(segment.File, 0, fileBytes))
         {
@@ -363,6 +389,9 @@ public sealed record LogRecoveryReport
 
     public int IndexesRebuilt { get; internal set; }
 
+    /// <summary>Producer snapshots at the start of a segment.</summary>
+    public int SnapshotsRebuilt { get; internal set; }
+
     /// <summary>Bytes after the last sound batch that were truncated.</summary>
     public long BytesTruncated { get; internal set; }
 
@@ -378,7 +407,7 @@ public sealed record LogRecoveryReport
     public int HeadersCorrected { get; internal set; }
 
     /// <summary>Whether opening the log changed any file.</summary>
-    internal bool HasChanges => SegmentsChecked + SegmentsDropped + IndexesRebuilt > 0 || LeaderEpochsRebuilt;
+    internal bool HasChanges => SegmentsChecked + SegmentsDropped + IndexesRebuilt + SnapshotsRebuilt > 0 || LeaderEpochsRebuilt;
 }
 
 /// <summary>The parts of an opened log, for <see cref="PartitionLog"/> to take over.</summary>

@@ -57,6 +57,14 @@ public sealed class LogView
     internal TimestampOffset LargestTimestampOf(int segment) =>
         segment == Segments.Length - 1 ? ActiveLargestTimestamp : Segments[segment].Times.LastEntry;
 
+    /// <summary>The largest timestamp of the segment, or the time of its last append when the batches have none.</summary>
+    internal long NewestMsOf(int segment) =>
+        LargestTimestampOf(segment).TimestampMs is var timestampMs and >= 0 ? timestampMs : Segments[segment].LastAppendMs;
+
+    /// <summary>The timestamp of the segment's first batch, or the time of its creation when that has none.</summary>
+    internal long OldestMsOf(int segment) =>
+        Segments[segment].FirstTimestampMs is var timestampMs and >= 0 ? timestampMs : Segments[segment].CreatedMs;
+
     /// <summary>The base offset of the next segment, or the log end offset.</summary>
     internal long EndOffsetOf(int segment) => segment == Segments.Length - 1 ? LogEndOffset : Segments[segment + 1].BaseOffset;
 

@@ -163,6 +163,7 @@ public sealed partial class PartitionLog : IDisposable
         }
 
         var position = Active.SizeBytes;
+        Active.LastAppendMs = nowMs;
         try
         {
             Active.AddToIndexes(batches.Span);
@@ -466,7 +467,7 @@ public sealed partial class PartitionLog : IDisposable
             CompactedOffset = logEndOffset;
         LeaderEpochs.TruncateFromEnd(logEndOffset);
         _snapshots.DeleteAbove(logEndOffset);
-        ProducerReplay.Rebuild(_producers, _snapshots, [.. segments], logStartOffset, logEndOffset, nowMs);
+        ProducerReplay.Rebuild(_producers, _snapshots, [.. segments], logEndOffset, CompactedOffset > logStartOffset, nowMs);
         Publish(segments, logStartOffset, logEndOffset, -1, 0);
     }
 
@@ -499,7 +500,7 @@ public sealed partial class PartitionLog : IDisposable
 
             if (_changed)
                 _transactionIndexChecksums.Write(_view.Segments);
-            ChangeOrFail(() => _snapshots.Write(_producers, _view.LogStartOffset));
+            ChangeOrFail(() => _snapshots.WriteIfNewer(_producers, _view.BaseOffset));
         }
     }
 

@@ -15,7 +15,7 @@ internal static class Retention
         var count = 0;
         if (config.DeletesByRetention && config.RetentionMs >= 0)
             count = CountWhile(view, 0, highWatermark, index =>
-                nowMs - LastUseMs(view, index) > config.RetentionMs && nowMs - ConfirmedLastUseMs(view, index) > config.RetentionMs);
+                nowMs - view.NewestMsOf(index) > config.RetentionMs && nowMs - ConfirmedLastUseMs(view, index) > config.RetentionMs);
         if (config.DeletesByRetention && config.RetentionBytes >= 0)
         {
             var excessBytes = SizeBytes(view, count) - config.RetentionBytes;
@@ -37,7 +37,7 @@ internal static class Retention
             return 0;
         if (config.DeletesByRetention && config.RetentionBytes >= 0 && SizeBytes(view) - config.RetentionBytes >= view.SizeOf(0))
             return 0;
-        return config.DeletesByRetention && config.RetentionMs >= 0 ? LogUpkeep.After(LastUseMs(view, 0) + 1, config.RetentionMs) : LogUpkeep.Never;
+        return config.DeletesByRetention && config.RetentionMs >= 0 ? LogUpkeep.After(view.NewestMsOf(0) + 1, config.RetentionMs) : LogUpkeep.Never;
     }
 
     private static int CountWhile(LogView view, int from, long highWatermark, Predicate<int> isDeletable)
@@ -52,19 +52,15 @@ internal static class Retention
         return count;
     }
 
-    /// <summary>The largest timestamp of the segment, or the time of its file when the batches have none.</summary>
-    private static long LastUseMs(LogView view, int index) =>
-        view.LargestTimestampOf(index).TimestampMs is var timestampMs and >= 0 ? timestampMs : view.Segments[index].CreatedMs;
-
     /// <summary>
-    /// The same, but confirmed by the log: an index has no checksum, and a damaged one must not cause records to be deleted.
+    /// The newest time of a segment, confirmed by the log: an index has no checksum, and a damaged one must not cause records to be deleted.
     /// </summary>
     private static long ConfirmedLastUseMs(LogView view, int index)
     {
         var segment = view.Segments[index];
         var known = view.LargestTimestampOf(index);
         if (index == view.Segments.Length - 1 || segment.SizeBytes == 0 || known.TimestampMs < 0)
-            return LastUseMs(view, index);
+            return view.NewestMsOf(index);
         Span<byte> buffer = stackalloc byte[BatchWalker.BufferBytes];
         var found = LogReader.FindBatch(segment, segment.SizeBytes, known.Offset, buffer);
         var from = found is { Error: ErrorCode.None, IsBehindSegment: false } ? found.Position : 0;

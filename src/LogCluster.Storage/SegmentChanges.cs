@@ -32,7 +32,7 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
         {
             if (isKept)
                 active.Seal();
-            snapshots.Write(producers, view.LogStartOffset);
+            snapshots.WriteIfNewer(producers, view.BaseOffset);
             if (isKept)
                 unflushed.OnSealed(active);
         }
@@ -97,7 +97,11 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
         foreach (var name in SegmentFile.Extensions.Select(extension => NameOf(merged, extension)).Where(name => disk.FileExists(name + SegmentFile.Swap)))
             disk.Rename(name + SegmentFile.Swap, name);
         disk.FlushDirectory(directory);
-        return new LogSegment(disk, directory, merged.BaseOffset, config.Indexes, merged.SizeBytes, merged.Transactions.Exists) { CreatedMs = old[^1].CreatedMs };
+        return new LogSegment(disk, directory, merged.BaseOffset, config.Indexes, merged.SizeBytes, merged.Transactions.Exists)
+        {
+            CreatedMs = old[^1].CreatedMs,
+            LastAppendMs = old[^1].LastAppendMs,
+        };
     }
 
     /// <summary>The name that a file of a compacted segment gets in the log.</summary>
@@ -171,7 +175,7 @@ internal static class RollPolicy
 
     /// <summary>By the timestamps of the batches, or by the wall clock when they have none.</summary>
     private static long AgeMs(LogSegment active, long maxTimestampMs, long nowMs) =>
-        active.FirstTimestampMs >= 0 ? maxTimestampMs - active.FirstTimestampMs : nowMs - active.CreatedMs;
+        active.FirstTimestampMs < 0 ? nowMs - active.CreatedMs : (maxTimestampMs < 0 ? nowMs : maxTimestampMs) - active.FirstTimestampMs;
 
     /// <summary>How much earlier than segment.ms this segment rolls: different for each segment, and the same at each call.</summary>
     private static long JitterMs(LogConfig config, TopicPartition partition, long baseOffset)

@@ -186,6 +186,6 @@ public sealed class TransactionTests
         End(1, commit: false);
         _test.Log.OnHighWatermarkAdvanced(4);
         Assert.Equal(4, _test.Log.LastStableOffset(highWatermark: 4));
-        Assert.Equal([new AbortedTransaction(1, crashes ? 1 : 0, 3, 4)], Aborted(1, 4));
+        Assert.Equal([new AbortedTransaction(1, 0, 3, 4)], Aborted(1, 4));
     }
 }

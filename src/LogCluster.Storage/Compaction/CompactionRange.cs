@@ -29,14 +29,14 @@ public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOff
         for (var i = 0; i < view.Segments.Length - 1 && view.EndOffsetOf(i) <= stableOffset; i++)
         {
             var isDirty = view.EndOffsetOf(i) > firstDirty;
-            if (isDirty && config.MinCompactionLagMs > 0 && nowMs - view.LargestTimestampOf(i).TimestampMs < config.MinCompactionLagMs)
+            if (isDirty && config.MinCompactionLagMs > 0 && nowMs - view.NewestMsOf(i) < config.MinCompactionLagMs)
                 break;
             endOffset = Math.Max(endOffset, view.EndOffsetOf(i));
             if (isDirty)
                 dirtyBytes += view.SizeOf(i);
             else
                 cleanBytes += view.SizeOf(i);
-            isOverdue |= isDirty && config.MaxCompactionLagMs < long.MaxValue && nowMs - view.Segments[i].FirstTimestampMs > config.MaxCompactionLagMs;
+            isOverdue |= isDirty && config.MaxCompactionLagMs < long.MaxValue && nowMs - view.OldestMsOf(i) > config.MaxCompactionLagMs;
         }
 
         return dirtyBytes == 0 ? null : new CompactionRange(firstDirty, endOffset, (double)dirtyBytes / (cleanBytes + dirtyBytes), isOverdue) { Truncations = truncations };

@@ -5,11 +5,27 @@ namespace LogCluster.Storage.Producers;
 /// <summary>Rebuilds a <see cref="ProducerStateTable"/> as of an offset, from the newest snapshot below it and the log after that.</summary>
 internal static class ProducerReplay
 {
+    /// <summary>Records below the log start offset count too: a transaction may have begun there, and the live table keeps it.</summary>
+    /// <param name="isStartCompacted">Compaction has passed the log start offset, so every transaction that began below has ended.</param>
     public static void Rebuild(
-        ProducerStateTable table, ProducerSnapshotFiles snapshots, List<LogSegment> segments, long logStartOffset, long endOffset, long nowMs)
+        ProducerStateTable table, ProducerSnapshotFiles snapshots, List<LogSegment> segments, long endOffset, bool isStartCompacted, long nowMs)
     {
-        table.Clear(logStartOffset);
-        var from = snapshots.Load(table, logStartOffset, endOffset, nowMs);
+        var firstOffset = segments[0].BaseOffset;
+        var (from, producers) = snapshots.Load(firstOffset, endOffset);
+        table.Clear(from);
+        foreach (var state in producers)
+        {
+            // Compaction removes a marker after the last batch of its transaction. Nothing in the log would end that transaction again.
+            if (state.TransactionFirstOffset is { } begin && (begin >= firstOffset || isStartCompacted) &&
+                !MayHaveBatch(segments, state.ProducerId, begin, from))
+            {
+                state.TransactionFirstOffset = null;
+            }
+
+            if (!table.IsExpired(state, nowMs))
+                table.Restore(state);
+        }
+
         for (var i = 0; from < endOffset && i < segments.Count && segments[i].BaseOffset < endOffset; i++)
         {
             var segment = segments[i];
@@ -24,6 +40,28 @@ internal static class ProducerReplay
         }
 
         table.EndOffset = endOffset;
+    }
+
+    /// <summary>Whether the producer has a batch in this range of offsets, or damage may hide one. Usually the first batch answers that.</summary>
+    private static bool MayHaveBatch(List<LogSegment> segments, long producerId, long from, long endOffset)
+    {
+        Span<byte> buffer = stackalloc byte[BatchWalker.BufferBytes];
+        var first = Math.Max(0, segments.FindLastIndex(segment => segment.BaseOffset <= from));
+        foreach (var segment in segments.Skip(first).TakeWhile(segment => segment.BaseOffset < endOffset))
+        {
+            var position = from > segment.BaseOffset ? segment.BatchPositionFor(from) : 0;
+            var walker = new BatchWalker(segment.File, position, segment.SizeBytes, buffer);
+            while (walker.MoveNext() && walker.Current.BaseOffset < endOffset)
+            {
+                if (walker.Current.ProducerId == producerId && walker.Current.LastOffset >= from)
+                    return true;
+            }
+
+            if (walker.Status != BatchReadStatus.Complete)
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>Applies the reader's current batch. A transaction that it aborts is added to the index of <paramref name="segment"/>.</summary>

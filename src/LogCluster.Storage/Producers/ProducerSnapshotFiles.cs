@@ -15,26 +15,38 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
 
     private string PathOf(long offset) => new SegmentFile(directory, offset, SegmentFile.Snapshot).Path;
 
-    /// <summary>Writes a snapshot, unless nothing was appended since the last one.</summary>
-    public void Write(ProducerStateTable table, long logStartOffset)
+    public bool Has(long offset) => _offsets.Contains(offset);
+
+    /// <summary>Writes a snapshot, unless nothing was appended since the last one, or since the base offset of the first segment.</summary>
+    public void WriteIfNewer(ProducerStateTable table, long firstOffset)
     {
-        if (table.EndOffset <= (LatestOffset ?? logStartOffset))
-            return;
+        if (table.EndOffset > (LatestOffset ?? firstOffset))
+            Write(table);
+    }
+
+    public void Write(ProducerStateTable table)
+    {
         var path = PathOf(table.EndOffset);
-        using (var file = disk.Open(path, DiskOpen.OpenOrCreate))
+        try
         {
+            using var file = disk.Open(path, DiskOpen.OpenOrCreate);
             file.SetLength(0);
             file.Write(0, ProducerSnapshot.Encode(table.Producers));
+        }
+        catch (IOException fault) when (DiskFull.Is(fault))
+        {
+            disk.DeleteFile(path);
+            throw;
         }
 
         _offsets.Add(table.EndOffset);
         _unflushed.Add(table.EndOffset);
     }
 
-    /// <summary>Fills the empty table from the newest valid snapshot up to <paramref name="offsetMax"/>; returns the offset from which the log must be read.</summary>
-    public long Load(ProducerStateTable table, long logStartOffset, long offsetMax, long nowMs)
+    /// <summary>The newest valid snapshot between these offsets, both included; without one, no producers at the lower offset.</summary>
+    public (long Offset, List<ProducerState> Producers) Load(long offsetMin, long offsetMax)
     {
-        foreach (var offset in _offsets.Reverse().Where(offset => offset <= offsetMax && offset > logStartOffset).ToList())
+        foreach (var offset in _offsets.Reverse().Where(offset => offset <= offsetMax && offset >= offsetMin).ToList())
         {
             if (TryRead(offset) is not { } producers)
                 continue;
@@ -42,14 +54,10 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
             // The snapshot does not tell when each producer was last seen, but it was before the snapshot was written.
             var writtenMs = disk.Stat(PathOf(offset)).LastModifiedMs;
             producers.ForEach(state => state.LastSeenMs = writtenMs);
-            foreach (var state in producers.Where(state => !table.IsExpired(state, nowMs)))
-                table.Restore(state);
-            table.EndOffset = offset;
-            return offset;
+            return (offset, producers);
         }
 
-        table.EndOffset = logStartOffset;
-        return logStartOffset;
+        return (offsetMin, []);
     }
 
     /// <summary>Null for a damaged snapshot, which is deleted, and for one that the system refuses to read.</summary>

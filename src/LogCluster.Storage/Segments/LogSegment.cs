@@ -53,6 +53,7 @@ internal sealed class LogSegment
     public static LogSegment Create(IDisk disk, string directory, long baseOffset, IndexSettings indexes, long nowMs, string suffix = "")
     {
         var segment = new LogSegment(disk, directory, baseOffset, indexes, 0, hasTransactionIndex: false, suffix) { CreatedMs = nowMs };
+        segment.LastAppendMs = nowMs;
         segment._file = disk.Open(segment.Path, DiskOpen.OpenOrCreate);
         segment._file.SetLength(0);
         segment.StartIndexes();
@@ -64,8 +65,11 @@ internal sealed class LogSegment
     /// <summary>Bytes of whole batches. Readers take the size of the active segment from their view instead.</summary>
     public int SizeBytes { get; private set; }
 
-    /// <summary>Wall clock; the age of a segment whose batches have no timestamps.</summary>
+    /// <summary>Wall clock. It stands in for the timestamp of the first batch, if that has none.</summary>
     public long CreatedMs { get; init; }
+
+    /// <summary>Wall clock; after a start, the time of the file. It stands in for the largest timestamp, if no batch has one.</summary>
+    public long LastAppendMs { get; set; }
 
     public OffsetIndex Offsets { get; }
 

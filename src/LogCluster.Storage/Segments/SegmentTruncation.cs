@@ -33,6 +33,7 @@ internal static class SegmentTruncation
         disk.FlushDirectory(directory);
 
         var segment = new LogSegment(disk, directory, old.BaseOffset, indexes, sizeBytes, hasTransactionIndex: transactions.Count > 0) { CreatedMs = old.CreatedMs };
+        segment.LastAppendMs = old.LastAppendMs;
         segment.StartIndexes();
         foreach (var transaction in transactions.Where(transaction => transaction.LastOffset < endOffset))
             segment.Transactions.Append(transaction);
