@@ -56,9 +56,22 @@ public sealed class BatchReader(IDiskFile file, int position, int endPosition) :
         return true;
     }
 
-    /// <summary>The header of the next batch, without a move; null at the end and before damage. <see cref="Batch"/> is invalid afterwards.</summary>
-    public RecordBatchHeader? PeekNext() =>
-        NextPosition < endPosition && RecordBatchHeader.TryRead(Peek(RecordBatchLayout.HeaderSizeBytes).Span, out var next) == BatchReadStatus.Complete ? next : null;
+    /// <summary>The header of the next batch, without a move; null at the end and before damage. <see cref="Batch"/> stays valid.</summary>
+    public RecordBatchHeader? PeekNext()
+    {
+        if (NextPosition >= endPosition)
+            return null;
+        var skipped = NextPosition - _bufferedFrom;
+        scoped var bytes = _buffer.AsSpan(skipped, _bufferedBytes - skipped);
+        if (bytes.Length < RecordBatchLayout.HeaderSizeBytes)
+        {
+            // The buffer still holds the current batch, so it must not be filled again.
+            bytes = stackalloc byte[Math.Min(RecordBatchLayout.HeaderSizeBytes, endPosition - NextPosition)];
+            bytes = bytes[..file.Read(NextPosition, bytes)];
+        }
+
+        return RecordBatchHeader.TryRead(bytes, out var next) == BatchReadStatus.Complete ? next : null;
+    }
 
     private ReadOnlyMemory<byte> Peek(int bytes)
     {

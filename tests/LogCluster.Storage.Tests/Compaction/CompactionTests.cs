@@ -263,6 +263,22 @@ public sealed class CompactionTests
         }
     }
 
+    /// <summary>The header of a batch may lie across the end of a read buffer, at each of its bytes.</summary>
+    [Theory]
+    [InlineData(100, 100)]
+    [InlineData(10, 60)]
+    public void A_segment_that_is_larger_than_a_read_buffer_keeps_the_latest_record_of_each_key(int valueBytesMin, int valueBytesMax)
+    {
+        const int Keys = 15_000;
+        var test = new TestLog(CompactedLog.Config with { SegmentBytes = 1 << 30, IndexIntervalBytes = 4096 });
+        var random = new Random(1);
+        var records = Enumerable.Range(0, Keys + 100)
+            .Select(i => ($"key{i % Keys:D8}", (string?)new string('v', random.Next(valueBytesMin, valueBytesMax)))).ToList();
+        records.ForEach(record => test.Append(TestBatch.Keyed([record])));
+        Compact(test);
+        Assert.Equal(records[100..], Records(test));
+    }
+
     /// <summary>More than the smallest memory for keys takes.</summary>
     private static byte[] ManyKeys(string? value) => TestBatch.Keyed([.. Enumerable.Range(0, 1_000).Select(key => ($"{key}", value))]);
 
