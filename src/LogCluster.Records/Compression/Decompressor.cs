@@ -10,7 +10,15 @@ public abstract class Decompressor : IDisposable
     [ThreadStatic]
     private static Decompressor?[]? Idle;
 
+    private bool _hasEnded;
+
     public abstract CompressionCodec Codec { get; }
+
+    /// <summary>
+    /// False once the stream has shown a form that only some clients read: several streams in a row, or bytes after the end.
+    /// Kafka accepts these, and librdkafka's consumers stop at them.
+    /// </summary>
+    public bool IsPortable { get; protected set; }
 
     // A zstd frame of the default level needs slightly more than 2 MiB. Contexts that grew far beyond that are not kept.
     private const long KeptContextBytesMax = 4 * 1024 * 1024;
@@ -19,13 +27,23 @@ public abstract class Decompressor : IDisposable
     public virtual long ContextBytes => 0;
 
     /// <summary>Starts a new stream.</summary>
-    public abstract void Reset();
+    protected abstract void Reset();
 
     /// <summary>
     /// Decompresses from <paramref name="source"/>, the whole rest of the stream, until the destination is full or the stream ends. The next call
     /// gets the source without the <paramref name="consumed"/> bytes. Never throws because of the data.
     /// </summary>
-    public abstract DecompressStatus Read(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written);
+    public DecompressStatus Read(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
+    {
+        var status = Decompress(source, destination, out consumed, out written);
+        _hasEnded = status == DecompressStatus.Ended;
+        if (_hasEnded && consumed < source.Length)
+            IsPortable = false;
+        return status;
+    }
+
+    /// <inheritdoc cref="Read"/>
+    protected abstract DecompressStatus Decompress(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written);
 
     /// <summary>A reset context for a codec that <see cref="CodecSupport"/> allows. The caller returns it.</summary>
     public static Decompressor Rent(CompressionCodec codec)
@@ -33,15 +51,20 @@ public abstract class Decompressor : IDisposable
         var idle = Idle ??= new Decompressor?[CodecSupport.CodecCount];
         var decompressor = idle[(int)codec] ?? Create(codec);
         idle[(int)codec] = null;
+        (decompressor._hasEnded, decompressor.IsPortable) = (false, true);
         decompressor.Reset();
         return decompressor;
     }
 
+    /// <summary>
+    /// Keeps the context only if its stream has ended. A reset does not clear everything: liblz4 up to 1.9.4 remembers how many bytes an
+    /// unfinished frame had announced, and then refuses the next client's frame.
+    /// </summary>
     public static void Return(Decompressor decompressor)
     {
         ArgumentNullException.ThrowIfNull(decompressor);
         ref var slot = ref (Idle ??= new Decompressor?[CodecSupport.CodecCount])[(int)decompressor.Codec];
-        if (slot is null && decompressor.ContextBytes <= KeptContextBytesMax)
+        if (slot is null && decompressor._hasEnded && decompressor.ContextBytes <= KeptContextBytesMax)
             slot = decompressor;
         else
             decompressor.Dispose();

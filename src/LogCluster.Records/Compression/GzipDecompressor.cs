@@ -10,11 +10,11 @@ internal sealed unsafe class GzipDecompressor : Decompressor
 
     public override CompressionCodec Codec => CompressionCodec.Gzip;
 
-    public override void Reset() => Reset(_handle.Stream);
+    protected override void Reset() => Reset(_handle.Stream);
 
     private static void Reset(ZlibStream* stream) => Invariant.Check(ZlibNative.InflateReset(stream) == ZlibNative.Ok);
 
-    public override DecompressStatus Read(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
+    protected override DecompressStatus Decompress(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
     {
         var stream = _handle.Stream;
         DecompressStatus status;
@@ -35,13 +35,14 @@ internal sealed unsafe class GzipDecompressor : Decompressor
         return status;
     }
 
-    private static DecompressStatus Inflate(ZlibStream* stream, ReadOnlySpan<byte> source)
+    private DecompressStatus Inflate(ZlibStream* stream, ReadOnlySpan<byte> source)
     {
         while (true)
         {
             switch (ZlibNative.Inflate(stream, ZlibNative.NoFlush))
             {
                 case ZlibNative.StreamEnd when source[^(int)stream->AvailableIn..] is [0x1f, 0x8b, 8, ..]:
+                    IsPortable = false;
                     Reset(stream);
                     break;
                 case ZlibNative.StreamEnd:

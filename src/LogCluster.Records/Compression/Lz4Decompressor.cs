@@ -22,13 +22,13 @@ internal sealed unsafe class Lz4Decompressor : Decompressor
 
     public override CompressionCodec Codec => CompressionCodec.Lz4;
 
-    public override void Reset()
+    protected override void Reset()
     {
         Lz4Native.ResetDecompressionContext(_handle);
         _headerChecked = false;
     }
 
-    public override DecompressStatus Read(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
+    protected override DecompressStatus Decompress(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
     {
         consumed = 0;
         written = 0;

@@ -5,7 +5,8 @@ namespace LogCluster.Records.Compression;
 
 /// <summary>
 /// One raw snappy block (google/snappy, format_description.txt): its uncompressed length as a varint, then literals and copies of earlier output.
-/// The library implements the algorithm. This class ensures that a hostile block neither allocates memory nor throws.
+/// The library implements the algorithm. This class ensures that a hostile block neither allocates memory nor throws, and refuses what
+/// libsnappy refuses.
 /// </summary>
 internal static class SnappyBlock
 {
@@ -14,15 +15,22 @@ internal static class SnappyBlock
 
     private const int LengthSizeBytesMax = 5;
 
+    // The kind of an element is in the two lowest bits of its tag. The two other kinds are copies with a distance of two and four bytes.
+    private const int Literal = 0;
+    private const int ShortCopy = 1;
+
+    /// <summary>Above this, the tag of a literal has the number of bytes in which its length follows.</summary>
+    private const int ShortLiteralMax = 59;
+
     /// <summary>Reads the uncompressed length; false when it is malformed or larger than the block can expand to.</summary>
     public static bool TryReadLength(ReadOnlySpan<byte> block, out int lengthBytes)
     {
-        uint length = 0;
+        ulong length = 0;
         lengthBytes = 0;
         for (var at = 0; at < LengthSizeBytesMax && at < block.Length; at++)
         {
             var b = block[at];
-            length |= (uint)(b & 0x7f) << (7 * at);
+            length |= (ulong)(b & 0x7fu) << (7 * at);
             if (b >= 0x80)
                 continue;
             if (length > (ulong)block.Length * ExpansionMax || length > int.MaxValue)
@@ -39,12 +47,47 @@ internal static class SnappyBlock
     {
         try
         {
-            return Snappy.TryDecompress(block, destination, out var written) && written == destination.Length;
+            return HasExactElements(block, destination.Length)
+                && Snappy.TryDecompress(block, destination, out var written) && written == destination.Length;
         }
         catch (Exception e) when (e is InvalidDataException or InvalidOperationException)
         {
             return false;
         }
+    }
+
+    /// <summary>
+    /// True if the elements end with the block, give exactly this many bytes, and copy only from earlier output. The library is content
+    /// once it has enough output; the decoders of the clients are not.
+    /// </summary>
+    private static bool HasExactElements(ReadOnlySpan<byte> block, int lengthBytes)
+    {
+        long at = block.IndexOfAnyInRange((byte)0, (byte)0x7f) + 1;
+        long produced = 0;
+        while (at < block.Length)
+        {
+            var tag = block[(int)at++];
+            var (kind, size) = (tag & 3, tag >> 2);
+            var operandBytes = kind == Literal ? Math.Max(0, size - ShortLiteralMax) : 1 << (kind - 1);
+            if (operandBytes > block.Length - at)
+                return false;
+            long operand = 0;
+            for (var i = 0; i < operandBytes; i++)
+                operand |= (long)block[(int)at++] << (8 * i);
+            if (kind == Literal)
+            {
+                var literalBytes = (operandBytes == 0 ? size : operand) + 1;
+                (at, produced) = (at + literalBytes, produced + literalBytes);
+                continue;
+            }
+
+            var distance = kind == ShortCopy ? operand + (size >> 3 << 8) : operand;
+            if (distance == 0 || distance > produced)
+                return false;
+            produced += kind == ShortCopy ? (size & 7) + 4 : size + 1;
+        }
+
+        return at == block.Length && produced == lengthBytes;
     }
 
     /// <summary>The largest output of <see cref="Encode"/> for this input length.</summary>

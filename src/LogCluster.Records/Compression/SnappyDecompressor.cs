@@ -23,7 +23,7 @@ internal sealed class SnappyDecompressor : Decompressor
 
     public override CompressionCodec Codec => CompressionCodec.Snappy;
 
-    public override void Reset()
+    protected override void Reset()
     {
         _position = 0;
         _end = 0;
@@ -32,7 +32,7 @@ internal sealed class SnappyDecompressor : Decompressor
             ReleaseBlock();
     }
 
-    public override DecompressStatus Read(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
+    protected override DecompressStatus Decompress(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
     {
         consumed = 0;
         written = 0;
@@ -85,7 +85,8 @@ internal sealed class SnappyDecompressor : Decompressor
     {
         block = default;
         var rest = source[consumed..];
-        if (!_begun)
+        var isFirst = !_begun;
+        if (isFirst)
         {
             _begun = true;
             _framed = SnappyFraming.StartsWithHeader(rest);
@@ -105,6 +106,7 @@ internal sealed class SnappyDecompressor : Decompressor
         {
             if (!SnappyFraming.IsReadable(rest))
                 return DecompressStatus.Damaged;
+            IsPortable &= isFirst;
             consumed += SnappyFraming.HeaderSizeBytes;
             rest = source[consumed..];
             if (rest.IsEmpty)

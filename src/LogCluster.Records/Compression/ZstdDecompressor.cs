@@ -19,13 +19,13 @@ internal sealed unsafe class ZstdDecompressor : Decompressor
 
     public override long ContextBytes => (long)ZstdNative.SizeOf(_handle);
 
-    public override void Reset()
+    protected override void Reset()
     {
         ZstdNative.Reset(_handle, ZstdNative.ResetSessionOnly);
         _insideFrame = false;
     }
 
-    public override DecompressStatus Read(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
+    protected override DecompressStatus Decompress(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
     {
         fixed (byte* from = source)
         fixed (byte* to = destination)
@@ -51,6 +51,7 @@ internal sealed unsafe class ZstdDecompressor : Decompressor
             if (ZstdNative.IsError(hint))
                 return DecompressStatus.Damaged;
             _insideFrame = hint != 0;
+            IsPortable &= _insideFrame || input.Position == input.Size;
             if (_insideFrame && output.Position == output.Size)
                 return DecompressStatus.DestinationFull;
             if (_insideFrame && input.Position == inputBefore && output.Position == outputBefore)

@@ -52,6 +52,9 @@ internal ref struct PayloadWindow
     /// <summary>Decompressed bytes so far.</summary>
     public long ProducedBytes { get; private set; }
 
+    /// <inheritdoc cref="Decompressor.IsPortable"/>
+    public readonly bool IsPortable => _decompressor?.IsPortable ?? true;
+
     public readonly ReadOnlySpan<byte> Available => _bytes[_position..];
 
     /// <summary>The limit of <see cref="TryFill"/>.</summary>

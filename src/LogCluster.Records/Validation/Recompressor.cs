@@ -3,8 +3,9 @@ using LogCluster.Records.Compression;
 namespace LogCluster.Records;
 
 /// <summary>
-/// Converts a validated batch to the codec of <c>compression.type</c>. The records do not change, so their bytes stream from one codec into the
-/// other. This needs memory for the window and for the result, which is limited to max.message.bytes.
+/// Converts a validated batch to the codec of <c>compression.type</c>, or to a form of its own codec that every client reads. The records
+/// do not change, so their bytes stream from one codec into the other.
+/// This needs memory for the window and for the result, which is limited to max.message.bytes.
 /// </summary>
 internal static class Recompressor
 {

@@ -32,7 +32,7 @@ public static class RecordBatchValidator
         rejected = CheckRecords(walk, isStoredAsSent: target == CompressionCodec.None && !batch.Header.IsCompressed);
         if (rejected is { } recordsVerdict)
             return recordsVerdict;
-        return target == batch.Header.Codec
+        return target == batch.Header.Codec && walk.IsPortable
             ? new ValidatedBatch(records[..batch.SizeBytes], rented: null, batch.Header, walk, options.TimestampType)
             : Recompressor.Recompress(batch, walk, target, options);
     }

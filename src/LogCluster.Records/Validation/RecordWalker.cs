@@ -40,6 +40,7 @@ internal ref struct RecordWalker
         if (!_window.IsAtEnd())
             walk.Fault = _window.Fault == RecordFault.None ? RecordFault.BytesLeft : _window.Fault;
         walk.DecompressedBytes = _window.ProducedBytes;
+        walk.IsPortable = _window.IsPortable;
         return walk;
     }
 
@@ -132,6 +133,9 @@ internal struct RecordWalk
 
     /// <summary>Whether the offset deltas differ from 0, 1, 2, …</summary>
     public bool HasOffsetGaps;
+
+    /// <summary>Whether every client can decompress the records as they were sent.</summary>
+    public bool IsPortable;
 
     public bool HasInvalidTimestamps;
     public List<RecordError>? Errors;

@@ -92,6 +92,34 @@ public class CodecTests
     }
 
     [Fact]
+    public unsafe void An_unfinished_lz4_frame_that_announces_its_size_does_not_spoil_the_next_one()
+    {
+        var preferences = new Lz4Preferences { BlockSizeId = 4, BlockMode = 1, ContentSize = 100 };
+        var frame = new byte[100];
+        using var handle = new Lz4CompressHandle();
+        fixed (byte* to = frame)
+            frame = frame[..(int)Lz4Native.CompressBegin(handle, to, (nuint)frame.Length, &preferences)];
+        var random = new Random(1);
+        Assert.Equal(DecompressStatus.Truncated, Streams.Decompress(CompressionCodec.Lz4, frame, random, 200).Status);
+
+        var sound = Streams.Compress(CompressionCodec.Lz4, [1, 2, 3], random);
+        Assert.Equal(DecompressStatus.Ended, Streams.Decompress(CompressionCodec.Lz4, sound, random, 200).Status);
+    }
+
+    [Theory]
+    [InlineData("02 04 6162 00")] // a byte after the end
+    [InlineData("02 0C 6162")] // a literal that is longer than the block
+    [InlineData("02 04 6162 02 01")] // half a copy after the end
+    [InlineData("8280808010 04 6162")] // a length that overflows
+    public void A_snappy_block_that_libsnappy_refuses_is_refused(string hex)
+    {
+        var random = new Random(1);
+        Assert.Equal(DecompressStatus.Ended, Streams.Decompress(CompressionCodec.Snappy, [2, 4, 0x61, 0x62], random, 10).Status);
+        var block = Convert.FromHexString(hex.Replace(" ", "", StringComparison.Ordinal));
+        Assert.Equal(DecompressStatus.Damaged, Streams.Decompress(CompressionCodec.Snappy, block, random, 10).Status);
+    }
+
+    [Fact]
     public void Several_gzip_members_are_read_and_garbage_after_them_is_ignored()
     {
         var random = new Random(1);
