@@ -51,8 +51,7 @@ internal sealed class BrokerHeartbeat(
 
     private void Unfence(BrokerHeartbeatResponse response)
     {
-        response.IsFenced = false;
-        supervisor.Unfence(broker, _records);
+        response.IsFenced = !supervisor.TryUnfence(broker, _records);
         UpdateCordonedDirectories();
     }
 

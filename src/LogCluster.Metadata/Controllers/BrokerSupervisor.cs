@@ -97,11 +97,17 @@ internal sealed class BrokerSupervisor(ControllerState state)
         return true;
     }
 
-    public void Unfence(BrokerImage broker, List<IMetadataRecord> records)
+    /// <summary>
+    /// Elects leaders where the broker is needed for one, and unfences it. False when that takes more than one decision. The broker then
+    /// stays fenced and its next heartbeat continues, so it is not ready before its partitions are, whichever controller ends the work.
+    /// </summary>
+    public bool TryUnfence(BrokerImage broker, List<IMetadataRecord> records)
     {
-        records.Add(FencingRecord(broker, Unfenced));
-        // Partitions beyond the limit wait for the periodic elections. Only a cluster that has lost nearly every broker has that many.
-        new PartitionSweep(state.View, records).ElectAfterUnfencing(broker.Id, state.Index.Leaderless);
+        var first = records.Count;
+        if (!new PartitionSweep(state.View, records).ElectAfterUnfencing(broker.Id, state.Index.Leaderless))
+            return false;
+        records.Insert(first, FencingRecord(broker, Unfenced));
+        return true;
     }
 
     private Decision<NoReply> OnSessionExpired(BrokerSession session)

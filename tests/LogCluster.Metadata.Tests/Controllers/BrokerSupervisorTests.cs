@@ -293,6 +293,25 @@ public sealed class BrokerSupervisorTests
     }
 
     [Fact]
+    public void A_broker_is_not_unfenced_before_all_its_partitions_have_a_leader()
+    {
+        var fixture = new ControllerFixture();
+        fixture.Run(fixture.FirstDecision);
+        fixture.Start(1);
+        foreach (var topic in (string[])["a", "b", "c"])
+            fixture.CreateAssigned(topic, [.. Enumerable.Repeat((int[])[1], 8_000)]);
+        fixture.Fence(1);
+        fixture.Pass(200);
+        Assert.Equal(24_000, fixture.Controller.Index.Leaderless.Count);
+
+        Assert.True(fixture.Heartbeat(1).IsFenced);
+        fixture.Lead();
+        Assert.True(fixture.Heartbeat(1).IsFenced);
+        Assert.False(fixture.Heartbeat(1).IsFenced);
+        Assert.Empty(fixture.Controller.Index.Leaderless);
+    }
+
+    [Fact]
     public void Controllers_register_once()
     {
         var request = new ControllerRegistrationRequest
