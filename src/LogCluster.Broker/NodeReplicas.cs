@@ -69,7 +69,7 @@ internal sealed partial class NodeReplicas : IDisposable
         };
         Groups = new GroupCoordinator(
             groupSettings, runtime.Time, runtime.OwnRandom(), (shard, reason) => runtime.Failures.Report(FailureDomain.Coordinator, shard.ToString(), reason));
-        _groupLeadership = new CoordinatorLeadership(CoordinatorTopicKind.Offsets.Name, Groups, self, Partitions, probe.CoordinatorLog, runtime.Time)
+        _groupLeadership = new CoordinatorLeadership(InternalTopic.Offsets.Name, Groups, self, Partitions, probe.CoordinatorLog, runtime.Time)
         {
             Moved = groupLogger.LogGroupsMoved,
             Loaded = groupLogger.LogGroupsLoaded,
@@ -94,7 +94,7 @@ internal sealed partial class NodeReplicas : IDisposable
         };
         Transactions = new TransactionCoordinator(
             probe.Transactions(transactionSettings), runtime.Time, (shard, reason) => runtime.Failures.Report(FailureDomain.Coordinator, shard.ToString(), reason));
-        _transactionLeadership = new CoordinatorLeadership(CoordinatorTopicKind.Transactions.Name, Transactions, self, Partitions, probe.CoordinatorLog, runtime.Time)
+        _transactionLeadership = new CoordinatorLeadership(InternalTopic.Transactions.Name, Transactions, self, Partitions, probe.CoordinatorLog, runtime.Time)
         {
             Moved = transactionLogger.LogTransactionsMoved,
             Loaded = transactionLogger.LogTransactionsLoaded,

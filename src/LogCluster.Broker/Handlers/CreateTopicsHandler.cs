@@ -12,7 +12,7 @@ internal sealed class CreateTopicsHandler(BrokerEnvironment broker) : ApiHandler
     {
         try
         {
-            var response = await broker.ControllerClient.CreateTopicsAsync(request, context.Version);
+            var response = await broker.TopicCreator.CreateAsync(request, context.Version);
             if (!request.ValidateOnly)
             {
                 // Compares ids too: a former topic of the same name may still be here. Before version 7 the response has none.

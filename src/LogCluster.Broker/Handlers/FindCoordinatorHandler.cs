@@ -4,6 +4,7 @@ using LogCluster.Broker.Logging;
 using LogCluster.Broker.Requests;
 using LogCluster.Broker.Transactions;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 
@@ -26,12 +27,12 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
     private const string NoErrorMessage = "NONE";
 
     private readonly CoordinatorTopic _offsetsTopic = OffsetsTopicOf(broker);
-    private readonly CoordinatorTopic _transactionTopic = TopicOf(CoordinatorTopicKind.Transactions, broker, broker.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing);
+    private readonly CoordinatorTopic _transactionTopic = TopicOf(InternalTopic.Transactions, broker, broker.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing);
 
-    public static CoordinatorTopic OffsetsTopicOf(BrokerEnvironment broker) => TopicOf(CoordinatorTopicKind.Offsets, broker, broker.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
+    public static CoordinatorTopic OffsetsTopicOf(BrokerEnvironment broker) => TopicOf(InternalTopic.Offsets, broker, broker.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
 
-    private static CoordinatorTopic TopicOf(CoordinatorTopicKind kind, BrokerEnvironment broker, Action<string> reportMissing) =>
-        new(kind, broker.Metadata, broker.ControllerClient, broker.Config, broker.IsOnlyNode, reportMissing);
+    private static CoordinatorTopic TopicOf(InternalTopic kind, BrokerEnvironment broker, Action<string> reportMissing) =>
+        new(kind, broker.Metadata, broker.TopicCreator, broker.Config, reportMissing);
 
     protected override async ValueTask<FindCoordinatorResponse?> HandleAsync(FindCoordinatorRequest request, RequestContext context)
     {

@@ -51,14 +51,10 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
             .ToList();
         if (missing.Count == 0)
             return null;
-        var request = new CreateTopicsRequest
-        {
-            Topics = [.. missing.Select(name => new CreateTopicsRequest.CreatableTopic { Name = name, NumPartitions = -1, ReplicationFactor = -1 })],
-        };
         var failures = new SortedDictionary<string, ErrorCode>(StringComparer.Ordinal);
         try
         {
-            var created = await broker.ControllerClient.CreateTopicsAsync(request);
+            var created = await broker.TopicCreator.CreateWithDefaultsAsync(missing);
             foreach (var result in created.Topics.Where(result => result.ErrorCode != ErrorCode.None))
                 failures[result.Name] = result.ErrorCode == ErrorCode.InvalidTopicException ? result.ErrorCode : ErrorCode.UnknownTopicOrPartition;
             await broker.Metadata.WaitUntilAsync(image => missing.TrueForAll(name => failures.ContainsKey(name) || image.FindTopic(name) is not null));

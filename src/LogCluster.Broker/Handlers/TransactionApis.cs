@@ -2,6 +2,7 @@ using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
@@ -99,7 +100,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker) : ApiH
         ErrorCode Check(TopicPartition partition)
         {
             // Brokers may add __consumer_offsets, but never __transaction_state: a transaction there could never complete.
-            if (ofBroker ? partition.Topic == CoordinatorTopicKind.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
+            if (ofBroker ? partition.Topic == InternalTopic.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
                 return ErrorCode.TopicAuthorizationFailed;
             return image.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true ? ErrorCode.OperationNotAttempted : ErrorCode.UnknownTopicOrPartition;
         }

@@ -2,6 +2,7 @@ using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -51,7 +52,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
     {
         if (!broker.VerifiesTransactions && version < AddingVersion)
             return ErrorCode.None;
-        if (broker.Metadata.Current.FindTopic(CoordinatorTopicKind.Offsets.Name) is not { } topic)
+        if (broker.Metadata.Current.FindTopic(InternalTopic.Offsets.Name) is not { } topic)
             return ErrorCode.NotCoordinator;
         var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);

@@ -31,6 +31,8 @@ internal sealed record BrokerEnvironment
     /// <summary>The configuration in force.</summary>
     public required LiveConfig Live { get; init; }
 
+    public TopicCreator TopicCreator => new(ControllerClient, Metadata, Config, IsOnlyNode);
+
     public required TimeProvider Time { get; init; }
 
     public required NodeLogging Logging { get; init; }

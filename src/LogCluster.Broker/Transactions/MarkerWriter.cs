@@ -2,6 +2,7 @@ using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Partitions;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Replication;
 
 namespace LogCluster.Broker.Transactions;
@@ -17,10 +18,10 @@ internal sealed class MarkerWriter(PartitionTable partitions, GroupCoordinator g
     /// <summary>Completes when the marker is committed in the partition, or with an error. Appends before its first wait.</summary>
     public async Task<ErrorCode> WriteAsync(TransactionMarker marker, TopicPartition target)
     {
-        if (target.Topic == CoordinatorTopicKind.Offsets.Name)
+        if (target.Topic == InternalTopic.Offsets.Name)
             return await EndGroupOffsetsAsync(marker, target.Partition);
         // Only its state machine appends to that topic, and no transaction has a part there.
-        if (target.Topic == CoordinatorTopicKind.Transactions.Name || partitions.Find(target.Topic, target.Partition) is not { } partition)
+        if (target.Topic == InternalTopic.Transactions.Name || partitions.Find(target.Topic, target.Partition) is not { } partition)
             return ErrorCode.UnknownTopicOrPartition;
         var appended = partition.Producing.Append(marker);
         return appended.Error == ErrorCode.None ? await partition.Producing.WaitForReplicasAsync(appended, ReplicationTimeout) : appended.Error;

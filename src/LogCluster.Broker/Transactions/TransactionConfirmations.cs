@@ -1,6 +1,7 @@
 using LogCluster.Broker.Coordination;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 
@@ -64,7 +65,7 @@ internal sealed class TransactionConfirmations(NodeId self, TransactionCoordinat
     private static Dictionary<TopicPartition, ErrorCode> All(IReadOnlyCollection<TopicPartition> partitions, ErrorCode result) => partitions.ToDictionary(partition => partition, _ => result);
 
     private NodeId? FindCoordinator(string transactionalId) =>
-        metadata().FindTopic(CoordinatorTopicKind.Transactions.Name) is { } topic && topic.Partitions[KeyPartitioner.PartitionOf(transactionalId, topic.Partitions.Count)].Leader is var leader && leader != NodeId.None
+        metadata().FindTopic(InternalTopic.Transactions.Name) is { } topic && topic.Partitions[KeyPartitioner.PartitionOf(transactionalId, topic.Partitions.Count)].Leader is var leader && leader != NodeId.None
             ? leader
             : null;
 

@@ -31,6 +31,7 @@ internal static class HealthReport
             await CheckAsync("brokers", () => NodeChecks.BrokersAsync(cluster)),
             await CheckAsync("leaders", () => PartitionChecks.LeadersAsync(cluster)),
             await CheckAsync("replicas", () => PartitionChecks.ReplicasAsync(cluster)),
+            await CheckAsync("internal", () => InternalTopicChecks.RunAsync(cluster)),
             await CheckAsync("disks", () => NodeChecks.DisksAsync(cluster, diskPercentMax)),
             await CheckAsync("transactions", () => TransactionChecks.RunAsync(cluster)),
             await CheckAsync("groups", () => GroupChecks.RunAsync(cluster, cancellation)),

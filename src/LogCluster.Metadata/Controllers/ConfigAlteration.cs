@@ -118,7 +118,9 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
             return new Fault(ErrorCode.InvalidTopicException, badName);
         if (TopicConfigs.Validate(node, values.Select(pair => KeyValuePair.Create(pair.Key, (string?)pair.Value))) is { } badValue)
             return new Fault(ErrorCode.InvalidConfig, badValue);
-        return image.FindTopic(topic) is null ? new Fault(ErrorCode.UnknownTopicOrPartition, $"The topic '{topic}' does not exist.") : null;
+        return image.FindTopic(topic) is null
+            ? new Fault(ErrorCode.UnknownTopicOrPartition, $"The topic '{topic}' does not exist.")
+            : InternalTopic.Find(topic)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values);
     }
 
     private Fault? FaultOfBroker(string broker, SortedDictionary<string, string> values)

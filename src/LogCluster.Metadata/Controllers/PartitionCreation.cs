@@ -39,6 +39,13 @@ internal sealed class PartitionCreation(ControllerState state, Random random)
                 ErrorCode.InvalidPartitions, $"The topic {topic.Name} currently has {present} partition(s); {wanted.Count} would not be an increase.");
         }
 
+        if (topic.IsInternal)
+        {
+            return new Fault(
+                ErrorCode.InvalidPartitions,
+                $"{topic.Name} must keep its {present} partition(s): with more, its coordinators would no longer find their records.");
+        }
+
         var added = wanted.Count - present;
         if (wanted.Assignments is { } assignments && assignments.Count != added)
         {

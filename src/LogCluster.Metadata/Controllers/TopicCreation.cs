@@ -26,7 +26,8 @@ internal sealed class TopicCreation(ControllerState state, Random random)
 
     public MetadataDecision<CreateTopicsResponse> Decide(CreateTopicsRequest request)
     {
-        foreach (var name in _image.Topics.Keys.Where(TopicNames.CanCollide))
+        // An ordinary topic must not take the place of an internal one that does not exist yet.
+        foreach (var name in _image.Topics.Keys.Where(TopicNames.CanCollide).Concat(InternalTopic.All.Select(topic => topic.Name)))
             _collisions[TopicNames.Normalize(name)] = name;
         var duplicates = request.Topics.GroupBy(topic => topic.Name, StringComparer.Ordinal)
             .Where(group => group.Count() > 1)
@@ -52,11 +53,15 @@ internal sealed class TopicCreation(ControllerState state, Random random)
             return Reject(topic, ErrorCode.InvalidTopicException, badName);
         if (_image.FindTopic(topic.Name) is not null)
             return Reject(topic, ErrorCode.TopicAlreadyExists, $"Topic '{topic.Name}' already exists.");
-        if (_collisions.TryGetValue(TopicNames.Normalize(topic.Name), out var other))
+        if (_collisions.TryGetValue(TopicNames.Normalize(topic.Name), out var other) && other != topic.Name)
             return Reject(topic, ErrorCode.InvalidTopicException, $"Topic '{topic.Name}' collides with existing topic: {other}");
+        var internalTopic = InternalTopic.Find(topic.Name);
+        internalTopic?.Complete(topic, _defaults.Config);
         var configs = topic.Configs.Select(config => KeyValuePair.Create(config.Name, config.Value));
         if (TopicConfigs.Validate(_defaults.Config, configs) is { } badConfig)
             return Reject(topic, ErrorCode.InvalidConfig, badConfig);
+        if (internalTopic?.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } badShape)
+            return Reject(topic, badShape);
         if (PlacementOf(topic, out var placement) is { } badPlacement)
             return Reject(topic, badPlacement);
         var id = Uuid.Random(random);

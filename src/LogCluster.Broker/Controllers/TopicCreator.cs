@@ -1,0 +1,29 @@
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.Broker.Controllers;
+
+/// <summary>
+/// Asks the controller for topics. It first completes internal ones from this broker's settings, which a controller of its own need not
+/// have. Throws as <see cref="ControllerClient"/> does. Thread-safe.
+/// </summary>
+/// <param name="isOnlyNode">No other node is configured, so the replication factor may be smaller than configured.</param>
+internal sealed class TopicCreator(ControllerClient controller, MetadataCache metadata, NodeConfig config, bool isOnlyNode)
+{
+    /// <summary>For the request of a client, in its version.</summary>
+    public Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, short version) =>
+        controller.CreateTopicsAsync(Completed(request), version);
+
+    public Task<CreateTopicsResponse> CreateWithDefaultsAsync(IEnumerable<string> names) => controller.CreateTopicsAsync(Completed(new()
+    {
+        Topics = [.. names.Select(name => new CreateTopicsRequest.CreatableTopic { Name = name, NumPartitions = -1, ReplicationFactor = -1 })],
+    }));
+
+    private CreateTopicsRequest Completed(CreateTopicsRequest request)
+    {
+        foreach (var topic in request.Topics)
+            InternalTopic.Find(topic.Name)?.Complete(topic, config, isOnlyNode ? metadata.Current.Brokers.Count : int.MaxValue);
+        return request;
+    }
+}
