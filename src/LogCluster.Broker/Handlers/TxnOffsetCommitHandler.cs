@@ -1,4 +1,3 @@
-using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;

@@ -1,4 +1,3 @@
-using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Partitions;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;

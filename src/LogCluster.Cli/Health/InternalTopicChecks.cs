@@ -10,8 +10,8 @@ internal static class InternalTopicChecks
 
     private static readonly (string Topic, string ReplicationKey, string Content)[] Shapes =
     [
-        (GroupCoordinators.GroupTopic, "offsets.topic.replication.factor", "committed offsets"),
-        (GroupCoordinators.TransactionTopic, "transaction.state.log.replication.factor", "the state of transactions"),
+        (CoordinatorKind.GroupTopic, "offsets.topic.replication.factor", "committed offsets"),
+        (CoordinatorKind.TransactionTopic, "transaction.state.log.replication.factor", "the state of transactions"),
     ];
 
     public static async Task<(string Summary, List<string> Problems)> RunAsync(Cluster cluster)
