@@ -69,6 +69,7 @@ internal sealed partial class NodeReplicas : IDisposable
         };
         Groups = new GroupCoordinator(
             groupSettings, runtime.Time, runtime.OwnRandom(), (shard, reason) => runtime.Failures.Report(FailureDomain.Coordinator, shard.ToString(), reason));
+        Groups.IsAssigned = index => Leads(self, InternalTopic.Offsets.Name, index);
         _groupLeadership = new CoordinatorLeadership(InternalTopic.Offsets.Name, Groups, self, Partitions, probe.CoordinatorLog, runtime.Time)
         {
             Moved = groupLogger.LogGroupsMoved,
@@ -94,6 +95,7 @@ internal sealed partial class NodeReplicas : IDisposable
         };
         Transactions = new TransactionCoordinator(
             probe.Transactions(transactionSettings), runtime.Time, (shard, reason) => runtime.Failures.Report(FailureDomain.Coordinator, shard.ToString(), reason));
+        Transactions.IsAssigned = index => Leads(self, InternalTopic.Transactions.Name, index);
         _transactionLeadership = new CoordinatorLeadership(InternalTopic.Transactions.Name, Transactions, self, Partitions, probe.CoordinatorLog, runtime.Time)
         {
             Moved = transactionLogger.LogTransactionsMoved,
@@ -140,6 +142,10 @@ internal sealed partial class NodeReplicas : IDisposable
         _groupLeadership.Apply(coordinated, touched);
         _transactionLeadership.Apply(coordinated, touched);
     }
+
+    /// <summary>By the newest image, which arrives before partitions and coordinators change their roles.</summary>
+    private bool Leads(NodeId self, string topic, int index) =>
+        Replication.Image.FindTopic(topic)?.Partitions.GetValueOrDefault(index)?.Leader == self;
 
     /// <summary>Sets logs aside that the metadata does not know. Called once, before clients can create topics of the same names.</summary>
     public void SetStraysAside()

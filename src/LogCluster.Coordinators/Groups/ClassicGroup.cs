@@ -185,12 +185,16 @@ internal sealed class ClassicGroup(string id)
         ProtocolType = record.ProtocolType.Length > 0 ? record.ProtocolType : null;
         Protocol = record.Protocol;
         Generation = record.Generation;
-        foreach (var recorded in record.Members)
+        foreach (var (index, recorded) in record.Members.Index())
         {
-            if (Find(recorded.MemberId) is { } member)
-                member.Assignment = recorded.Assignment;
+            var member = Member(recorded, record);
+            if (Find(member.Id) is { } known)
+                known.UpdateFrom(member);
             else
-                Add(Member(recorded, record));
+                Add(member);
+            // The order decides who leads next. A static member that has returned keeps the place of its predecessor.
+            if (_members.GetAt(index).Key != member.Id && _members.Remove(member.Id, out var moved))
+                _members.Insert(index, member.Id, moved);
         }
 
         LeaderId = record.Leader;

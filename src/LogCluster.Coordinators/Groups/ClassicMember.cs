@@ -60,6 +60,14 @@ internal sealed class ClassicMember
         IsSyncPending = IsSyncPending,
     };
 
+    /// <summary>Takes over what a record says about this member. A record has only the chosen protocol, so a longer list may stay.</summary>
+    public void UpdateFrom(ClassicMember recorded)
+    {
+        (SessionTimeoutMs, RebalanceTimeoutMs, Assignment) = (recorded.SessionTimeoutMs, recorded.RebalanceTimeoutMs, recorded.Assignment);
+        if (!recorded.Protocols.All(chosen => Protocols.Any(chosen.Matches)))
+            Protocols = recorded.Protocols;
+    }
+
     public bool Supports(string protocol) => Protocols.Any(candidate => candidate.Name == protocol);
 
     /// <summary>Empty when there is no protocol, or the member does not support it.</summary>

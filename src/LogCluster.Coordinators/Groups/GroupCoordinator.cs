@@ -26,6 +26,15 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
         set => _shards.PartitionCount = value;
     }
 
+    public Func<int, bool> IsAssigned
+    {
+        get => _shards.IsAssigned;
+        set => _shards.IsAssigned = value;
+    }
+
+    /// <summary>For the simulator.</summary>
+    internal IEnumerable<Shard<GroupStateMachine>> Shards => _shards.All;
+
     private static StateMachineHost<GroupStateMachine> Open(IReplicatedLog log, GroupSettings settings, TimeProvider time, Action<Exception> report) =>
         new(log, new GroupStateMachine(settings, report), time) { FailureReport = report, SkipsDamage = true, BaseSequence = BaseSequence, Rules = settings.HostRules };
 
@@ -115,22 +124,22 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
     /// <param name="topicIdOf">The current id of a topic. A later topic of the same name does not get its offsets.</param>
     public Task<TxnOffsetCommitResponse> CommitOffsetsAsync(TxnOffsetCommitRequest request, TransactionGuard? confirmed, Func<string, Uuid> topicIdOf)
     {
-        var shard = _shards.Find(request.GroupId);
-        return CoordinatorShards<GroupStateMachine>.RunAsync(
-            shard,
-            machine => machine.CommitOffsets(request, shard!.Log.Transactions?.Admit(request.ProducerId, request.ProducerEpoch, confirmed) ?? ErrorCode.None, topicIdOf),
+        return _shards.RunAsync(
+            _shards.PartitionOf(request.GroupId),
+            (machine, log) => machine.CommitOffsets(
+                request, log.Transactions?.Admit(request.ProducerId, request.ProducerEpoch, confirmed) ?? ErrorCode.None, topicIdOf),
             error => TransactionalCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
             settings.CommitTimeout,
             hasOwnBatch: true);
     }
 
     /// <summary>Ends a transaction in a partition of <c>__consumer_offsets</c>. Completes when its offsets can be read, or are dropped.</summary>
-    public Task<ErrorCode> EndTransactionAsync(int partition, TransactionMarker marker)
-    {
-        var shard = _shards.At(partition);
-        return CoordinatorShards<GroupStateMachine>.RunAsync(
-            shard, _ => GroupStateMachine.EndTransaction(marker, shard!.Log.Transactions?.Check(marker) ?? ErrorCode.None), error => error, settings.CommitTimeout, hasOwnBatch: true);
-    }
+    public Task<ErrorCode> EndTransactionAsync(int partition, TransactionMarker marker) => _shards.RunAsync(
+        partition,
+        (_, log) => GroupStateMachine.EndTransaction(marker, log.Transactions?.Check(marker) ?? ErrorCode.None),
+        error => error,
+        settings.CommitTimeout,
+        hasOwnBatch: true);
 
     /// <param name="topics">The topics with their names and known ids; null for all topics of the group.</param>
     /// <param name="requireStable">The reader must not get an offset below one that was committed. A coordinator that is cut off from the others cannot promise that.</param>
@@ -138,10 +147,12 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
         string groupId, IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics, bool requireStable)
     {
         return requireStable && _shards.Find(groupId)?.Log.HasFollowerContact == false
-            ? Task.FromResult(Rejected(ErrorCode.NotCoordinator))
+            ? Task.FromResult(Rejected(ErrorCode.CoordinatorLoadInProgress))
             : _shards.RunAsync(groupId, machine => machine.FetchOffsets(groupId, topics, requireStable), Rejected, settings.CommitTimeout, mayWrite: false);
 
-        OffsetFetchResponse.OffsetFetchResponseGroup Rejected(ErrorCode error) => new() { GroupId = groupId, ErrorCode = error };
+        // A consumer of librdkafka retries only COORDINATOR_LOAD_IN_PROGRESS. After the other errors it reads nothing.
+        OffsetFetchResponse.OffsetFetchResponseGroup Rejected(ErrorCode error) =>
+            new() { GroupId = groupId, ErrorCode = error == ErrorCode.CoordinatorNotAvailable ? ErrorCode.CoordinatorLoadInProgress : error };
     }
 
     public async Task<OffsetDeleteResponse> DeleteOffsetsAsync(OffsetDeleteRequest request)
@@ -189,8 +200,8 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>
     public async Task<ListGroupsResponse> ListGroupsAsync(ListGroupsRequest request)
     {
-        var running = _shards.All.Select(shard => CoordinatorShards<GroupStateMachine>.RunAsync<(ErrorCode Error, List<ListGroupsResponse.ListedGroup> Groups)>(
-            shard, machine => machine.List(request), error => (error, []), settings.CommitTimeout, mayWrite: false)).ToList();
+        var running = _shards.Partitions.Select(index => _shards.RunAsync<(ErrorCode Error, List<ListGroupsResponse.ListedGroup> Groups)>(
+            index, (machine, _) => machine.List(request), error => (error, []), settings.CommitTimeout, mayWrite: false)).ToList();
         var groups = new List<ListGroupsResponse.ListedGroup>();
         foreach (var task in running)
         {

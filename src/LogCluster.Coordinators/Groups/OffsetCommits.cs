@@ -65,7 +65,9 @@ internal static class OffsetCommits
         var metadata = partition.CommittedMetadata ?? "";
         if (metadata.Length > decision.Settings.OffsetMetadataLengthMax)
             return ErrorCode.OffsetMetadataTooLarge;
-        long? expireMs = request.RetentionTimeMs == NoRetention ? null : decision.NowMs + request.RetentionTimeMs;
+        // A retention without an end would overflow to a time in the past.
+        var retentionMs = Math.Min(request.RetentionTimeMs, long.MaxValue - decision.NowMs);
+        long? expireMs = retentionMs == NoRetention ? null : decision.NowMs + retentionMs;
         var offset = new CommittedOffset(
             partition.CommittedOffset, new LeaderEpoch(partition.CommittedLeaderEpoch), metadata, decision.NowMs, expireMs, topic.TopicId);
         decision.Write(GroupRecords.Offset(request.GroupId, topic.Name, partition.PartitionIndex, offset));

@@ -54,14 +54,17 @@ internal static class OffsetDeletions
     /// <summary>Deletes the offsets of deleted topics whose records come before <paramref name="beforeOffset"/>.</summary>
     public static void DeleteTopics(GroupEntry entry, PendingOffsets pending, DeletedTopics topics, long beforeOffset, GroupDecisionBuilder decision)
     {
+        var open = pending.Of(entry.Id);
+        // A tombstone would also remove what an open transaction has committed for a new topic of the same name.
+        var needed = open.Where(offset => !IsDeleted(offset.Key.Topic, offset.Value)).Select(offset => offset.Key).ToHashSet();
         foreach (var (topic, partition, offset) in entry.Offsets.All)
         {
             // Remaining offsets are harmless: their topic id prevents a new topic of that name from using them.
-            if (!decision.IsFull && IsDeleted(topic, offset))
+            if (!decision.IsFull && IsDeleted(topic, offset) && !needed.Contains(new OffsetKey(entry.Id, topic, partition)))
                 decision.Write(GroupRecords.OffsetTombstone(entry.Id, topic, partition));
         }
 
-        foreach (var (key, offset) in pending.Of(entry.Id))
+        foreach (var (key, offset) in open)
         {
             if (IsDeleted(key.Topic, offset) && entry.Offsets.Find(key.Topic, key.Partition) is null)
                 decision.Write(GroupRecords.OffsetTombstone(entry.Id, key.Topic, key.Partition));

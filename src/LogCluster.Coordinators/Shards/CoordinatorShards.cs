@@ -11,6 +11,12 @@ public interface ICoordinator
     /// <summary>The number of partitions of the topic; 0 while it does not exist.</summary>
     int PartitionCount { get; set; }
 
+    /// <summary>
+    /// Whether the metadata names this node as the leader of a partition. Its clients then never get NOT_COORDINATOR, even while its shard is
+    /// replaced or its log is repaired: librdkafka would wait for another coordinator for ever.
+    /// </summary>
+    Func<int, bool> IsAssigned { get; set; }
+
     /// <summary>This node leads the partition in a new epoch. The shard serves requests as soon as it has loaded its state from the log.</summary>
     void Lead(int partition, IReplicatedLog log);
 
@@ -41,7 +47,12 @@ internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMach
         set => _partitionCount = value;
     }
 
+    public Func<int, bool> IsAssigned { get; set; } = _ => false;
+
     public IEnumerable<Shard<TMachine>> All => _shards.Values;
+
+    /// <summary>The partitions that have a shard, or are about to get one.</summary>
+    public IEnumerable<int> Partitions => Enumerable.Range(0, _partitionCount).Where(index => At(index) is not null || IsAssigned(index));
 
     public void Lead(int partition, IReplicatedLog log)
     {
@@ -72,7 +83,10 @@ internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMach
     public Shard<TMachine>? At(int partition) => _shards.GetValueOrDefault(partition);
 
     /// <summary>Null when this node does not lead the partition of the key.</summary>
-    public Shard<TMachine>? Find(string key) => _partitionCount is var count and > 0 ? At(KeyPartitioner.PartitionOf(key, count)) : null;
+    public Shard<TMachine>? Find(string key) => At(PartitionOf(key));
+
+    /// <summary>-1 while the topic does not exist.</summary>
+    public int PartitionOf(string key) => _partitionCount is var count and > 0 ? KeyPartitioner.PartitionOf(key, count) : -1;
 
     /// <summary>Completes when the partition is loaded; null if this node does not lead it any more.</summary>
     public async Task<int?> CountLoadedAsync(int partition, Func<TMachine, int> count)
@@ -91,31 +105,31 @@ internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMach
 
     public Task<TReply> RunAsync<TReply>(
         string key, Func<TMachine, Decision<TReply>> command, Func<ErrorCode, TReply> reject, TimeSpan? timeout, bool mayWrite = true) =>
-        RunAsync(Find(key), command, reject, timeout, mayWrite);
+        RunAsync(PartitionOf(key), (machine, _) => command(machine), reject, timeout, mayWrite);
 
     /// <param name="timeout">Null where the reply waits for a later command.</param>
     /// <param name="hasOwnBatch">True for a command that may write a part of a transaction.</param>
-    public static async Task<TReply> RunAsync<TReply>(
-        Shard<TMachine>? shard,
-        Func<TMachine, Decision<TReply>> command,
+    public async Task<TReply> RunAsync<TReply>(
+        int partition,
+        Func<TMachine, IReplicatedLog, Decision<TReply>> command,
         Func<ErrorCode, TReply> reject,
         TimeSpan? timeout,
         bool mayWrite = true,
         bool hasOwnBatch = false)
     {
-        if (shard is null)
-            return reject(ErrorCode.NotCoordinator);
+        if (At(partition) is not { } shard)
+            return reject(NotLeading(partition));
         if (shard.Host.HasFailed)
             return reject(ErrorCode.CoordinatorNotAvailable);
         if (!shard.Host.IsReady)
-            return reject(shard.Log.IsLeader ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.NotCoordinator);
+            return reject(shard.Log.IsLeader ? ErrorCode.CoordinatorLoadInProgress : NotLeading(partition));
         try
         {
-            return await shard.Host.ExecuteAsync((machine, _) => command(machine), timeout, mayWrite, hasOwnBatch);
+            return await shard.Host.ExecuteAsync((machine, _) => command(machine, shard.Log), timeout, mayWrite, hasOwnBatch);
         }
         catch (LeaderUnavailableException)
         {
-            return reject(ErrorCode.NotCoordinator);
+            return reject(NotLeading(partition));
         }
         catch (CommandFailedException e)
         {
@@ -127,6 +141,8 @@ internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMach
             return reject(ErrorCode.CoordinatorNotAvailable);
         }
     }
+
+    private ErrorCode NotLeading(int partition) => IsAssigned(partition) ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.NotCoordinator;
 
     public async Task StopAsync()
     {

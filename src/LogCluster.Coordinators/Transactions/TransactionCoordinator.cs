@@ -21,6 +21,15 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
         set => _shards.PartitionCount = value;
     }
 
+    public Func<int, bool> IsAssigned
+    {
+        get => _shards.IsAssigned;
+        set => _shards.IsAssigned = value;
+    }
+
+    /// <summary>For the simulator.</summary>
+    internal IEnumerable<Shard<TransactionStateMachine>> Shards => _shards.All;
+
     private static StateMachineHost<TransactionStateMachine> Open(IReplicatedLog log, TransactionSettings settings, TimeProvider time, Action<Exception> report) =>
         new(log, new TransactionStateMachine(log.TopicPartition.Partition, log.LeaderEpoch, settings, report), time) { FailureReport = report, SkipsDamage = true, Rules = settings.HostRules };
 
@@ -97,10 +106,10 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     /// </summary>
     public async Task<ErrorCode> OnMarkersWrittenAsync(EndingTransaction ended, IReadOnlyCollection<TopicPartition> partitions)
     {
-        var shard = _shards.At(ended.Shard);
-        if (shard?.Log.LeaderEpoch.Value != ended.CoordinatorEpoch)
+        if (_shards.At(ended.Shard)?.Log.LeaderEpoch.Value != ended.CoordinatorEpoch)
             return ErrorCode.NotCoordinator;
-        var error = await CoordinatorShards<TransactionStateMachine>.RunAsync(shard, machine => machine.OnMarkersWritten(ended, partitions), error => error, settings.CommitTimeout);
+        var error = await _shards.RunAsync(
+            ended.Shard, (machine, _) => machine.OnMarkersWritten(ended, partitions), error => error, settings.CommitTimeout);
         // While this node has the shard, no other coordinator takes care of the transaction.
         return error == ErrorCode.NotCoordinator ? ErrorCode.CoordinatorNotAvailable : error;
     }
@@ -130,8 +139,8 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
             return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
         }
 
-        var running = _shards.All.Select(shard => CoordinatorShards<TransactionStateMachine>.RunAsync<(ErrorCode Error, List<ListTransactionsResponse.ListedTransaction> States)>(
-            shard, machine => machine.List(filter), error => (error, []), settings.CommitTimeout, mayWrite: false)).ToList();
+        var running = _shards.Partitions.Select(index => _shards.RunAsync<(ErrorCode Error, List<ListTransactionsResponse.ListedTransaction> States)>(
+            index, (machine, _) => machine.List(filter), error => (error, []), settings.CommitTimeout, mayWrite: false)).ToList();
         var response = new ListTransactionsResponse { UnknownStateFilters = filter.UnknownStates };
         foreach (var task in running)
         {
@@ -152,8 +161,8 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     public async Task<TransactionFigures?> CountAsync()
     {
         var none = TransactionFigures.Of([], 0);
-        var running = _shards.All.Select(shard => CoordinatorShards<TransactionStateMachine>.RunAsync(
-            shard, machine => machine.Count(), error => error == ErrorCode.NotCoordinator ? none : null, settings.CommitTimeout, mayWrite: false)).ToList();
+        var running = _shards.Partitions.Select(index => _shards.RunAsync(
+            index, (machine, _) => machine.Count(), error => error == ErrorCode.NotCoordinator ? none : null, settings.CommitTimeout, mayWrite: false)).ToList();
         var sum = none;
         foreach (var task in running)
             sum = await task is { } figures ? sum?.With(figures) : null;

@@ -26,7 +26,7 @@ public sealed class CutOffCoordinatorTests
             }
 
             await cluster.Nodes.Delay(Silence);
-            Assert.Equal((ErrorCode.NotCoordinator, ErrorCode.None), (await FetchAsync(requireStable: true), await FetchAsync(requireStable: false)));
+            Assert.Equal((ErrorCode.CoordinatorLoadInProgress, ErrorCode.None), (await FetchAsync(requireStable: true), await FetchAsync(requireStable: false)));
 
             async Task<ErrorCode> FetchAsync(bool requireStable) =>
                 (await client.CallAsync(new OffsetFetchRequest { RequireStable = requireStable, Groups = [new() { GroupId = cluster.Group }] }, version: 9)).Groups[0].ErrorCode;

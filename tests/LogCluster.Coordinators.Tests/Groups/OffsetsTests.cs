@@ -85,6 +85,56 @@ public sealed class OffsetsTests
     }
 
     [Fact]
+    public void A_new_coordinator_knows_the_latest_subscription_and_session_timeout_of_a_member()
+    {
+        var join = JoinRequest(_groups.JoinAlone().MemberId);
+        (join.Protocols[0].Metadata, join.SessionTimeoutMs) = (Subscription("later"), 3 * SessionMs);
+        var member = Result(_groups.BeginJoin(join));
+        Assert.Equal("later", AssignmentOf(_groups.BeginSync(member, (member.MemberId, "later"))));
+        Assert.Equal((ErrorCode.None, ErrorCode.None), (_groups.Commit(5, member, "t"), _groups.Commit(6, member, "later")));
+        _groups.FailOver();
+        for (var passed = 0; passed < RetentionMs + (2 * CheckMs); passed += 2 * SessionMs)
+        {
+            _groups.Pass(2 * SessionMs);
+            Assert.Equal(ErrorCode.None, _groups.Heartbeat(member));
+        }
+
+        Assert.Equal((-1, 6), (_groups.Committed("t"), _groups.Committed("later")));
+    }
+
+    [Fact]
+    public void A_retention_time_without_an_end_keeps_the_offset()
+    {
+        Assert.Equal(ErrorCode.None, _groups.Commit(5, retentionMs: long.MaxValue));
+        _groups.Pass(RetentionMs + (2 * CheckMs));
+        Assert.Equal(5, _groups.Committed());
+    }
+
+    [Fact]
+    public void A_node_that_the_metadata_names_as_coordinator_asks_clients_to_retry_while_it_has_no_shard()
+    {
+        _groups.Coordinator.IsAssigned = _ => true;
+        _groups.JoinAlone();
+        var waiting = _groups.BeginJoinNew();
+        _groups.Coordinator.Resign(0);
+        _groups.Pass(0);
+        var listed = _groups.Call(coordinator => coordinator.ListGroupsAsync(new ListGroupsRequest()));
+        Assert.All([Result(waiting).ErrorCode, _groups.Commit(1), listed.ErrorCode], error => Assert.Equal(ErrorCode.CoordinatorLoadInProgress, error));
+        _groups.Coordinator.IsAssigned = _ => false;
+        Assert.Equal(ErrorCode.NotCoordinator, _groups.Commit(1));
+    }
+
+    [Fact]
+    public void A_consumer_may_retry_while_its_offset_waits_for_replicas()
+    {
+        _groups.Log.CommitsAtOnce = false;
+        _ = _groups.BeginCommit(5);
+        var fetched = _groups.Begin(coordinator => coordinator.FetchOffsetsAsync(Group, topics: null, requireStable: true));
+        _groups.Pass((int)new GroupSettings().CommitTimeout.TotalMilliseconds);
+        Assert.Equal(ErrorCode.CoordinatorLoadInProgress, Result(fetched).ErrorCode);
+    }
+
+    [Fact]
     public void The_retention_time_of_an_old_client_applies()
     {
         Assert.Equal(ErrorCode.None, _groups.Commit(5, retentionMs: 1_000));

@@ -162,4 +162,17 @@ public sealed class TransactionalCommitsTests
         Assert.Equal("CompletingRebalance", _groups.Describe().GroupState);
         Assert.Equal(ErrorCode.None, Commit(2, joined));
     }
+
+    [Fact]
+    public void The_deletion_of_a_topic_keeps_what_a_transaction_has_committed_for_its_successor()
+    {
+        var (first, second) = (new Uuid(1), new Uuid(2));
+        _groups.Commit(5, topicId: first);
+        Commit(77, topicId: second);
+        _groups.Coordinator.OnTopicsDeleted(new DeletedTopics(new Dictionary<Uuid, string> { [first] = "t" }));
+        _groups.Pass(100);
+        Assert.Equal(-1, _groups.Committed(topicId: second));
+        End(isCommit: true);
+        Assert.Equal(77, _groups.Committed(topicId: second));
+    }
 }
