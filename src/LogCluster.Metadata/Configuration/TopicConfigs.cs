@@ -11,6 +11,10 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
 
     public static readonly ImmutableSortedDictionary<string, string> NoOverrides = ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal);
 
+    /// <summary>The keys that clients see.</summary>
+    public IEnumerable<ConfigDefinition> Described => ConfigTable.Of(ConfigScope.Topic).Where(definition => !definition.IsInternal)
+        .Concat(PortableTopicKeys.OfOtherVersions.Where(definition => overrides.ContainsKey(definition.Name)));
+
     public string? Text(string key) => Effective(key).Value;
 
     public int Int(string key) => int.Parse(Required(key), CultureInfo.InvariantCulture);
@@ -57,7 +61,7 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
         var good = NoOverrides.ToBuilder();
         foreach (var (key, value) in overrides)
         {
-            var definition = ConfigTable.Find(ConfigScope.Topic, key);
+            var definition = Find(key);
             if (definition is null)
                 return $"Unknown topic config name: {Excerpt.Of(key)}";
             if (value is null)
@@ -77,7 +81,7 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
             return $"conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})";
         return Flag("remote.storage.enable")
             ? "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
-            : null;
+            : overrides.Keys.Select(key => PortableTopicKeys.FaultOf(key, this)).FirstOrDefault(fault => fault is not null);
     }
 
     private static string Convert(string synonym, string value)
@@ -98,9 +102,11 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
         return value.Trim();
     }
 
+    private static ConfigDefinition? Find(string key) => ConfigTable.Find(ConfigScope.Topic, key) ?? PortableTopicKeys.Find(key);
+
     private static ConfigDefinition Definition(string key)
     {
-        var definition = ConfigTable.Find(ConfigScope.Topic, key);
+        var definition = Find(key);
         Invariant.Check(definition is not null);
         return definition;
     }

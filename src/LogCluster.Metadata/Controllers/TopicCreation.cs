@@ -155,7 +155,7 @@ internal sealed class TopicCreation(ControllerState state, Random random)
             TopicId = id,
             NumPartitions = placement.Count,
             ReplicationFactor = (short)placement[0].Length,
-            Configs = [.. ConfigTable.Of(ConfigScope.Topic).Where(definition => !definition.IsInternal).Select(definition => Describe(definition, effective))],
+            Configs = [.. effective.Described.Select(definition => Describe(definition, effective))],
         };
     }
 
@@ -177,7 +177,7 @@ internal sealed class TopicCreation(ControllerState state, Random random)
             Value = value.Value,
             ConfigSource = (sbyte)value.Source,
             IsSensitive = definition.IsSensitive,
-            ReadOnly = false,
+            ReadOnly = PortableTopicKeys.IsReadOnly(definition.Name),
         };
     }
 

@@ -35,6 +35,19 @@ public sealed class KafkaTablesTests
         }
     }
 
+    [KafkaTablesFact]
+    public void Exactly_the_topic_keys_that_kafka_describes_travel_with_a_mirror()
+    {
+        var ofKafka = File.ReadLines(Path.Combine(KafkaTablesFactAttribute.Directory, "topic.jsonl")).Select(line =>
+        {
+            using var kafka = JsonDocument.Parse(line);
+            return Text(kafka, "name")!;
+        }).ToHashSet(StringComparer.Ordinal);
+        Assert.All(
+            new TopicConfigs(NodeConfig.Defaults, TopicConfigs.NoOverrides).Described,
+            definition => Assert.Equal(!ofKafka.Contains(definition.Name), PortableTopicKeys.IsReadOnly(definition.Name)));
+    }
+
     private static string? Text(JsonDocument line, string name) => line.RootElement.TryGetProperty(name, out var value) ? value.GetString() : null;
 }
 
