@@ -50,6 +50,9 @@ public sealed class BrokerNode(
     /// <summary>For the simulator.</summary>
     internal NodeProbe Probe { get; init; } = new();
 
+    /// <summary>For the simulator; null until the log directories are open.</summary>
+    internal NodeReplicas? Replicas => _replicas;
+
     public NodeId Self { get; private set; }
 
     /// <summary>Empty until the node has formatted its directories.</summary>

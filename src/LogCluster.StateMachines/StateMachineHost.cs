@@ -76,6 +76,9 @@ public sealed class StateMachineHost<TMachine>
     /// <summary>The offset of the first record that the machine has not applied.</summary>
     public OffsetMonitor Applied { get; }
 
+    /// <summary>For the simulator, which looks at the state between two turns.</summary>
+    internal TMachine Machine => _machine;
+
     /// <summary>The base sequence in the header of every batch. Kafka's coordinators write 0 there, although they have no producer id.</summary>
     public int BaseSequence { get; init; } = -1;
 

@@ -27,4 +27,12 @@ public sealed class TransactionTests(ITestOutputHelper output)
     [MemberData(nameof(Mistakes))]
     public void A_planted_mistake_in_transactions_is_caught(string name) =>
         MistakeHunt.Catch($"transactions/{name}", seed => TransactionScenario.Run(seed, name), output);
+
+    [Theory]
+    [InlineData("loaded-groups-differ", "groups: ")]
+    [InlineData("loaded-producers-differ", "open transaction of producer")]
+    [InlineData("loaded-transactions-differ", "transactions: ")]
+    public void The_comparison_of_loaded_and_live_state_names_what_differs(string mistake, string named) => Assert.Contains(
+        Enumerable.Range(1, Seeds).Select(seed => TransactionScenario.Run(seed, mistake).Violation ?? ""),
+        violation => violation.Contains(named, StringComparison.Ordinal) && violation.Contains("when it is loaded", StringComparison.Ordinal));
 }

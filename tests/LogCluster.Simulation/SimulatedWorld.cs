@@ -64,6 +64,12 @@ public sealed class SimulatedWorld
     /// <summary>Keeps the lines of the trace to print them. The hash covers them in any case.</summary>
     public bool KeepTrace { get; init; }
 
+    /// <summary>False where a planted mistake is for another checker, which <see cref="Reloads.ReloadCheck"/> would often forestall.</summary>
+    public bool ChecksReloads { get; init; } = true;
+
+    /// <summary>Called after an event, unless other code is in the middle of a change. It must leave the world as it is.</summary>
+    public Action? Settled { get; set; }
+
     public IReadOnlyList<string> TraceLines => _trace;
 
     public string TraceHash => _hash.ToString("x16", CultureInfo.InvariantCulture);
@@ -122,6 +128,8 @@ public sealed class SimulatedWorld
             next.Run();
             if (_failure is { } failure)
                 throw new SimulationException(failure);
+            if (!_isInterrupted)
+                Settled?.Invoke();
             return true;
         }
 

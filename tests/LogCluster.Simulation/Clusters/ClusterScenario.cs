@@ -37,7 +37,7 @@ public static class ClusterScenario
 
     private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, string? mistake, bool keepTrace)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var history = new ClusterHistory(world);
         var cluster = new SimulatedCluster(world, history, plan(world.Random), ClusterMistakeList.Find(mistake));
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses)

@@ -59,6 +59,15 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
         }
     }
 
+    /// <summary>Another disk, without faults, that has the files as a kill of the process would leave them now.</summary>
+    public SimulatedDisk Copy()
+    {
+        var copy = new SimulatedDisk(seed: 0, clock);
+        lock (Sync)
+            _root.CopyInto(copy._root);
+        return copy;
+    }
+
     /// <summary>Denies access to this file. A new file with the same name is not affected.</summary>
     public void Deny(string path)
     {

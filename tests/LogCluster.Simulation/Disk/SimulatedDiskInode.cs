@@ -5,6 +5,9 @@ internal abstract class SimulatedDiskInode
 {
     public abstract void FlushAll();
 
+    /// <summary>What the process sees now, in an independent inode.</summary>
+    public abstract SimulatedDiskInode Copy();
+
     /// <summary>Loses unflushed changes, as a power loss does.</summary>
     public abstract void LosePower(Random random);
 }
@@ -57,6 +60,13 @@ internal sealed class SimulatedDiskFile : SimulatedDiskInode
     }
 
     public override void FlushAll() => Flush();
+
+    public override SimulatedDiskInode Copy()
+    {
+        var copy = new SimulatedDiskFile();
+        copy.Write(0, _content.AsSpan(0, _length), LastModifiedMs);
+        return copy;
+    }
 
     /// <summary>Flips bits on the medium, without an error from the disk.</summary>
     public void Corrupt(long offset, byte mask)
@@ -124,6 +134,19 @@ internal sealed class SimulatedDiskDirectory : SimulatedDiskInode
     public SortedDictionary<string, SimulatedDiskInode> Current { get; private set; } = new(StringComparer.Ordinal);
 
     public void Link(string name, SimulatedDiskInode inode) => Change(names => names[name] = inode);
+
+    public override SimulatedDiskInode Copy()
+    {
+        var copy = new SimulatedDiskDirectory();
+        CopyInto(copy);
+        return copy;
+    }
+
+    public void CopyInto(SimulatedDiskDirectory other)
+    {
+        foreach (var (name, inode) in Current)
+            other.Link(name, inode.Copy());
+    }
 
     public void Unlink(string name) => Change(names => names.Remove(name));
 

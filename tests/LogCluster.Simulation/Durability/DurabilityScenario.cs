@@ -22,7 +22,7 @@ public static class DurabilityScenario
     /// <param name="mistake">A name from <see cref="DurabilityMistakeList"/>; null plants no mistake.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var history = new ClusterHistory(world);
         var plan = DurabilityPlan.Of(world.Random, nodes: seed % DurabilityPlan.ClusterOneIn == 0 ? 3 : 1);
         var cluster = new SimulatedCluster(world, history, plan.Cluster, DurabilityMistakeList.Find(mistake));

@@ -28,6 +28,10 @@ internal sealed class GroupMember(Workload workload, string name, GroupHistory g
     private int _generation = -1;
     private List<int> _owned = [];
     private PastMembership? _past;
+    private int _assignmentCount;
+
+    /// <summary>Subscription and timeout change now and then while the member keeps its id, as when its pattern matches a new topic.</summary>
+    private int Variant => _assignmentCount / 2 % 3;
 
     /// <summary>False while it must join.</summary>
     private bool IsMember => _generation >= 0;
@@ -86,9 +90,9 @@ internal sealed class GroupMember(Workload workload, string name, GroupHistory g
             MemberId = _memberId,
             GroupInstanceId = instanceId,
             SessionTimeoutMs = SessionTimeoutMs,
-            RebalanceTimeoutMs = RebalanceTimeoutMs,
+            RebalanceTimeoutMs = RebalanceTimeoutMs - Variant,
             ProtocolType = GroupProtocol.Type,
-            Protocols = [new() { Name = GroupProtocol.Assignor, Metadata = GroupProtocol.Subscription() }],
+            Protocols = [new() { Name = GroupProtocol.Assignor, Metadata = GroupProtocol.Subscription($"other-{Variant}") }],
         };
         using var response = await broker.SendAsync(request, JoinVersion, RequestTimeout);
         var joined = response.Body;
@@ -123,6 +127,7 @@ internal sealed class GroupMember(Workload workload, string name, GroupHistory g
         }
 
         (_generation, _owned) = (joined.GenerationId, GroupProtocol.Decode(response.Body.Assignment.Span));
+        _assignmentCount++;
         Workload.World.Trace($"{Name}: {_memberId} owns {string.Join(' ', _owned)} in generation {_generation}");
         // A restarted static member may have the same generation with another id (KIP-345).
         group.OnAssigned(instanceId ?? _memberId, _generation, _owned, powerLosses);

@@ -11,10 +11,11 @@ internal static class GroupProtocol
     public const string Assignor = "in-turn";
     public const short FetchOffsetsVersion = 9;
 
-    public static byte[] Subscription()
+    /// <param name="otherTopics">They do not exist, so nobody is assigned their partitions.</param>
+    public static byte[] Subscription(params string[] otherTopics)
     {
         using var writer = new WireWriter();
-        VersionPrefix.Write(writer, new ConsumerProtocolSubscription { Topics = [GroupPlan.Topic] }, version: 1);
+        VersionPrefix.Write(writer, new ConsumerProtocolSubscription { Topics = [GroupPlan.Topic, .. otherTopics] }, version: 1);
         return writer.WrittenSpan.ToArray();
     }
 

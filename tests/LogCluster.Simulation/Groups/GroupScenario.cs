@@ -29,7 +29,7 @@ public static class GroupScenario
     /// <param name="mistake">A name from <see cref="GroupMistakeList"/>; null plants no mistake.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var history = new ClusterHistory(world);
         var groups = new List<GroupHistory>();
         var violation = SimulationResult.ViolationOf(() => Run(world, history, groups, GroupMistakeList.Find(mistake)));

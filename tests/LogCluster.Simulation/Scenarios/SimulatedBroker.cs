@@ -6,6 +6,7 @@ using LogCluster.Replication.InSync;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Disk;
 using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.Reloads;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Simulation.Scenarios;
@@ -25,6 +26,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     private readonly TraceLoggerFactory _logging = new(world, name);
     private BrokerNode? _node;
+    private ReloadCheck? _reloads;
     private bool _isUp;
     private bool _isStopping;
 
@@ -81,6 +83,12 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     /// <summary>True if the nemesis has damaged files of this node. It may report damaged logs from then on.</summary>
     public bool WasDamaged { get; set; }
 
+    /// <summary>After a fault of its disk, the files of a node may differ from its memory.</summary>
+    private bool IsSound => IsUp && !_isStopping && !_mayRepair && !HasDiskFault && !HadNoRoom && !WasDamaged;
+
+    /// <summary>Compares the live state with the loaded one now, beside the random moments.</summary>
+    public void CheckReload() => _reloads?.Run();
+
     /// <summary>Completes when clients can connect, or when the machine crashed before.</summary>
     public async Task StartAsync(SimulatedNode observer)
     {
@@ -103,6 +111,8 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     public Task Launch()
     {
         PlantMistake();
+        if (world.ChecksReloads)
+            _reloads ??= new ReloadCheck(world, Machine, () => IsSound ? _node : null);
         var disk = mistake?.Wrap(Machine.Disk) ?? Machine.Disk;
         var life = Machine.Context;
         var node = _node = new BrokerNode(config, disk, Machine.Network, Machine.Time, Machine.Random, _logging)

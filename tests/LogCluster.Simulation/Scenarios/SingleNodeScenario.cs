@@ -23,7 +23,7 @@ public static class SingleNodeScenario
     /// <param name="keepTrace">Keeps the lines of the trace to print them. The hash covers them in any case.</param>
     public static SimulationResult Run(int seed, Mistake? mistake = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var history = new ClusterHistory(world);
         var violation = SimulationResult.ViolationOf(() => Run(world, history, mistake));
         return new SimulationResult(

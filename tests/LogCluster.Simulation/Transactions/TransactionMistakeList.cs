@@ -38,10 +38,16 @@ public static class TransactionMistakeList
         ["late-offsets-begin-a-transaction"] = new() { Probe = _ => new NodeProbe { CoordinatorLog = log => new UncheckedLog(log) } },
         ["open-transactions-forgotten-at-a-clean-stop"] = OnDisk(disk => new SnapshotsWithoutTransactions(disk)),
         ["aborted-transactions-not-written"] = OnDisk(disk => new EmptyTransactionIndexes(disk)),
+        ["loaded-groups-differ"] = OnDisk(disk => new ChangedCoordinatorRecords(disk, "__consumer_offsets")),
+        ["loaded-producers-differ"] = OnDisk(disk => new SnapshotsWithoutTransactions(disk)),
+        ["loaded-transactions-differ"] = OnDisk(disk => new ChangedCoordinatorRecords(disk, "__transaction_state")),
         ["offsets-of-transactions-written-as-committed"] = OnDisk(disk => new OffsetsWithoutTransactions(disk)),
     };
 
     public static IEnumerable<string> Names => All.Keys;
+
+    /// <summary>True without a mistake, and for those that the comparison of loaded and live state has to catch.</summary>
+    public static bool AllowsReloads(string? name) => name is null || name.StartsWith("loaded-", StringComparison.Ordinal);
 
     internal static ClusterMistake Find(string? name) => name is null ? ClusterMistake.None
         : All.TryGetValue(name, out var mistake) ? mistake : throw new ArgumentException($"There is no mistake {name}.", nameof(name));

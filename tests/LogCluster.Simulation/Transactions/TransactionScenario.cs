@@ -17,10 +17,13 @@ public static class TransactionScenario
     /// <summary>As for a cluster: it is far more than elections, sessions and the timeouts of transactions need.</summary>
     private static readonly TimeSpan ProgressMax = TimeSpan.FromSeconds(90);
 
+    /// <summary>In one of so many seeds, days pass at the end.</summary>
+    private const int AgingOdds = 3;
+
     /// <param name="mistake">A name from <see cref="TransactionMistakeList"/>; null plants no mistake.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = TransactionMistakeList.AllowsReloads(mistake) };
         var history = new ClusterHistory(world);
         var plan = TransactionPlan.Of(world.Random);
         var cluster = new SimulatedCluster(world, history, plan.Cluster, StartingAt(plan.FirstEpoch, TransactionMistakeList.Find(mistake)));
@@ -63,13 +66,30 @@ public static class TransactionScenario
             world.RunUntil(client, ProgressMax, "a client after the repair");
         Audit(0);
         // Sometimes another fault follows, and everything must be as it was.
-        if (world.Random.Next(3) != 0)
-            return;
-        world.RunUntil(nemesis.Inject(ClusterFault.PowerLossOfAll), WorkMax, "the last fault");
-        world.RunUntil(nemesis.Repair(), ProgressMax, "the second repair");
-        Audit(1);
+        if (world.Random.Next(3) == 0)
+        {
+            world.RunUntil(nemesis.Inject(ClusterFault.PowerLossOfAll), WorkMax, "the last fault");
+            world.RunUntil(nemesis.Repair(), ProgressMax, "the second repair");
+            Audit(1);
+        }
+
+        if (world.ChecksReloads && world.Random.Next(AgingOdds) == 0)
+            Age(workload.Cluster);
 
         void Audit(int round) => world.RunUntil(new TransactionAuditor(workload, ledger, $"auditor-{round}", plan.Ids).Start(), 2 * ProgressMax, "reading everything");
+    }
+
+    /// <summary>Days pass, in which producers, transactional ids, offsets and segments expire, and compaction removes their records.</summary>
+    private static void Age(SimulatedCluster cluster)
+    {
+        foreach (var days in (int[])[2, 6, 2])
+        {
+            foreach (var id in cluster.Ids)
+                cluster[id].Machine.ClockSkew += TimeSpan.FromDays(days);
+            cluster.World.RunFor(TimeSpan.FromSeconds(4));
+            foreach (var id in cluster.Ids)
+                cluster[id].CheckReload();
+        }
     }
 }
 

@@ -55,3 +55,23 @@ internal sealed class OffsetsWithoutTransactions(IDisk disk) : DiskDecorator(dis
         file.Write(offset, bytes);
     }
 }
+
+/// <summary>The records of a coordinator reach the disk with a timestamp in their value that is off by a millisecond. No client notices.</summary>
+internal sealed class ChangedCoordinatorRecords(IDisk disk, string topic) : DiskDecorator(disk)
+{
+    protected override void Write(string path, IDiskFile file, long offset, ReadOnlySpan<byte> source)
+    {
+        var bytes = source.ToArray();
+        if (path.Contains($"/{topic}-", StringComparison.Ordinal) && DataFiles.Has(path, ".log")
+            && RecordBatchHeader.TryRead(bytes, out var batch) == BatchReadStatus.Complete && batch.SizeBytes == bytes.Length)
+        {
+            Span<byte> now = stackalloc byte[sizeof(long)];
+            BinaryPrimitives.WriteInt64BigEndian(now, batch.MaxTimestampMs);
+            if (bytes.AsSpan(RecordBatchLayout.HeaderSizeBytes).IndexOf(now) is var at and >= 0)
+                bytes[RecordBatchLayout.HeaderSizeBytes + at + sizeof(long) - 1] ^= 1;
+            RecordBatchHeaderWriter.WriteCrc(bytes);
+        }
+
+        file.Write(offset, bytes);
+    }
+}

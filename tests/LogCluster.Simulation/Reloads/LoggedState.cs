@@ -1,0 +1,85 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Storage;
+using LogCluster.Storage.Producers;
+
+namespace LogCluster.Simulation.Reloads;
+
+/// <summary>Says which parts of each state the files must hold. Everything that is not excused here is compared.</summary>
+internal static class LoggedState
+{
+    /// <summary>Sessions and waiting requests end with a leadership.</summary>
+    private static readonly string[] DerivedOfGroups =
+    [
+        "PendingMembers", nameof(ClassicGroup.PreviousState), nameof(ClassicGroup.MemberJoinedInitially), nameof(ClassicGroup.RebalanceStart),
+        nameof(ClassicGroup.JoinTimer), nameof(ClassicGroup.SyncTimer), nameof(ClassicMember.IsNew), nameof(ClassicMember.IsSyncPending),
+        nameof(ClassicMember.PendingJoin), nameof(ClassicMember.PendingSync), nameof(ClassicMember.Session),
+    ];
+
+    /// <param name="live">Says which groups are in a rebalance, which the log gets only when it ends.</param>
+    public static StateFields OfGroups(GroupTable table, GroupTable live)
+    {
+        var fields = new StateFields(DerivedOfGroups);
+        foreach (var entry in table.All)
+        {
+            fields.Add($"offsets of {entry.Id}", entry.Offsets).Add($"pending offsets of {entry.Id}", table.Pending.Of(entry.Id));
+            var isRebalancing = live.Find(entry.Id)?.Classic?.State is ClassicGroupState.PreparingRebalance or ClassicGroupState.CompletingRebalance;
+            if (!isRebalancing && entry.Classic is { GroupEndOffset: > 0 } recorded)
+                fields.Add($"group {entry.Id}", recorded);
+        }
+
+        return fields;
+    }
+
+    public static StateFields OfTransactions(TransactionTable table)
+    {
+        var fields = new StateFields("Waiting", nameof(TransactionEntry.Unmarked), nameof(TransactionEntry.ReplacedEpoch));
+        foreach (var entry in table.All)
+            fields.Add($"transactional id {entry.Transaction.Id}", entry);
+        return fields;
+    }
+
+    /// <param name="live">A loaded log may know producers again that have expired there, but none with an open transaction.</param>
+    /// <param name="fromOffset">Batches below do not matter.</param>
+    public static StateFields OfLog(PartitionLog log, PartitionLog live, long fromOffset, long nowMs)
+    {
+        var fields = new StateFields().Add("log end offset", log.LogEndOffset);
+        foreach (var producer in log.GetProducers())
+        {
+            var known = live.FindProducer(producer.ProducerId);
+            if (producer.TransactionFirstOffset is not null || (known is not null && nowMs - known.LastSeenMs < live.Config.ProducerIdExpirationMs))
+                AddProducer(fields, producer, isCompacted: live.CompactedOffset is not null);
+        }
+
+        AddBatches(fields, log, fromOffset);
+        return fields;
+    }
+
+    /// <summary>What a read_committed consumer learns about each batch. The index may also name transactions that compaction has removed.</summary>
+    private static void AddBatches(StateFields fields, PartitionLog log, long fromOffset)
+    {
+        using var cursor = new LogCursor(log, fromOffset);
+        while (cursor.MoveNext())
+        {
+            var (batch, offset) = (cursor.Header, Math.Max(cursor.Header.BaseOffset, fromOffset));
+            fields.Add($"leader epoch at offset {offset}", log.LeaderEpochs.EpochAt(offset).Value);
+            if (!batch.IsTransactional || batch.IsControl)
+                continue;
+            var read = log.Read(offset, maxBytes: 1, committedOnly: true);
+            read.Slice?.Dispose();
+            fields.Add($"abort of the batch at offset {offset}", read.AbortedTransactions?.Any(aborted => aborted.ProducerId == batch.ProducerId));
+        }
+
+        fields.Add("error of a read", cursor.Error);
+    }
+
+    /// <summary>A snapshot has only the last batch; the log finds the others when it needs them. Compaction removes markers.</summary>
+    private static void AddProducer(StateFields fields, ProducerState producer, bool isCompacted)
+    {
+        var name = $"of producer {producer.ProducerId}";
+        fields.Add($"epoch {name}", producer.Epoch).Add($"open transaction {name}", producer.TransactionFirstOffset);
+        fields.Add($"last sequence {name}", producer.LastSequence).Add($"last offset {name}", producer.LastOffset);
+        if (!isCompacted)
+            fields.Add($"last timestamp {name}", producer.LastTimestampMs);
+    }
+}

@@ -1,0 +1,55 @@
+using System.Collections;
+using System.Globalization;
+using System.Reflection;
+
+namespace LogCluster.Simulation.Reloads;
+
+/// <summary>
+/// A state as values by path. It reads private fields too, so a new field is compared unless somebody names it as derived state.
+/// </summary>
+/// <param name="ignored">Names of fields and properties, without a leading underscore, that no file holds.</param>
+internal sealed class StateFields(params string[] ignored)
+{
+    private readonly SortedDictionary<string, string> _values = new(StringComparer.Ordinal);
+
+    public StateFields Add(string path, object? value)
+    {
+        switch (value)
+        {
+            case null or string or IFormattable or bool:
+                _values.Add(path, Convert.ToString(value ?? "null", CultureInfo.InvariantCulture)!);
+                break;
+            case ReadOnlyMemory<byte> bytes:
+                _values.Add(path, Convert.ToHexString(bytes.Span));
+                break;
+            case IEnumerable items:
+                foreach (var (index, item) in items.Cast<object?>().Index())
+                    Add($"{path}[{index}]", item);
+                break;
+            default:
+                AddFields(path, value);
+                break;
+        }
+
+        return this;
+    }
+
+    private void AddFields(string path, object value)
+    {
+        foreach (var field in value.GetType().GetFields(BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic))
+        {
+            // The compiler names the field of a property <Name>k__BackingField.
+            var name = field.Name.TrimStart('_', '<').Split('>')[0];
+            if (!ignored.Contains(name, StringComparer.OrdinalIgnoreCase))
+                Add($"{path}.{name}", field.GetValue(value));
+        }
+    }
+
+    /// <summary>Describes the first field in which the loaded state differs from this one; null if there is none.</summary>
+    public string? DifferenceOf(StateFields loaded) => _values.Keys.Union(loaded._values.Keys, StringComparer.Ordinal)
+        .Where(path => ValueAt(path) != loaded.ValueAt(path))
+        .Select(path => $"{path} is {ValueAt(path)} in memory, and {loaded.ValueAt(path)} when it is loaded")
+        .FirstOrDefault();
+
+    private string ValueAt(string path) => _values.GetValueOrDefault(path, "missing");
+}
