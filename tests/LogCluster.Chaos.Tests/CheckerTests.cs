@@ -29,6 +29,7 @@ public sealed class CheckerTests
         {"event":"logEnd","partition":"t-0","offset":2}
         {"event":"replica","node":1,"partition":"t-0","checksum":"aa"}
         {"event":"replica","node":2,"partition":"t-0","checksum":"aa"}
+        {"event":"verified","node":1,"exitCode":0,"output":""}
         """;
 
     /// <summary>A transaction of two records in another partition.</summary>
@@ -54,6 +55,7 @@ public sealed class CheckerTests
     [InlineData("non-convergence", "{\"event\":\"inSync\",\"atMs\":1000}", "{\"event\":\"interrupted\",\"atMs\":1000,\"reason\":\"node 1 did not become ready\"}")]
     [InlineData("non-convergence", "\"node\":2,\"partition\":\"t-0\",\"checksum\":\"aa\"", "\"node\":2,\"partition\":\"t-0\",\"checksum\":\"bb\"")]
     [InlineData("non-convergence", "{\"event\":\"logEnd\",\"partition\":\"t-0\",\"offset\":2}", "{\"event\":\"logEnd\",\"partition\":\"t-0\",\"offset\":3}")]
+    [InlineData("non-convergence", "\"exitCode\":0,\"output\":\"\"", "\"exitCode\":1,\"output\":\"a snapshot is missing\"")]
     [InlineData("node ended", "{\"event\":\"clientsStopped\"", "{\"event\":\"nodeEnded\",\"node\":1,\"atMs\":160,\"exitCode\":1}\n{\"event\":\"clientsStopped\"")]
     [InlineData("client ended", "{\"event\":\"clientsStopped\"", "{\"event\":\"clientEnded\",\"client\":\"r\",\"atMs\":160,\"reason\":\"an error\"}\n{\"event\":\"clientsStopped\"")]
     [InlineData("unexpected failure", "{\"event\":\"clientsStopped\"", "{\"event\":\"failure\",\"node\":1,\"atMs\":160,\"line\":\"Unexpected failure\"}\n{\"event\":\"clientsStopped\"")]

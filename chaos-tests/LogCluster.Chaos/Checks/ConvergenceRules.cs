@@ -29,6 +29,8 @@ internal static class ConvergenceRules
 
         foreach (var replicas in history.Of<ReplicaContent>().GroupBy(replica => replica.Partition, StringComparer.Ordinal).Where(replicas => replicas.DistinctBy(replica => replica.Checksum).Skip(1).Any()))
             yield return $"the replicas of {replicas.Key} differ: {string.Join(", ", replicas.Select(replica => $"{replica.Checksum} on node {replica.Node}"))}";
+        foreach (var faulty in history.Of<DirectoryVerified>().Where(verified => verified.ExitCode != 0))
+            yield return $"logctl log verify finds faults on node {faulty.Node}: {faulty.Output}";
     }
 
     public static IEnumerable<string> EndedNodes(History history) =>

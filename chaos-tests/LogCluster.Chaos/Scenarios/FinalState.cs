@@ -6,6 +6,7 @@ using LogCluster.Chaos.Clients;
 using LogCluster.Chaos.Histories;
 using LogCluster.Chaos.Nodes;
 using LogCluster.Interop.Drivers;
+using LogCluster.Interop.Processes;
 using Node = LogCluster.Chaos.Nodes.Node;
 
 namespace LogCluster.Chaos.Scenarios;
@@ -55,6 +56,21 @@ internal static class FinalState
 
             replicas.ForEach(history.Add);
         }
+    }
+
+    /// <summary>Stops all nodes and checks their files. Whatever the faults did, recovery and repair must have left them sound.</summary>
+    public static async Task VerifyFilesAsync(Cluster cluster, HistoryWriter history)
+    {
+        var logctl = Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Cli", new DirectoryInfo(AppContext.BaseDirectory).Name, "logctl");
+        await Task.WhenAll(cluster.Nodes.Select(async node =>
+        {
+            await node.TerminateAsync();
+            foreach (var directory in node.LogDirectories)
+            {
+                var (exitCode, output, errors) = await new Tool(logctl, "log", "verify", directory).TryAsync();
+                history.Add(new DirectoryVerified(node.Id, exitCode, (output + errors).Trim()));
+            }
+        }));
     }
 
     private static ReplicaContent? ContentOf(Node node, TopicPartition partition)

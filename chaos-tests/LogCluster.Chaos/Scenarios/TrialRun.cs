@@ -27,6 +27,8 @@ internal static class TrialRun
             try
             {
                 await RunAsync(scenario, cluster, new Random(seed), history);
+                if (product is OwnProduct)
+                    await FinalState.VerifyFilesAsync(cluster, history);
             }
             finally
             {

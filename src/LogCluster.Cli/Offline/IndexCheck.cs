@@ -93,10 +93,12 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
 
     private void CheckTransactions(string path)
     {
+        // An aborted transaction without records leaves a marker but no entry.
+        var required = segment.Aborts.Where(abort => abort.Value && !isCompacted).Select(abort => abort.Key).OrderBy(abort => abort.MarkerOffset).ToList();
         if (!File.Exists(path))
         {
-            if (segment.Aborts.Count > 0 && !isCompacted)
-                report.Add(path, $"is missing, and the segment has {segment.Aborts.Count} abort markers", offset: segment.Aborts[0].MarkerOffset);
+            if (required.Count > 0)
+                report.Add(path, $"is missing, and the segment has {required.Count} abort markers", offset: required[0].MarkerOffset);
             return;
         }
 
@@ -104,7 +106,7 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
         var bytes = PosixDisk.Instance.ReadAllBytes(path);
         if (bytes.Length % AbortedTransaction.EntryBytes != 0)
             report.Add(path, $"has {bytes.Length} bytes, which is not a multiple of the entry size {AbortedTransaction.EntryBytes}");
-        var unindexed = segment.Aborts.ToHashSet();
+        var unindexed = segment.Aborts.Keys.ToHashSet();
         var (previous, at) = (-1L, 0L);
         foreach (var entry in IndexEntries.Transactions(bytes))
         {
@@ -118,8 +120,7 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
             at += AbortedTransaction.EntryBytes;
         }
 
-        // An aborted transaction without records leaves a marker but no entry.
-        foreach (var (producerId, offset) in unindexed.Where(_ => !isCompacted).Order())
+        foreach (var (producerId, offset) in required.Where(unindexed.Contains))
             report.Add(path, $"the abort marker of producer {producerId} at offset {offset} has no entry", offset: offset);
     }
 }
@@ -130,8 +131,8 @@ internal sealed record CheckedSegment(DataFile File, long SizeBytes)
     /// <summary>In ascending order of position and offset.</summary>
     public List<BatchPlace> Batches { get; } = [];
 
-    /// <summary>Producer and offset of each abort marker, in order.</summary>
-    public List<(long ProducerId, long MarkerOffset)> Aborts { get; } = [];
+    /// <summary>Producer and offset of each abort marker, and whether the log has records of its transaction.</summary>
+    public Dictionary<(long ProducerId, long MarkerOffset), bool> Aborts { get; } = [];
 
     /// <summary>False when the reader stopped before the end of the file, so the indexes may have more entries.</summary>
     public bool IsWhole { get; set; } = true;

@@ -148,7 +148,7 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
                 report.Add(path, $"record {record.Offset} is out of order or outside its batch, which ends at {header.LastOffset}", reader.Position, record.Offset);
             previous = record.Offset;
             if (header.IsControl && EndTransactionMarker.TryRead(record, out var marker) && !marker.IsCommit)
-                segment.Aborts.Add((header.ProducerId, record.Offset));
+                segment.Aborts[(header.ProducerId, record.Offset)] = _producers.HasOpenTransaction(header.ProducerId);
             if (DecodeFault(header, record) is { } fault)
                 report.Add(path, fault, reader.Position, record.Offset);
         }
@@ -224,14 +224,16 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
 /// <summary>The last batch of each producer, to compare it with producer snapshots.</summary>
 internal sealed class LastProducerBatches
 {
-    private readonly SortedDictionary<long, (short Epoch, int LastSequence, long LastOffset, bool IsMarker)> _last = [];
+    private readonly SortedDictionary<long, (short Epoch, int LastSequence, long LastOffset, bool IsMarker, bool IsTransactional)> _last = [];
 
     public void Add(in RecordBatchHeader batch)
     {
         // Coordinators write batches with a sequence but without a producer id.
         if (batch.HasProducerId)
-            _last[batch.ProducerId] = (batch.ProducerEpoch, batch.LastSequence, batch.LastOffset, batch.IsControl);
+            _last[batch.ProducerId] = (batch.ProducerEpoch, batch.LastSequence, batch.LastOffset, batch.IsControl, batch.IsTransactional);
     }
+
+    public bool HasOpenTransaction(long producerId) => _last.GetValueOrDefault(producerId) is { IsTransactional: true, IsMarker: false };
 
     /// <summary>
     /// Describes a difference between a snapshot and the log before it; null if they agree. It ignores producers whose batches were deleted

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using LogCluster.Cli.Tests.Support;
 
 namespace LogCluster.Cli.Tests.Offline;
@@ -76,5 +77,27 @@ public sealed class LogVerifyTests(GoldenDirectories golden) : IClassFixture<Gol
         (await new Logctl().RunAsync("log verify /nonexistent")).Failed(1, "no such directory");
         using var empty = new TemporaryDirectory();
         (await new Logctl().RunAsync($"log verify {empty.Path}")).Failed(1, "is not a data directory");
+    }
+
+    /// <summary>A producer may abort before it has written to a partition, and a new coordinator may repeat a marker.</summary>
+    [Fact]
+    public async Task An_abort_marker_without_records_needs_no_entry_in_the_index()
+    {
+        const int MarkerOffsetAt = 18, LengthAt = 8, OverheadBytes = 12;
+        var source = Path.Combine(golden.DataOf("killed/damaged", 1), "txn-0");
+        var log = await File.ReadAllBytesAsync(Path.Combine(source, "00000000000000000002.log"));
+        var index = await File.ReadAllBytesAsync(Path.Combine(source, "00000000000000000002.txnindex"));
+        var (offset, at) = (BinaryPrimitives.ReadInt64BigEndian(index.AsSpan(MarkerOffsetAt)), 0);
+        while (BinaryPrimitives.ReadInt64BigEndian(log.AsSpan(at)) != offset)
+            at += SizeAt(at);
+
+        using var copy = new TemporaryDirectory();
+        var partition = Directory.CreateDirectory(Path.Combine(copy.Path, "txn-0")).FullName;
+        foreach (var name in new[] { "leader-epoch-checkpoint", "partition.metadata" })
+            File.Copy(Path.Combine(source, name), Path.Combine(partition, name));
+        await File.WriteAllBytesAsync(Path.Combine(partition, $"{offset:D20}.log"), log[at..(at + SizeAt(at))]);
+        (await new Logctl().RunAsync($"log verify {partition}")).Succeeded();
+
+        int SizeAt(int position) => OverheadBytes + BinaryPrimitives.ReadInt32BigEndian(log.AsSpan(position + LengthAt));
     }
 }
