@@ -35,6 +35,9 @@ public sealed class LogView
     /// <summary>The first offset that read_committed may not pass (KIP-98).</summary>
     public long LastStableOffset(long highWatermark) => Math.Min(highWatermark, Math.Max(FirstUnstableOffset, LogStartOffset));
 
+    /// <summary>The base offset of the active segment.</summary>
+    public long ActiveBaseOffset => Segments[^1].BaseOffset;
+
     /// <summary>The path of the file with this offset.</summary>
     public string FileOf(long offset) => Segments[Math.Max(0, IndexOf(offset))].Path;
 

@@ -18,13 +18,18 @@ internal sealed class CallList
 
     public IReadOnlyList<Call> Calls => _calls;
 
+    /// <summary>Chooses the node for the simple calls that are added from now on.</summary>
+    public Func<Peer, int> Asked { get; set; } = _ => 1;
+
     /// <summary>Adds a call that builds a request for each broker, from its earlier responses.</summary>
     public void Add<TRequest, TResponse>(
         string name, short version, RequestMaker<TRequest, TResponse> make, Action<Peer, TResponse>? remember = null, bool isOrdered = false)
         where TRequest : class, IRequest<TRequest, TResponse>
-        where TResponse : class, IMessage<TResponse> =>
-        _calls.Add(new Call(
-            TRequest.Key, version, name, Reads.Contains(TRequest.Key), peer => peer.CallAsync(make(peer), version, isOrdered, remember)));
+        where TResponse : class, IMessage<TResponse>
+    {
+        var asked = Asked;
+        Add(TRequest.Key, version, name, peer => peer.At(asked(peer)).CallAsync(make(peer), version, isOrdered, remember));
+    }
 
     /// <summary>Adds a call with the same request for both brokers.</summary>
     public void Add<TRequest, TResponse>(string name, short version, IRequest<TRequest, TResponse> request, bool isOrdered = false)

@@ -122,7 +122,14 @@ internal sealed class FetchRound(int targets) : IDisposable
 
     public long TotalBytes { get; private set; }
 
-    /// <summary>The response must not wait: it has an error, a divergence, a preferred replica or a new high watermark.</summary>
+    /// <summary>
+    /// What counts for fetch.min.bytes. A partition with more than was read counts with its whole limit, which whole batches rarely fill.
+    /// </summary>
+    public long AvailableBytes { get; private set; }
+
+    /// <summary>
+    /// The response must not wait: it has an error, a divergence, a preferred replica, a new high watermark, or a backlog in a sealed segment.
+    /// </summary>
     public bool IsUrgent { get; private set; }
 
     /// <param name="isUrgent">The response must not wait, for a reason that is not in <paramref name="read"/>.</param>
@@ -130,6 +137,10 @@ internal sealed class FetchRound(int targets) : IDisposable
     {
         Reads.Add((target, partition, read));
         TotalBytes += read.LengthBytes;
+        // Without any bytes, as under a throttle, an early response would only make the client spin.
+        var hasBacklog = read.HasMore && TotalBytes > 0;
+        AvailableBytes += hasBacklog ? Math.Max(read.LengthBytes, target.Wanted.PartitionMaxBytes) : read.LengthBytes;
+        IsUrgent |= hasBacklog && target.FetchOffset < partition!.Log.View.ActiveBaseOffset;
         IsUrgent |= isUrgent || read.Error != ErrorCode.None || read.Diverging is not null || read.PreferredReplica is not null;
     }
 

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Partitions;
@@ -8,7 +9,8 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Groups;
 
 /// <summary>
-/// The high watermarks of any partitions: from this node where it leads, otherwise from their leaders, with one request to each. Thread-safe.
+/// The log start offsets and high watermarks of any partitions: from this node where it leads, otherwise from their leaders, with two requests
+/// to each. Thread-safe.
 /// </summary>
 internal sealed class EndOffsets(NodeId self, PartitionTable partitions, MetadataCache metadata, BrokerConnections brokers)
 {
@@ -18,29 +20,35 @@ internal sealed class EndOffsets(NodeId self, PartitionTable partitions, Metadat
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
     /// <summary>Partitions without a leader that responds are missing from the result.</summary>
-    public async Task<IReadOnlyDictionary<TopicPartition, long>> FindAsync(IEnumerable<TopicPartition> asked)
+    public async Task<IReadOnlyDictionary<TopicPartition, ReadableOffsets>> FindAsync(IEnumerable<TopicPartition> asked)
     {
-        var found = new Dictionary<TopicPartition, long>();
+        var found = new Dictionary<TopicPartition, ReadableOffsets>();
         var elsewhere = new SortedDictionary<NodeId, List<TopicPartition>>();
         var image = metadata.Current;
         foreach (var id in asked.Distinct())
         {
             if (partitions.Find(id.Topic, id.Partition) is { IsLeader: true } led)
-                found[id] = led.HighWatermark.Current;
+                found[id] = new ReadableOffsets(led.Log.LogStartOffset, led.HighWatermark.Current);
             else if (image.FindTopic(id.Topic)?.Partitions.GetValueOrDefault(id.Partition)?.Leader is { } leader && leader != NodeId.None && leader != self)
                 (elsewhere.TryGetValue(leader, out var known) ? known : elsewhere[leader] = []).Add(id);
         }
 
         foreach (var answer in await Task.WhenAll(elsewhere.Select(one => AskAsync(one.Key, one.Value))))
         {
-            foreach (var (id, offset) in answer)
-                found[id] = offset;
+            foreach (var (id, offsets) in answer)
+                found[id] = offsets;
         }
 
         return found;
     }
 
-    private async Task<IEnumerable<(TopicPartition Id, long Offset)>> AskAsync(NodeId leader, List<TopicPartition> asked)
+    private async Task<IEnumerable<(TopicPartition Id, ReadableOffsets Offsets)>> AskAsync(NodeId leader, List<TopicPartition> asked)
+    {
+        var both = await Task.WhenAll(AskAsync(leader, asked, OffsetQuery.Earliest), AskAsync(leader, asked, OffsetQuery.Latest));
+        return both[0].Join(both[1], start => start.Id, end => end.Id, (start, end) => (start.Id, new ReadableOffsets(start.Offset, end.Offset)));
+    }
+
+    private async Task<IEnumerable<(TopicPartition Id, long Offset)>> AskAsync(NodeId leader, List<TopicPartition> asked, long query)
     {
         var request = new ListOffsetsRequest
         {
@@ -52,7 +60,7 @@ internal sealed class EndOffsets(NodeId self, PartitionTable partitions, Metadat
                 {
                     PartitionIndex = id.Partition,
                     CurrentLeaderEpoch = LeaderEpoch.None.Value,
-                    Timestamp = OffsetQuery.Latest,
+                    Timestamp = query,
                 })],
             })],
         };
@@ -68,4 +76,12 @@ internal sealed class EndOffsets(NodeId self, PartitionTable partitions, Metadat
             return [];
         }
     }
+}
+
+/// <summary>What consumers can read of a partition: from its log start offset to below its high watermark.</summary>
+[StructLayout(LayoutKind.Auto)]
+internal readonly record struct ReadableOffsets(long Start, long End)
+{
+    /// <summary>Deleted records are no lag, and neither is a committed offset above the end.</summary>
+    public long LagOf(long committed) => Math.Max(0, End - Math.Max(committed, Start));
 }

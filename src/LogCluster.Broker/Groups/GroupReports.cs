@@ -63,7 +63,7 @@ public sealed class GroupReports
         var ends = await _ends.FindAsync(offsets.Values.SelectMany(committed => committed.Select(entry => entry.Id)));
         // A group has no lag while the leader of one of its partitions does not respond; 0 would look healthy.
         var lags = offsets.Where(group => group.Value.All(entry => ends.ContainsKey(entry.Id))).ToDictionary(
-            group => group.Key, group => group.Value.Sum(entry => Math.Max(0, ends[entry.Id] - entry.Offset)), StringComparer.Ordinal);
+            group => group.Key, group => group.Value.Sum(entry => ends[entry.Id].LagOf(entry.Offset)), StringComparer.Ordinal);
 
         var states = new SortedDictionary<string, long>(StringComparer.Ordinal);
         foreach (var group in listed.Groups)
@@ -91,14 +91,16 @@ public sealed class GroupReports
     /// <summary>Null if this node does not lead the partition.</summary>
     private Partition? LedHere(TopicPartition id) => _partitions.Find(id.Topic, id.Partition) is { IsLeader: true } partition ? partition : null;
 
-    private GroupPartitionLag Lag(TopicPartition id, long committed, long? end)
+    private GroupPartitionLag Lag(TopicPartition id, long committed, ReadableOffsets? readable)
     {
-        if (end is null || committed >= end)
-            return new GroupPartitionLag(id, committed, end, end is null ? null : 0);
-        if (LedHere(id) is not { } partition)
-            return new GroupPartitionLag(id, committed, end, null);
-        var writtenMs = TimestampAt(partition.Log, Math.Max(committed, partition.Log.LogStartOffset), end.Value);
-        return new GroupPartitionLag(id, committed, end, writtenMs is null ? null : Math.Max(0, _time.GetUtcNow().ToUnixTimeMilliseconds() - writtenMs.Value) / 1000.0);
+        var lag = new GroupPartitionLag(id, committed, readable?.End, readable?.LagOf(committed), LagSeconds: null);
+        if (lag.LagRecords == 0)
+            return lag with { LagSeconds = 0 };
+        if (lag.End is not { } end || LedHere(id) is not { } partition)
+            return lag;
+        return TimestampAt(partition.Log, Math.Max(committed, partition.Log.LogStartOffset), end) is { } writtenMs and >= 0
+            ? lag with { LagSeconds = Math.Max(0, _time.GetUtcNow().ToUnixTimeMilliseconds() - writtenMs) / 1000.0 }
+            : lag;
     }
 
     /// <summary>The timestamp of the first record at or after the offset; null if none can be read.</summary>
@@ -121,12 +123,8 @@ public sealed class GroupReports
     }
 }
 
-/// <summary>The lag of a group in one partition. End and seconds are null if this node does not know them.</summary>
-public sealed record GroupPartitionLag(TopicPartition Partition, long Committed, long? End, double? LagSeconds)
-{
-    /// <summary>A committed offset may be above the end offset; that is no lag.</summary>
-    public long? LagRecords => End is { } end ? Math.Max(0, end - Committed) : null;
-}
+/// <summary>The lag of a group in one partition. Null stands for what this node does not know, or a record does not tell.</summary>
+public sealed record GroupPartitionLag(TopicPartition Partition, long Committed, long? End, long? LagRecords, double? LagSeconds);
 
 /// <summary>The groups of a node in numbers: groups by state, and by group whether it has members, the sum of its committed offsets, and its lag in records.</summary>
 internal sealed record GroupFigures(

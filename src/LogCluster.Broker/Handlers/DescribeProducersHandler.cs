@@ -6,7 +6,7 @@ using LogCluster.Storage.Producers;
 
 namespace LogCluster.Broker.Handlers;
 
-/// <summary>DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from its leader.</summary>
+/// <summary>DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas.</summary>
 internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>
 {
     protected override ValueTask<DescribeProducersResponse?> HandleAsync(DescribeProducersRequest request, RequestContext context)
@@ -40,7 +40,7 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
         var partition = broker.Partitions.Find(topic, index);
         var error = partition is null
             ? broker.MissingPartition(byId: false, Uuid.Zero, topic, index)
-            : partition.Reading.CheckLeader(LeaderEpoch.None);
+            : partition.Reading.Check(LeaderEpoch.None, alsoFollower: true);
         if (error != ErrorCode.None)
             return new() { PartitionIndex = index, ErrorCode = error };
         return new() { PartitionIndex = index, ActiveProducers = [.. partition!.Log.GetProducers().Select(Describe)] };

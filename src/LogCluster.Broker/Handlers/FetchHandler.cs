@@ -8,7 +8,7 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// Fetch 4-18: whole batches for consumers and followers, from memory or straight from the files. With fewer than MinBytes it waits for more. Clients may use
+/// Fetch 4-18: whole batches for consumers and followers, from memory or straight from the files. With fewer than MinBytes available it waits for more. Clients may use
 /// a session (KIP-227). A follower gets the offset where its log diverges (KIP-595). Consumers may read from a follower in their rack (11+, KIP-392). Errors
 /// name the current leader (12+, KIP-951).
 /// </summary>
@@ -93,7 +93,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         {
             var round = reader.Read(targets.CollectDue(), isFirst);
             var left = maxWait - _broker.Time.GetElapsedTime(started);
-            if (round.TotalBytes >= request.MinBytes || round.IsUrgent || targets.Count == 0 || left <= TimeSpan.Zero || session is { IsOvertaken: true })
+            if (round.AvailableBytes >= request.MinBytes || round.IsUrgent || targets.Count == 0 || left <= TimeSpan.Zero || session is { IsOvertaken: true })
                 return round;
             try
             {
@@ -164,7 +164,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
             LogStartOffset = read.LogStartOffset,
             AbortedTransactions = read.AbortedTransactions is { } aborted
                 ? [.. aborted.Select(transaction => new FetchResponse.AbortedTransaction { ProducerId = transaction.ProducerId, FirstOffset = transaction.FirstOffset })]
-                : partition is null ? [] : null,
+                : partition is null && read.Error != ErrorCode.NotLeaderOrFollower ? [] : null,
             PreferredReadReplica = read.PreferredReplica?.Value ?? NodeId.None.Value,
             OffsetAfterDamage = read.OffsetAfterDamage,
             Records = read.Slice is { } slice ? new RecordData(slice) : RecordData.Empty,

@@ -79,7 +79,7 @@ internal sealed partial class LogMaintenance : IDisposable
     {
         try
         {
-            await Task.Delay(_initialDelay, _time, _stop.Token);
+            await WaitInitiallyAsync();
             _retentionRounds = new RetentionRounds(NowMs, _retentionIntervalMs);
             for (var nowMs = _retentionRounds.FirstMs; ; nowMs = NowMs)
             {
@@ -98,6 +98,18 @@ internal sealed partial class LogMaintenance : IDisposable
         catch (OperationCanceledException)
         {
             // The node is stopping.
+        }
+    }
+
+    /// <summary>Compaction does not wait for log.initial.task.delay.ms, and it needs durable segments.</summary>
+    private async Task WaitInitiallyAsync()
+    {
+        var startedAt = _time.GetTimestamp();
+        for (var left = _initialDelay; left >= TimeSpan.FromMilliseconds(1); left = _initialDelay - _time.GetElapsedTime(startedAt))
+        {
+            foreach (var partition in _partitions.All.Where(partition => partition.Log.Config.Compacts && !partition.IsOffline))
+                Try(partition.TopicPartition.ToString(), () => partition.Log.FlushIfDue(NowMs));
+            await Task.Delay(left < TurnInterval ? left : TurnInterval, _time, _stop.Token);
         }
     }
 

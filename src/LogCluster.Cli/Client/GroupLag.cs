@@ -7,8 +7,8 @@ internal static class GroupLag
 {
     /// <summary>
     /// Covers every partition of the topics that the group reads, so that a partition without a commit counts with all its records. Reads the
-    /// committed offsets before the log end offsets, so the lag is never negative. Records that arrive in between count. Deleted topics are
-    /// omitted.
+    /// committed offsets before the log end offsets, so the lag is never negative. Records that arrive in between count. Deleted topics and
+    /// deleted records do not.
     /// </summary>
     public static async Task<IReadOnlyList<PartitionLag>> LagAsync(this Cluster cluster, GroupDescription group, CancellationToken cancellation)
     {
@@ -23,13 +23,12 @@ internal static class GroupLag
             entry => entry.Key, entry => committed.TryGetValue(entry.Key, out var known) ? Math.Max(known.Offset, entry.Value.Offset) : entry.Value.Offset));
         var behind = next.Where(entry => entry.Value < ends[entry.Key].Offset).Select(entry => entry.Key).ToHashSet();
         var times = await FirstUnreadAsync(cluster, behind, next, ends, cancellation);
-        var nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
         return [.. places.Select(place => new PartitionLag(
             place.Id,
             committed.TryGetValue(place.Id, out var offset) ? offset.Offset : null,
             ends.TryGetValue(place.Id, out var end) ? end.Offset : null,
-            !starts.TryGetValue(place.Id, out var start) ? null : Math.Max(0, end.Offset - (committed.ContainsKey(place.Id) ? offset.Offset : start.Offset)),
-            !next.ContainsKey(place.Id) ? null : !behind.Contains(place.Id) ? 0 : times.TryGetValue(place.Id, out var writtenMs) ? Math.Max(0, nowMs - writtenMs) / 1000.0 : null))];
+            next.TryGetValue(place.Id, out var unread) ? Math.Max(0, end.Offset - unread) : null,
+            !next.ContainsKey(place.Id) ? null : !behind.Contains(place.Id) ? 0 : Age.SecondsSince(times.GetValueOrDefault(place.Id, -1))))];
     }
 
     /// <summary>
@@ -63,7 +62,7 @@ internal static class GroupLag
 
 /// <summary>
 /// The lag of a group in a partition. The committed offset is null if there is none, and the others if the leader does not respond. Seconds
-/// count from the timestamp of the first unread record; 0 if there is none.
+/// count from the timestamp of the first unread record; 0 if there is none, and null if it has no timestamp.
 /// </summary>
 internal sealed record PartitionLag(TopicPartition Partition, long? Committed, long? EndOffset, long? Records, double? LagSeconds)
 {

@@ -140,7 +140,7 @@ internal sealed record TransactionInfo(
     public static readonly string[] OpenStates = [Ongoing, "PrepareCommit", "PrepareAbort"];
 
     /// <summary>Null when no transaction is open.</summary>
-    public double? OpenSeconds { get; } = OpenStates.Contains(State, StringComparer.Ordinal) && StartedMs >= 0 ? Age.SecondsSince(StartedMs) : null;
+    public double? OpenSeconds { get; } = OpenStates.Contains(State, StringComparer.Ordinal) ? Age.SecondsSince(StartedMs) : null;
 }
 
 /// <summary>What waits in a partition for the end of a transaction.</summary>
@@ -148,6 +148,7 @@ internal readonly record struct WaitingRecords(long LastStableOffset, long Count
 
 internal static class Age
 {
-    /// <summary>Never negative, although clocks differ.</summary>
-    public static double SecondsSince(long timestampMs) => Math.Max(0, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - timestampMs) / 1000.0;
+    /// <summary>Never negative, although clocks differ. Null for -1, which means that there is no timestamp.</summary>
+    public static double? SecondsSince(long timestampMs) =>
+        timestampMs < 0 ? null : Math.Max(0, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - timestampMs) / 1000.0;
 }

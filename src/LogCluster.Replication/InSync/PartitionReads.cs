@@ -38,6 +38,7 @@ public sealed class PartitionReads
             return new PartitionRead(ErrorCode.None, highWatermark, lastStableOffset, Log.LogStartOffset, read.Slice)
             {
                 AbortedTransactions = readCommitted ? read.AbortedTransactions ?? [] : null,
+                HasMore = read.NextOffset < end,
             };
         }
         catch (IOException e)
@@ -78,7 +79,7 @@ public sealed class PartitionReads
                 return Fail(read, fetch.Offset);
             // Another leader may have taken over meanwhile, and replaced the records.
             if (_partition.Leader?.Epoch == leader.Epoch && (!noteProgress || _partition.TryNoteFetch(fetch, leader.Epoch, endOffset)))
-                return found with { Slice = read.Slice };
+                return found with { Slice = read.Slice, HasMore = read.NextOffset < endOffset };
             read.Slice?.Dispose();
             return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
         }
@@ -196,6 +197,9 @@ public readonly record struct PartitionRead(ErrorCode Error, long HighWatermark,
 
     /// <summary>For a consumer: the replica to read from instead (KIP-392). There is no slice then.</summary>
     public NodeId? PreferredReplica { get; init; }
+
+    /// <summary>The reader may see more records than the slice has: it ends at the limit of bytes, or with its segment.</summary>
+    public bool HasMore { get; init; }
 
     public int LengthBytes => Slice?.Length ?? 0;
 

@@ -149,4 +149,24 @@ public sealed class LongPollTests
             Assert.Equal(["a"], Batches.ValuesOf((await connection.CallAsync(Wait("t", 0), version: 12)).Only().Records));
         });
     }
+
+    /// <summary>Whole batches rarely fill the limit of a partition, so a consumer with equal limits would wait in every fetch.</summary>
+    [Theory]
+    [InlineData(2_500, "604800000", 0)]
+    [InlineData(2_501, "604800000", 5_000)]
+    [InlineData(2_501, "1", 0)]
+    public void The_minimum_counts_the_bytes_that_are_available(int minBytes, string segmentMs, int waitMs)
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t", 1, ("segment.ms", segmentMs));
+            for (var i = 0; i < 5; i++)
+                await connection.ProduceAsync("t", Batches.At(Batches.FirstTimestampMs + (2 * i), new string('x', 1_000)));
+            var request = Wait("t", 5_000, minBytes);
+            request.Topics[0].Partitions[0].PartitionMaxBytes = 2_500;
+            var answer = await TimedAsync(broker, connection.CallAsync(request, version: 12), Ms(waitMs), Ms(waitMs + 150));
+            Assert.InRange(answer.Only().Records.Length, 1_000, 2_499);
+        });
+    }
 }

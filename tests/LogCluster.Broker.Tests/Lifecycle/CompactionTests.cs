@@ -11,10 +11,12 @@ public sealed class CompactionTests
 {
     private static readonly (string, string?)[] Compacted = [("cleanup.policy", "compact"), ("segment.ms", "1000"), ("min.cleanable.dirty.ratio", "0")];
 
-    [Fact]
-    public void A_compacted_topic_keeps_the_latest_value_of_each_key()
+    [Theory]
+    [InlineData("1000")]
+    [InlineData("3600000")]
+    public void A_compacted_topic_keeps_the_latest_value_of_each_key(string initialDelayMs)
     {
-        using var broker = new TestBroker(("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "1000"));
+        using var broker = new TestBroker(("log.initial.task.delay.ms", initialDelayMs), ("log.cleaner.backoff.ms", "1000"));
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("t", 1, Compacted);

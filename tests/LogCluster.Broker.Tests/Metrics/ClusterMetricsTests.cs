@@ -79,8 +79,10 @@ public sealed class ClusterMetricsTests
         Assert.InRange(cluster.Meters[active].Read("logcluster.quorum.lag", $"{alive.Single(id => id != active)}"), 0, 1);
     }
 
-    [Fact]
-    public void The_lag_of_a_group_counts_partitions_that_other_nodes_lead()
+    [Theory]
+    [InlineData(0, 2)]
+    [InlineData(2, 1)]
+    public void The_lag_of_a_group_counts_partitions_that_other_nodes_lead_but_no_deleted_records(long logStartOffset, long lag)
     {
         using var cluster = Start();
         cluster.Run(async () =>
@@ -90,6 +92,9 @@ public sealed class ClusterMetricsTests
             {
                 using var leader = await cluster.ConnectAsync((await cluster.DescribeAsync(1, "t", index)).LeaderId);
                 Assert.Equal(ErrorCode.None, (await leader.ProduceAsync("t", Batches.Of("a", "b", "c"), partition: index)).ErrorCode);
+                var deletion = new DeleteRecordsRequest { TimeoutMs = 10_000, Topics = [new() { Name = "t" }] };
+                deletion.Topics[0].Partitions.Add(new() { PartitionIndex = index, Offset = logStartOffset });
+                Assert.Equal(logStartOffset, (await leader.CallAsync(deletion, version: 2)).Topics[0].Partitions[0].LowWatermark);
             }
 
             using (var any = await cluster.ConnectAsync(1))
@@ -101,7 +106,7 @@ public sealed class ClusterMetricsTests
             await coordinator.CommitAsync("h", "t", (0, long.MaxValue), (1, long.MaxValue));
             await Task.WhenAll(Enumerable.Range(1, 3).Select(id => cluster.Machine(id).Run(cluster.Node(id).RefreshMetricsAsync)));
         });
-        Assert.Equal(2 * Partitions, Sum(cluster, "logcluster.group.lag.records", "g", 1, 2, 3));
+        Assert.Equal(lag * Partitions, Sum(cluster, "logcluster.group.lag.records", "g", 1, 2, 3));
         Assert.Equal(Partitions, Sum(cluster, "logcluster.group.committed.offset", "g", 1, 2, 3));
         Assert.Equal(long.MaxValue, Sum(cluster, "logcluster.group.committed.offset", "h", 1, 2, 3));
         Assert.Equal(0, Sum(cluster, "logcluster.group.active", "g", 1, 2, 3));

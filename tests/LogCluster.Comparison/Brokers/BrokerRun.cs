@@ -4,16 +4,18 @@ using System.Net.Sockets;
 
 namespace LogCluster.Comparison.Brokers;
 
-/// <summary>A broker process with its own directory. Disposing it ends the process and deletes the directory.</summary>
+/// <summary>The nodes of one kind with their directory. Disposing ends the processes and deletes the directory.</summary>
 internal abstract class BrokerRun(string name, int port) : IAsyncDisposable
 {
     private static readonly TimeSpan StartPatience = TimeSpan.FromMinutes(2);
 
     public string Name { get; } = name;
 
+    /// <summary>The port of node 1. Each further node has the next one.</summary>
     public int Port { get; } = port;
 
-    protected string Directory { get; } = System.IO.Directory.CreateTempSubdirectory("compare-").FullName;
+    /// <summary>Has a directory for each node, named by its id.</summary>
+    public string Directory { get; } = System.IO.Directory.CreateTempSubdirectory("compare-").FullName;
 
     /// <summary>The number of output lines that are kept.</summary>
     private const int LinesMax = 200;
@@ -30,9 +32,6 @@ internal abstract class BrokerRun(string name, int port) : IAsyncDisposable
         }
     }
 
-    /// <summary>The directory of the broker's logs.</summary>
-    public abstract string DataDirectory { get; }
-
     public abstract Task StartAsync(IEnumerable<string> properties);
 
     protected abstract Task StopAsync();
@@ -43,7 +42,7 @@ internal abstract class BrokerRun(string name, int port) : IAsyncDisposable
         System.IO.Directory.Delete(Directory, recursive: true);
     }
 
-    protected async Task AwaitPortAsync()
+    protected async Task AwaitPortAsync(int listening)
     {
         var clock = Stopwatch.StartNew();
         while (true)
@@ -51,7 +50,7 @@ internal abstract class BrokerRun(string name, int port) : IAsyncDisposable
             try
             {
                 using var probe = new TcpClient();
-                await probe.ConnectAsync("127.0.0.1", Port);
+                await probe.ConnectAsync("127.0.0.1", listening);
                 return;
             }
             catch (SocketException) when (clock.Elapsed < StartPatience)
@@ -95,12 +94,10 @@ internal abstract class BrokerRun(string name, int port) : IAsyncDisposable
     protected string PortText => Port.ToString(CultureInfo.InvariantCulture);
 }
 
-/// <summary>A combined node of Apache Kafka, started by the script <c>cluster</c>.</summary>
-internal sealed class KafkaRun(string scripts, int port) : BrokerRun("Kafka", port)
+/// <summary>Combined nodes of Apache Kafka, started by the script <c>cluster</c>.</summary>
+internal sealed class KafkaRun(string scripts, int port, int nodeCount) : BrokerRun("Kafka", port)
 {
-    public override string DataDirectory => Path.Combine(Directory, "1/data");
-
-    public override async Task StartAsync(IEnumerable<string> properties) => await ClusterAsync(["start", Directory, "1", .. properties]);
+    public override async Task StartAsync(IEnumerable<string> properties) => await ClusterAsync(["start", Directory, $"{nodeCount}", .. properties]);
 
     protected override async Task StopAsync() => await ClusterAsync(["stop", Directory]);
 
@@ -108,51 +105,61 @@ internal sealed class KafkaRun(string scripts, int port) : BrokerRun("Kafka", po
         (await RunAsync(Path.Combine(scripts, "cluster"), args, toItsEnd: true, PortText)).Dispose();
 }
 
-/// <summary>Our node, with the same properties that the script <c>cluster</c> gives to Kafka.</summary>
-internal sealed class LogClusterRun(string executable, int port) : BrokerRun("LogCluster", port)
+/// <summary>Our nodes, with the same properties that the script <c>cluster</c> gives to Kafka.</summary>
+internal sealed class LogClusterRun(string executable, int port, int nodeCount) : BrokerRun("LogCluster", port)
 {
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(10);
 
-    private Process? _process;
+    private readonly List<Process> _processes = [];
 
-    public override string DataDirectory => Path.Combine(Directory, "1/data");
-
-    public bool HasEnded => _process?.HasExited ?? true;
+    public bool HasEnded => _processes.Exists(process => process.HasExited);
 
     public override async Task StartAsync(IEnumerable<string> properties)
     {
-        var controller = Port + 1000;
-        string[] common =
-        [
-            "process.roles=broker,controller",
-            "node.id=1",
-            $"controller.quorum.voters=1@127.0.0.1:{controller}",
-            "controller.listener.names=CONTROLLER",
-            "inter.broker.listener.name=PLAINTEXT",
-            $"listeners=PLAINTEXT://127.0.0.1:{Port},CONTROLLER://127.0.0.1:{controller}",
-            $"advertised.listeners=PLAINTEXT://127.0.0.1:{Port}",
-            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-            $"log.dirs={DataDirectory}",
-            "offsets.topic.replication.factor=1",
-            "transaction.state.log.replication.factor=1",
-            "transaction.state.log.min.isr=1",
-            "share.coordinator.state.topic.replication.factor=1",
-            "share.coordinator.state.topic.min.isr=1",
-            "default.replication.factor=1",
-            "min.insync.replicas=1",
-        ];
-        _process = await RunAsync(executable, [.. common.Concat(properties).SelectMany(property => new[] { "--set", property })], toItsEnd: false);
-        await AwaitPortAsync();
+        for (var id = 1; id <= nodeCount; id++)
+        {
+            string[] settings = [.. CommonOf(id).Concat(properties).SelectMany(property => new[] { "--set", property })];
+            if (nodeCount > 1)
+                (await RunAsync(executable, ["format", "--cluster-id", "Y29tcGFyZWQtY2x1c3Rlcg", .. settings], toItsEnd: true)).Dispose();
+            _processes.Add(await RunAsync(executable, settings, toItsEnd: false));
+        }
+
+        for (var id = 1; id <= nodeCount; id++)
+            await AwaitPortAsync(PortOf(id));
     }
+
+    private int PortOf(int id) => Port + id - 1;
+
+    private string[] CommonOf(int id) =>
+    [
+        "process.roles=broker,controller",
+        $"node.id={id}",
+        $"controller.quorum.voters={string.Join(',', Enumerable.Range(1, nodeCount).Select(voter => $"{voter}@127.0.0.1:{PortOf(voter) + 1000}"))}",
+        "controller.listener.names=CONTROLLER",
+        "inter.broker.listener.name=PLAINTEXT",
+        $"listeners=PLAINTEXT://127.0.0.1:{PortOf(id)},CONTROLLER://127.0.0.1:{PortOf(id) + 1000}",
+        $"advertised.listeners=PLAINTEXT://127.0.0.1:{PortOf(id)}",
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        $"log.dirs={Directory}/{id}/data",
+        $"offsets.topic.replication.factor={nodeCount}",
+        $"transaction.state.log.replication.factor={nodeCount}",
+        $"transaction.state.log.min.isr={(nodeCount + 1) / 2}",
+        $"share.coordinator.state.topic.replication.factor={nodeCount}",
+        $"share.coordinator.state.topic.min.isr={(nodeCount + 1) / 2}",
+        $"default.replication.factor={nodeCount}",
+        $"min.insync.replicas={(nodeCount + 1) / 2}",
+    ];
 
     protected override async Task StopAsync()
     {
-        if (_process is null)
-            return;
-        Process.Start("kill", $"-TERM {_process.Id}").WaitForExit();
-        if (!_process.WaitForExit(StopPatience))
-            _process.Kill();
-        await _process.WaitForExitAsync();
-        _process.Dispose();
+        foreach (var process in _processes)
+            Process.Start("kill", $"-TERM {process.Id}").WaitForExit();
+        foreach (var process in _processes)
+        {
+            if (!process.WaitForExit(StopPatience))
+                process.Kill();
+            await process.WaitForExitAsync();
+            process.Dispose();
+        }
     }
 }

@@ -17,6 +17,8 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
     private readonly Dictionary<string, Func<Task<ResponseLines>>> _begun = new(StringComparer.Ordinal);
     private readonly Dictionary<string, string> _members = new(StringComparer.Ordinal);
 
+    private readonly Dictionary<int, Peer> _others = [];
+
     private BrokerClient? _client;
 
     public string Name { get; } = name;
@@ -25,6 +27,9 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
 
     /// <summary>Numbers for later calls, such as a session id.</summary>
     public Dictionary<string, long> Remembered { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>A client of another node of the same cluster. This one asks node 1.</summary>
+    public Peer At(int node) => node == 1 ? this : _others.GetValueOrDefault(node) ?? (_others[node] = new Peer(Name, Port + node - 1, normalization));
 
     public Uuid TopicId(string topic) => normalization.TopicId(topic);
 
@@ -97,5 +102,10 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
     /// <summary>Returns the response to the request with this key.</summary>
     public Task<ResponseLines> EndAsync(string key) => _begun[key]();
 
-    public void Dispose() => _client?.Dispose();
+    public void Dispose()
+    {
+        _client?.Dispose();
+        foreach (var other in _others.Values)
+            other.Dispose();
+    }
 }

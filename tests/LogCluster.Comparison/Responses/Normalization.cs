@@ -9,7 +9,7 @@ namespace LogCluster.Comparison.Responses;
 /// Replaces values that always differ between two brokers (random ids, ports, directories, times) by names that are the same for both. Each
 /// broker has its own instance, which learns topic ids from responses.
 /// </summary>
-internal sealed partial class Normalization(int port, string directory)
+internal sealed partial class Normalization(int port, string directory, int nodeCount)
 {
     private readonly Dictionary<Uuid, string> _topics = [];
     private readonly Dictionary<string, string> _drawn = new(StringComparer.Ordinal);
@@ -20,7 +20,7 @@ internal sealed partial class Normalization(int port, string directory)
     /// <summary>Numbers that depend on earlier writes: the metadata log, ids, the disk.</summary>
     private static readonly string[] Counters = ["SessionId", "FinalizedFeaturesEpoch", "TotalBytes", "UsableBytes", "BrokerEpoch"];
 
-    public static Normalization None { get; } = new(0, "");
+    public static Normalization None { get; } = new(0, "", 0);
 
     /// <summary>The zero id if no response had the id of the topic.</summary>
     public Uuid TopicId(string name) => _topics.FirstOrDefault(topic => topic.Value == name).Key;
@@ -76,10 +76,18 @@ internal sealed partial class Normalization(int port, string directory)
         _ => shown,
     };
 
-    private string Places(string text) => DrawnPart().Replace(text, drawn => $"<drawn for {_drawn.GetValueOrDefault(drawn.Value, "an unknown member")}>")
-        .Replace(directory.Length > 0 ? directory : "\0", "<directory>", StringComparison.Ordinal)
-        .Replace((port + 1000).ToString(CultureInfo.InvariantCulture), "<controller port>", StringComparison.Ordinal)
-        .Replace(port.ToString(CultureInfo.InvariantCulture), "<port>", StringComparison.Ordinal);
+    private string Places(string text)
+    {
+        text = DrawnPart().Replace(text, drawn => $"<drawn for {_drawn.GetValueOrDefault(drawn.Value, "an unknown member")}>")
+            .Replace(directory.Length > 0 ? directory : "\0", "<directory>", StringComparison.Ordinal);
+        for (var i = 0; i < nodeCount; i++)
+        {
+            text = text.Replace((port + 1000 + i).ToString(CultureInfo.InvariantCulture), $"<controller port {i + 1}>", StringComparison.Ordinal)
+                .Replace((port + i).ToString(CultureInfo.InvariantCulture), $"<port {i + 1}>", StringComparison.Ordinal);
+        }
+
+        return text;
+    }
 
     private static long Number(object value) => Convert.ToInt64(value, CultureInfo.InvariantCulture);
 

@@ -90,7 +90,7 @@ internal static class RecordCalls
         calls.Add("records of nothing", 2, new DeleteRecordsRequest { TimeoutMs = 1_000 });
     }
 
-    private static ListOffsetsRequest ListOffsets(string topic, int partition, long timestamp, sbyte isolation = 0, int epoch = -1) => new()
+    public static ListOffsetsRequest ListOffsets(string topic, int partition, long timestamp, sbyte isolation = 0, int epoch = -1) => new()
     {
         ReplicaId = -1,
         IsolationLevel = isolation,
@@ -98,21 +98,21 @@ internal static class RecordCalls
         Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Timestamp = timestamp, CurrentLeaderEpoch = epoch }] }],
     };
 
-    private static OffsetForLeaderEpochRequest EpochEnd(string topic, int partition, int epoch, int current = -1) => new()
+    public static OffsetForLeaderEpochRequest EpochEnd(string topic, int partition, int epoch, int current = -1) => new()
     {
         ReplicaId = -1,
         Topics = [new() { Topic = topic, Partitions = [new() { Partition = partition, LeaderEpoch = epoch, CurrentLeaderEpoch = current }] }],
     };
 
-    private static DescribeProducersRequest Producers(string topic, params int[] partitions) =>
+    public static DescribeProducersRequest Producers(string topic, params int[] partitions) =>
         new() { Topics = [new() { Name = topic, PartitionIndexes = [.. partitions] }] };
 
-    private static DescribeLogDirsRequest Logs(params (string Topic, int[] Partitions)[] topics) => new()
+    public static DescribeLogDirsRequest Logs(params (string Topic, int[] Partitions)[] topics) => new()
     {
         Topics = [.. topics.Select(topic => new DescribeLogDirsRequest.DescribableLogDirTopic { Topic = topic.Topic, Partitions = [.. topic.Partitions] })],
     };
 
-    private static DeleteRecordsRequest DeleteRecords(string topic, int partition, long offset) => new()
+    public static DeleteRecordsRequest DeleteRecords(string topic, int partition, long offset) => new()
     {
         Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Offset = offset }] }],
         TimeoutMs = 5_000,

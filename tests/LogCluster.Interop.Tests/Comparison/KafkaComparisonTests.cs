@@ -10,11 +10,17 @@ public sealed class KafkaComparisonTests
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
 
     [KafkaClusterFact]
-    public async Task Every_response_equals_that_of_Kafka()
+    public Task Every_response_equals_that_of_Kafka() => CompareAsync();
+
+    [KafkaClusterFact]
+    [Trait("Category", "Long")]
+    public Task Followers_and_other_brokers_respond_as_those_of_Kafka() => CompareAsync("--cluster");
+
+    private static async Task CompareAsync(params string[] options)
     {
         var configuration = new DirectoryInfo(AppContext.BaseDirectory).Name;
         var program = Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Comparison", configuration, "LogCluster.Comparison");
-        var start = new ProcessStartInfo(program, [ServerExecutable.Path, KafkaClusterFactAttribute.Directory!])
+        var start = new ProcessStartInfo(program, [.. options, ServerExecutable.Path, KafkaClusterFactAttribute.Directory!])
         {
             UseShellExecute = false,
             RedirectStandardOutput = true,
