@@ -10,7 +10,7 @@ namespace LogCluster.StateMachines;
 internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, OffsetMonitor applied) : IDisposable
 {
     /// <summary>The most that one turn reads, so that a long log does not block other work on the same thread.</summary>
-    private const int ReadBytesMax = 1 << 20;
+    private static int ReadBytesMax => Knob.Of(1 << 20);
 
     private SnapshotLoad? _load;
 

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Replication.Snapshots;
 
 namespace LogCluster.StateMachines;
@@ -10,7 +11,7 @@ internal sealed class SnapshotTaker(ILogSnapshots snapshots, IStateMachine machi
     : IDisposable
 {
     /// <summary>The most that one turn writes, so that a large state does not block other work on the same thread.</summary>
-    private const int WriteBytesMax = 1 << 20;
+    private static int WriteBytesMax => Knob.Of(1 << 20);
 
     private readonly long _started = time.GetTimestamp();
     private SnapshotWriter? _writer;

@@ -17,19 +17,19 @@ public sealed class StateMachineHost<TMachine>
     where TMachine : class, IStateMachine
 {
     /// <summary>Commands that share one batch. The limit keeps the first of them from waiting for a flood.</summary>
-    private const int CommandsPerTurnMax = 512;
+    private static int CommandsPerTurnMax => Knob.Of(512);
 
     /// <summary>How long due timers wait before the next attempt while the log rejects appends.</summary>
     private const int RejectedAppendPauseMs = 200;
 
     /// <summary>Timers that run in one turn, beside the commands.</summary>
-    private const int TimersPerTurnMax = 512;
+    private static int TimersPerTurnMax => Knob.Of(512);
 
     /// <summary>How long a timer whose command failed waits before it runs again.</summary>
     private const int FailedTimerPauseMs = 1_000;
 
     /// <summary>A batch of this size accepts no further command, so that it stays far below the size of a segment.</summary>
-    private const int TurnBytesMax = 1 << 20;
+    private static int TurnBytesMax => Knob.Of(1 << 20, min: 128);
 
     private readonly IReplicatedLog _log;
     private readonly TMachine _machine;

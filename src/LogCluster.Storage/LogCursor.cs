@@ -1,5 +1,3 @@
-using System.Buffers;
-
 namespace LogCluster.Storage;
 
 /// <summary>
@@ -9,13 +7,14 @@ namespace LogCluster.Storage;
 public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = long.MaxValue) : IDisposable
 {
     /// <summary>The size of one read, unless the next batch is larger.</summary>
-    private const int ChunkBytes = 1 << 20;
+    private static int ChunkBytes => Knob.Of(1 << 20);
 
     private byte[] _buffer = [];
-    private ReadOnlyMemory<byte> _rest;
+    private Memory<byte> _batch;
+    private Memory<byte> _rest;
 
     /// <summary>Valid until the next move; empty before the first.</summary>
-    public ReadOnlyMemory<byte> Batch { get; private set; }
+    public ReadOnlyMemory<byte> Batch => _batch;
 
     public RecordBatchHeader Header { get; private set; }
 
@@ -40,6 +39,8 @@ public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = l
     public bool MoveNext()
     {
         Error = ErrorCode.None;
+        BytePool.OnLoanEnded(_batch.Span);
+        _batch = default;
         if (_rest.IsEmpty && !Fill())
             return false;
         if (RecordBatchView.TryRead(_rest.Span, out var view) != BatchReadStatus.Complete || !view.IsCrcValid())
@@ -49,7 +50,7 @@ public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = l
             return false;
         }
 
-        (Batch, _rest) = (_rest[..view.SizeBytes], _rest[view.SizeBytes..]);
+        (_batch, _rest) = (_rest[..view.SizeBytes], _rest[view.SizeBytes..]);
         Header = view.Header;
         NextOffset = Header.NextOffset;
         return true;
@@ -65,7 +66,7 @@ public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = l
         if (_buffer.Length < slice.Length)
         {
             Dispose();
-            _buffer = ArrayPool<byte>.Shared.Rent(slice.Length);
+            _buffer = BytePool.Rent(slice.Length);
         }
 
         slice.CopyTo(0, _buffer.AsSpan(0, slice.Length));
@@ -75,9 +76,7 @@ public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = l
 
     public void Dispose()
     {
-        if (_buffer.Length > 0)
-            ArrayPool<byte>.Shared.Return(_buffer);
-        _buffer = [];
-        _rest = default;
+        BytePool.Return(_buffer);
+        (_buffer, _batch, _rest) = ([], default, default);
     }
 }

@@ -10,10 +10,10 @@ namespace LogCluster.Storage;
 internal static class LogReader
 {
     /// <summary>Large enough that a disk spends more time reading than seeking between partitions.</summary>
-    private const int PrefetchBytes = 2 << 20;
+    private static int PrefetchBytes => Knob.Of(2 << 20);
 
     /// <summary>This much of the end of a log was written so recently that it is hardly ever cold.</summary>
-    private const int TailBytes = 16 << 20;
+    private static int TailBytes => Knob.Of(16 << 20);
 
     /// <summary>See <see cref="PartitionLog.Read"/>.</summary>
     public static ReadResult Read(PartitionLog log, long offset, int maxBytes, long upToOffset, bool minOneBatch, bool committedOnly)

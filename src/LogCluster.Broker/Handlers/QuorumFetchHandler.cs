@@ -74,7 +74,7 @@ internal sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<Fet
     private const short NodeEndpointsVersion = 1;
 
     /// <summary>The largest part, whatever the request asks for.</summary>
-    private const int BytesMax = 8 << 20;
+    private static int BytesMax => Knob.Of(8 << 20, min: 256);
 
     protected override ValueTask<FetchSnapshotResponse?> HandleAsync(FetchSnapshotRequest request, RequestContext context)
     {

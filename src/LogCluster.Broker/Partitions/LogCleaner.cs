@@ -17,7 +17,7 @@ namespace LogCluster.Broker.Partitions;
 internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
 {
     /// <summary>Bytes to read before other tasks get the thread.</summary>
-    private const int StepBytes = 1 << 20;
+    private static int StepBytes => Knob.Of(1 << 20);
 
     private const long FailureIntervalMs = 600_000;
 

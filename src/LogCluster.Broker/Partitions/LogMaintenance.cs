@@ -17,7 +17,7 @@ namespace LogCluster.Broker.Partitions;
 internal sealed partial class LogMaintenance : IDisposable
 {
     /// <summary>Partitions to maintain before other tasks get the thread.</summary>
-    private const int PartitionsPerTurnMax = 256;
+    private static int PartitionsPerTurnMax => Knob.Of(256);
 
     private static readonly TimeSpan TurnInterval = TimeSpan.FromSeconds(1);
 

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Settings;
+using LogCluster.Core;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
 
@@ -12,7 +13,7 @@ namespace LogCluster.Broker.Partitions;
 internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
 {
     /// <summary>Bytes to read before a pause.</summary>
-    private const int StepBytes = 1 << 20;
+    private static int StepBytes => Knob.Of(1 << 20);
 
     /// <summary>How soon a change of the settings has an effect.</summary>
     private static readonly TimeSpan SettingsInterval = TimeSpan.FromSeconds(30);

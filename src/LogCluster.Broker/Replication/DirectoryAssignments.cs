@@ -14,7 +14,7 @@ namespace LogCluster.Broker.Replication;
 internal sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, TimeProvider time)
 {
     /// <summary>Replicas in one request: the limit of Kafka's brokers.</summary>
-    private const int ReplicasPerRequestMax = 2_250;
+    private static int ReplicasPerRequestMax => Knob.Of(2_250);
 
     /// <summary>The pause after a failed request: the controller may be changing.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);

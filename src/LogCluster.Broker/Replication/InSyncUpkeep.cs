@@ -1,4 +1,5 @@
 using LogCluster.Broker.Partitions;
+using LogCluster.Core;
 
 namespace LogCluster.Broker.Replication;
 
@@ -9,7 +10,7 @@ namespace LogCluster.Broker.Replication;
 internal sealed class InSyncUpkeep(PartitionTable partitions, TimeSpan lagMax, TimeProvider time) : IDisposable
 {
     /// <summary>Partitions to check before other tasks get the thread.</summary>
-    private const int PartitionsPerTurnMax = 256;
+    private static int PartitionsPerTurnMax => Knob.Of(256);
 
     private readonly CancellationTokenSource _stop = new();
 

@@ -19,7 +19,7 @@ internal sealed partial class ReplicaFetcher(
     ReplicaSource source, FetcherSettings settings, ReplicationQuota quota, Action<Partition, Exception> failed, TimeProvider time, ILogger logger) : IDisposable
 {
     /// <summary>Partitions to append to before other tasks get the thread.</summary>
-    private const int PartitionsPerTurnMax = 64;
+    private static int PartitionsPerTurnMax => Knob.Of(64);
 
     /// <summary>How often the log repeats that a partition cannot be copied.</summary>
     private static readonly TimeSpan FailureLogInterval = TimeSpan.FromMinutes(10);

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups;
@@ -12,7 +13,7 @@ internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings sett
     private const int BytesMax = 8 << 20;
 
     /// <summary>A longer task continues in another decision after this many bytes.</summary>
-    private const int BytesPerStepMax = 1 << 20;
+    private static int BytesPerStepMax => Knob.Of(1 << 20);
 
     private readonly List<StateRecord> _records = [];
     private readonly List<DeferredReply> _resolved = [];
@@ -67,10 +68,10 @@ internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings sett
 /// <summary>A task over all groups of a shard. It handles a limited number in each decision, so that it does not block commands.</summary>
 internal static class GroupSweep
 {
-    private const int GroupsPerTurnMax = 200;
+    private static int GroupsPerTurnMax => Knob.Of(200);
 
     /// <summary>A decision with this many records starts no further group.</summary>
-    private const int RecordsPerTurnMax = 5_000;
+    private static int RecordsPerTurnMax => Knob.Of(5_000);
 
     /// <summary>The pause between two turns. Without it, the task would continue in the same decision.</summary>
     private const int PauseMs = 1;

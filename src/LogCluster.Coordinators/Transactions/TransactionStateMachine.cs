@@ -13,10 +13,10 @@ namespace LogCluster.Coordinators.Transactions;
 /// <param name="report">Receives an error for each unreadable record, which is then skipped.</param>
 internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, TransactionSettings settings, Action<Exception> report) : IStateMachine
 {
-    private const int ChangesPerTurnMax = 200;
+    private static int ChangesPerTurnMax => Knob.Of(200);
 
     /// <summary>A quarter of the smallest segment. The host refuses a decision that does not fit into a segment.</summary>
-    private const int TurnBytesMax = 256 << 10;
+    private static int TurnBytesMax => Knob.Of(256 << 10);
 
     private HostTimers? _timers;
 

@@ -8,7 +8,7 @@ namespace LogCluster.Core.Buffers;
 /// <param name="budget">The budget from which the owner acquired these bytes. Disposing the buffer releases them.</param>
 public sealed class PooledBuffer(int length, MemoryBudget? budget = null) : IDisposable
 {
-    private byte[]? _array = CappedArrayPool.Rent(length);
+    private byte[]? _array = BytePool.Rent(length);
 
     public int Length { get; } = length;
 
@@ -27,7 +27,7 @@ public sealed class PooledBuffer(int length, MemoryBudget? budget = null) : IDis
     {
         if (Interlocked.Exchange(ref _array, null) is not { } array)
             return;
-        CappedArrayPool.Return(array);
+        BytePool.Return(array);
         budget?.Release(Length);
     }
 }

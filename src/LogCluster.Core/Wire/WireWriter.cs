@@ -15,7 +15,7 @@ public sealed class WireWriter : IDisposable
     private long _regionBytes;
     private List<(int At, IByteRegion Region)>? _regions;
 
-    public WireWriter(int capacityBytes = 512) => _buffer = CappedArrayPool.Rent(capacityBytes);
+    public WireWriter(int capacityBytes = 512) => _buffer = BytePool.Rent(capacityBytes);
 
     /// <summary>Bytes in memory, without regions.</summary>
     public int Position => _position;
@@ -42,9 +42,9 @@ public sealed class WireWriter : IDisposable
     private void Grow(int count)
     {
         var doubled = (int)Math.Min(_buffer.Length * 2L, Array.MaxLength);
-        var larger = CappedArrayPool.Rent(Math.Max(checked(_position + count), doubled));
+        var larger = BytePool.Rent(Math.Max(checked(_position + count), doubled));
         _buffer.AsSpan(0, _position).CopyTo(larger);
-        CappedArrayPool.Return(_buffer);
+        BytePool.Return(_buffer);
         _buffer = larger;
     }
 
@@ -226,7 +226,7 @@ public sealed class WireWriter : IDisposable
     {
         _regions?.ForEach(static entry => entry.Region.Dispose());
         _regions = null;
-        CappedArrayPool.Return(_buffer);
+        BytePool.Return(_buffer);
         _buffer = [];
         _position = 0;
     }

@@ -130,7 +130,7 @@ internal sealed class BrokerRemoval(ControllerState state)
         if (!broker.IsFenced)
             return Reject(ErrorCode.InvalidRequest, $"Broker ID {request.BrokerId} is running: stop it first");
         var records = new List<IMetadataRecord>();
-        var sweep = new PartitionSweep(state.View, records);
+        var sweep = new PartitionSweep(state.View, records, PartitionSweep.RecordsMax);
         var isDone = sweep.RemoveFromIsrAndElect(broker.Id, state.Index.InSyncOf(broker.Id)) && sweep.RemoveUncleanReplica(broker.Id, state.Index.EligibleOf(broker.Id));
         if (!isDone)
             return Reject(ErrorCode.PolicyViolation, "Excessively large number of records per request.");

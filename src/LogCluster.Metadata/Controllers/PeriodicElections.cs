@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol.MetadataRecords;
@@ -12,7 +13,7 @@ namespace LogCluster.Metadata.Controllers;
 internal sealed class PeriodicElections(ControllerState state)
 {
     /// <summary>The most elections of one turn. Kafka has the same limit.</summary>
-    private const int ElectionsPerTurnMax = 1_000;
+    private static int ElectionsPerTurnMax => Knob.Of(1_000);
 
     /// <summary>The pause after a turn that left work to do.</summary>
     private const long NextTurnMs = 1;

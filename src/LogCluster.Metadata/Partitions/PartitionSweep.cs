@@ -8,12 +8,15 @@ namespace LogCluster.Metadata.Partitions;
 /// Changes many partitions for the same reason. It stops at a number of records that fits into one batch. The caller finds the remaining
 /// partitions again once these records have been applied.
 /// </summary>
-internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> records, int recordsMax = PartitionSweep.RecordsMax)
+internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> records, int? recordsMax = null)
 {
     /// <summary>
     /// The most records of one decision. Each has some 80 bytes, so the batch stays below one megabyte. Kafka has the same limit.
     /// </summary>
     public const int RecordsMax = 10_000;
+
+    /// <summary>For work that the next decision continues. That decision may begin with a record of the broker.</summary>
+    private static int RecordsPerTurnMax => Knob.Of(RecordsMax, min: 2);
 
     /// <summary>
     /// Removes a broker from the ISR and from leadership, and in the same partitions all others that are being fenced. False when there is more to do.
@@ -74,7 +77,7 @@ internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> 
             Invariant.Check(topic is not null);
             if (change(view, topic, key.Partition, topic.Partitions[key.Partition])?.Build() is not { } record)
                 continue;
-            if (records.Count >= recordsMax)
+            if (records.Count >= (recordsMax ?? RecordsPerTurnMax))
                 return false;
             records.Add(record);
         }

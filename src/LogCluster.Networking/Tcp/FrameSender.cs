@@ -1,4 +1,4 @@
-using System.Buffers;
+using LogCluster.Core;
 using LogCluster.Core.Wire;
 using Microsoft.Win32.SafeHandles;
 
@@ -87,7 +87,7 @@ internal sealed class FrameSender(PolledSocket socket)
     }
 
     /// <summary>The free bytes of the chunk, at least one.</summary>
-    private Span<byte> Room => (_chunk.Length > 0 ? _chunk : _chunk = ArrayPool<byte>.Shared.Rent(_chunkBytes)).AsSpan(_filled);
+    private Span<byte> Room => (_chunk.Length > 0 ? _chunk : _chunk = BytePool.Rent(_chunkBytes)).AsSpan(_filled);
 
     private ValueTask AdvanceAsync(int count) => (_filled += count) == _chunk.Length ? FlushAsync() : default;
 
@@ -96,7 +96,7 @@ internal sealed class FrameSender(PolledSocket socket)
         if (_filled == 0)
             return;
         await SendMemoryAsync(_chunk.AsMemory(0, _filled), hasMore);
-        ArrayPool<byte>.Shared.Return(_chunk);
+        BytePool.Return(_chunk);
         (_chunk, _filled) = ([], 0);
     }
 

@@ -1,4 +1,4 @@
-using System.Buffers;
+using LogCluster.Core;
 
 namespace LogCluster.Networking.Tcp;
 
@@ -22,11 +22,11 @@ internal sealed class ReadAhead(PolledSocket socket)
         {
             if (destination.Length >= BufferBytes)
                 return socket.Receive(destination);
-            var buffer = ArrayPool<byte>.Shared.Rent(BufferBytes);
+            var buffer = BytePool.Rent(BufferBytes);
             var received = socket.Receive(buffer);
             if (received <= 0)
             {
-                ArrayPool<byte>.Shared.Return(buffer);
+                BytePool.Return(buffer);
                 return received;
             }
 
@@ -38,7 +38,7 @@ internal sealed class ReadAhead(PolledSocket socket)
         _left = _left[count..];
         if (IsEmpty)
         {
-            ArrayPool<byte>.Shared.Return(_left.Array!);
+            BytePool.Return(_left.Array!);
             _left = default;
         }
 

@@ -1,11 +1,9 @@
-using System.Buffers;
-
 namespace LogCluster.Records.Compression;
 
 /// <summary>Pooled memory that grows as bytes are added. Not thread-safe. The owner disposes it, or takes its array.</summary>
 public sealed class ByteBuffer(int capacityBytes = 4096) : IDisposable
 {
-    private byte[] _array = ArrayPool<byte>.Shared.Rent(capacityBytes);
+    private byte[] _array = BytePool.Rent(capacityBytes);
 
     public int Length { get; private set; }
 
@@ -47,7 +45,7 @@ public sealed class ByteBuffer(int capacityBytes = 4096) : IDisposable
     private void Grow(int sizeBytesMin)
     {
         var doubled = (int)Math.Min(_array.Length * 2L, Array.MaxLength);
-        var larger = ArrayPool<byte>.Shared.Rent(Math.Max(checked(Length + sizeBytesMin), doubled));
+        var larger = BytePool.Rent(Math.Max(checked(Length + sizeBytesMin), doubled));
         Written.CopyTo(larger);
         Release();
         _array = larger;
@@ -63,6 +61,6 @@ public sealed class ByteBuffer(int capacityBytes = 4096) : IDisposable
     private void Release()
     {
         if (_array.Length > 0)
-            ArrayPool<byte>.Shared.Return(_array);
+            BytePool.Return(_array);
     }
 }

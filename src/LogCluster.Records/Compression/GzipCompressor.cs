@@ -3,7 +3,7 @@ namespace LogCluster.Records.Compression;
 /// <summary>Gzip by zlib.</summary>
 internal sealed unsafe class GzipCompressor : Compressor
 {
-    private const int OutputStepBytes = 16 * 1024;
+    private static int OutputStepBytes => Knob.Of(16 * 1024, min: 16);
 
     private ZlibHandle? _handle;
     private int _level;

@@ -11,7 +11,7 @@ internal sealed unsafe class Lz4Compressor : Compressor
     private const int NativeLevelMax = 12;
 
     // Limits the output buffer that liblz4 needs for one call.
-    private const int InputStepBytes = 256 * 1024;
+    private static int InputStepBytes => Knob.Of(256 * 1024);
 
     private readonly Lz4CompressHandle _handle = new();
     private Lz4Preferences _preferences;

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Buffers.Binary;
 
 namespace LogCluster.Records.Compression;
@@ -73,7 +72,7 @@ internal sealed class SnappyDecompressor : Decompressor
         if (_block.Length < length)
         {
             ReleaseBlock();
-            _block = ArrayPool<byte>.Shared.Rent(length);
+            _block = BytePool.Rent(length);
         }
 
         _position = 0;
@@ -128,7 +127,7 @@ internal sealed class SnappyDecompressor : Decompressor
     private void ReleaseBlock()
     {
         if (_block.Length > 0)
-            ArrayPool<byte>.Shared.Return(_block);
+            BytePool.Return(_block);
         _block = [];
     }
 

@@ -3,7 +3,7 @@ namespace LogCluster.Records.Compression;
 /// <summary>Zstd by libzstd: one frame.</summary>
 internal sealed unsafe class ZstdCompressor : Compressor
 {
-    private const int OutputStepBytes = 16 * 1024;
+    private static int OutputStepBytes => Knob.Of(16 * 1024);
 
     private readonly ZstdCompressHandle _handle = new();
 

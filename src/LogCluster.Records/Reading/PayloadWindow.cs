@@ -1,4 +1,3 @@
-using System.Buffers;
 using LogCluster.Records.Compression;
 
 namespace LogCluster.Records;
@@ -10,7 +9,7 @@ namespace LogCluster.Records;
 internal ref struct PayloadWindow
 {
     /// <summary>Large enough to make refills cheap, small enough for a core's second-level cache.</summary>
-    public const int CapacityBytes = 64 * 1024;
+    public static int CapacityBytes => Knob.Of(64 * 1024, min: Varint.Int64SizeBytesMax);
 
     private readonly Decompressor? _decompressor;
     private readonly long _producedBytesMax;
@@ -42,7 +41,7 @@ internal ref struct PayloadWindow
         else
         {
             _decompressor = Decompressor.Rent(batch.Header.Codec);
-            _rented = ArrayPool<byte>.Shared.Rent(CapacityBytes);
+            _rented = BytePool.Rent(CapacityBytes);
         }
     }
 
@@ -97,10 +96,10 @@ internal ref struct PayloadWindow
     public void Grow(int capacity)
     {
         Invariant.Check(_rented is not null);
-        var larger = ArrayPool<byte>.Shared.Rent(capacity);
+        var larger = BytePool.Rent(capacity);
         var kept = Available;
         kept.CopyTo(larger);
-        ArrayPool<byte>.Shared.Return(_rented);
+        BytePool.Return(_rented);
         _rented = larger;
         _bytes = larger.AsSpan(0, kept.Length);
         _position = 0;
@@ -134,7 +133,7 @@ internal ref struct PayloadWindow
         if (_decompressor is not null)
             Decompressor.Return(_decompressor);
         if (_rented is not null)
-            ArrayPool<byte>.Shared.Return(_rented);
+            BytePool.Return(_rented);
         this = default;
     }
 }

@@ -1,5 +1,3 @@
-using System.Buffers;
-
 namespace LogCluster.Records;
 
 /// <summary>
@@ -98,7 +96,7 @@ public readonly struct ValidatedBatch : IDisposable
     public void Dispose()
     {
         if (_rented is not null)
-            ArrayPool<byte>.Shared.Return(_rented);
+            BytePool.Return(_rented);
     }
 }
 

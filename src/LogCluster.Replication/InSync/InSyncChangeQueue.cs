@@ -10,7 +10,7 @@ namespace LogCluster.Replication.InSync;
 public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider time) : IDisposable
 {
     /// <summary>The most proposals in one request; far below what fits into a frame.</summary>
-    private const int ProposalsPerRequestMax = 4_096;
+    private static int ProposalsPerRequestMax => Knob.Of(4_096);
 
     /// <summary>The pause after a failed request: a new controller may just be elected.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);

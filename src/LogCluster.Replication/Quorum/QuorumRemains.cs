@@ -17,7 +17,7 @@ public sealed class QuorumRemains
     private const int EpochLeap = 1_000;
 
     /// <summary>Readers hold one batch in memory.</summary>
-    private const int BatchBytes = 256 << 10;
+    private static int BatchBytes => Knob.Of(256 << 10);
 
     private readonly PartitionLog _log;
     private readonly IQuorumRecordFormat _format;

@@ -12,7 +12,7 @@ namespace LogCluster.Replication.Snapshots;
 public sealed class SnapshotWriter : IDisposable
 {
     /// <summary>Readers hold one batch in memory. Kafka writes up to 8 MiB.</summary>
-    private const int BatchBytesMax = 256 << 10;
+    private static int BatchBytesMax => Knob.Of(256 << 10);
 
     private readonly SnapshotPart _part;
     private readonly IQuorumRecordFormat _format;

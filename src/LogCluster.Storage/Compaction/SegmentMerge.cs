@@ -14,7 +14,7 @@ internal sealed class SegmentMerge(
     PartitionLog log, LogSegment[] sources, Func<LogSegment, IEnumerable<BatchReader>> read, CompactedTransactions transactions, IReadOnlyDictionary<long, ProducerState> producers,
     BatchCompactor compactor, long nowMs) : IDisposable
 {
-    private const int WriteBytes = 1 << 20;
+    private static int WriteBytes => Knob.Of(1 << 20);
 
     private readonly ArrayBufferWriter<byte> _unwritten = new();
     private readonly LogSegment _merged = LogSegment.Create(log.Disk, log.Directory, sources[0].BaseOffset, log.Config.Indexes, nowMs, SegmentFile.CleanedAt(nowMs));

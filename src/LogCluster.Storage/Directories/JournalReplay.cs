@@ -1,4 +1,3 @@
-using System.Buffers;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Journals;
 
@@ -126,7 +125,7 @@ internal sealed class JournalReplay(
     /// <summary>Appends what the log lacks. Returns false when it must not get the entries that follow either.</summary>
     private bool TryRestore(PartitionLog log, Piece piece)
     {
-        var buffer = ArrayPool<byte>.Shared.Rent(piece.LengthBytes);
+        var buffer = BytePool.Rent(piece.LengthBytes);
         try
         {
             var bytes = buffer.AsMemory(0, piece.File.Read(piece.Position, buffer.AsSpan(0, piece.LengthBytes)));
@@ -150,7 +149,7 @@ internal sealed class JournalReplay(
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(buffer);
+            BytePool.Return(buffer);
         }
     }
 

@@ -6,7 +6,7 @@ namespace LogCluster.Storage.Directories;
 internal static class JournalUpkeep
 {
     /// <summary>More logs than this are flushed with their whole disk, which takes less time.</summary>
-    private const int FlushedSinglyMax = 8;
+    private static int FlushedSinglyMax => Knob.Of(8);
 
     public static void Run(LogJournal journal, WatchedDisk disk, string directory, long nowMs)
     {

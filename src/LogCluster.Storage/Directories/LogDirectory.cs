@@ -20,7 +20,7 @@ public sealed partial class LogDirectory : IDisposable
     private const long FreeBytesMin = 4 << 20;
 
     /// <summary>Fewer logs are saved within milliseconds, so a flush meanwhile gains nothing.</summary>
-    private const int EarlyFlushLogsMin = 100;
+    private static int EarlyFlushLogsMin => Knob.Of(100);
 
     private static readonly TopicPartition MetadataPartition = new(MetadataTopic, 0);
 

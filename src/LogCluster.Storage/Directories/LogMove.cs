@@ -1,5 +1,3 @@
-using System.Buffers;
-
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
@@ -8,7 +6,7 @@ namespace LogCluster.Storage.Directories;
 /// </summary>
 public sealed class LogMove
 {
-    public const int StepBytes = 1 << 20;
+    public static int StepBytes => Knob.Of(1 << 20, min: 1_024);
 
     /// <summary>Appends wait for the last steps of a move, so these must be few.</summary>
     private const int LastStepsMax = 4;
@@ -66,7 +64,7 @@ public sealed class LogMove
         }
 
         bytes = slice.Length;
-        var buffer = ArrayPool<byte>.Shared.Rent(bytes);
+        var buffer = BytePool.Rent(bytes);
         try
         {
             var batches = buffer.AsMemory(0, bytes);
@@ -78,7 +76,7 @@ public sealed class LogMove
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(buffer);
+            BytePool.Return(buffer);
         }
     }
 

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Text;
 
 namespace LogCluster.Storage.Disk;
@@ -9,7 +8,7 @@ public static class DiskExtensions
     /// <summary>Far above any valid file: a checkpoint of 100,000 partitions has some 5 MB.</summary>
     public const int WholeFileBytesMax = 256 << 20;
 
-    private const int CopyBytes = 1 << 20;
+    private static int CopyBytes => Knob.Of(1 << 20);
 
     public static byte[] ReadAllBytes(this IDisk disk, string path)
     {
@@ -80,7 +79,7 @@ public static class DiskExtensions
     /// <param name="at">Where they begin there.</param>
     public static void CopyTo(this IDiskFile file, long from, long to, IDiskFile target, long at = 0)
     {
-        var buffer = ArrayPool<byte>.Shared.Rent((int)Math.Clamp(to - from, 1, CopyBytes));
+        var buffer = BytePool.Rent((int)Math.Clamp(to - from, 1, CopyBytes));
         for (var position = from; position < to;)
         {
             var read = file.Read(position, buffer.AsSpan(0, (int)Math.Min(buffer.Length, to - position)));
@@ -90,7 +89,7 @@ public static class DiskExtensions
             position += read;
         }
 
-        ArrayPool<byte>.Shared.Return(buffer);
+        BytePool.Return(buffer);
     }
 
     public static void FlushFile(this IDisk disk, string path)

@@ -5,7 +5,7 @@ namespace LogCluster.Storage.Journals;
 /// <summary>Reads a file of the journal after a crash. Skips damaged frames. Used once.</summary>
 internal sealed class JournalReader(IDiskFile file, long firstFrame, int syncMarker)
 {
-    private const int WindowBytes = 1 << 16;
+    private static int WindowBytes => Knob.Of(1 << 16, min: 2 * sizeof(int));
 
     private readonly long _fileBytes = file.Length;
 

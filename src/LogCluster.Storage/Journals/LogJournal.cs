@@ -15,7 +15,7 @@ public sealed class LogJournal : IDisposable
     private const int FrameBytesMax = 16 << 20;
 
     /// <summary>A frame starts with twice the size of the last one, up to this: when it has to grow, all appenders wait for the copy.</summary>
-    private const int CapacityBytesMax = 4 << 20;
+    private static int CapacityBytesMax => Knob.Of(4 << 20, min: JournalFrame.HeaderBytes);
 
     private readonly Lock _adding = new();
 

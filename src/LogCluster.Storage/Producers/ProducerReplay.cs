@@ -88,7 +88,7 @@ internal static class ProducerReplay
 internal static class ProducerHistory
 {
     /// <summary>The size of one step backwards.</summary>
-    private const int WindowBytes = 1 << 20;
+    private static int WindowBytes => Knob.Of(1 << 20);
 
     /// <summary>Limits the search, as appends wait meanwhile. Batches in flight are close to each other.</summary>
     private const int SearchedBytesMax = 64 << 20;

@@ -1,5 +1,3 @@
-using System.Buffers;
-
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
@@ -9,16 +7,17 @@ namespace LogCluster.Storage.Segments;
 public sealed class BatchReader(IDiskFile file, int position, int endPosition) : IDisposable
 {
     /// <summary>Large enough that a system call costs little compared to the checksums.</summary>
-    private const int StepBytes = 256 << 10;
+    private static int StepBytes => Knob.Of(256 << 10, min: RecordBatchLayout.HeaderSizeBytes);
 
     private byte[] _buffer = [];
     private int _bufferedFrom = position;
     private int _bufferedBytes;
+    private Memory<byte> _batch;
 
     public RecordBatchHeader Header { get; private set; }
 
     /// <summary>Valid until the next move.</summary>
-    public ReadOnlyMemory<byte> Batch { get; private set; }
+    public ReadOnlyMemory<byte> Batch => _batch;
 
     public RecordBatchView View
     {
@@ -40,6 +39,8 @@ public sealed class BatchReader(IDiskFile file, int position, int endPosition) :
 
     public bool MoveNext()
     {
+        BytePool.OnLoanEnded(_batch.Span);
+        _batch = default;
         if (NextPosition >= endPosition || Status != BatchReadStatus.Complete)
             return false;
         Status = RecordBatchHeader.TryRead(Peek(RecordBatchLayout.HeaderSizeBytes).Span, out var header);
@@ -49,7 +50,7 @@ public sealed class BatchReader(IDiskFile file, int position, int endPosition) :
             Status = BatchReadStatus.Incomplete;
         if (Status != BatchReadStatus.Complete)
             return false;
-        Batch = Peek(header.SizeBytes)[..header.SizeBytes];
+        _batch = Peek(header.SizeBytes)[..header.SizeBytes];
         Header = header;
         Position = NextPosition;
         NextPosition += header.SizeBytes;
@@ -73,7 +74,7 @@ public sealed class BatchReader(IDiskFile file, int position, int endPosition) :
         return RecordBatchHeader.TryRead(bytes, out var next) == BatchReadStatus.Complete ? next : null;
     }
 
-    private ReadOnlyMemory<byte> Peek(int bytes)
+    private Memory<byte> Peek(int bytes)
     {
         bytes = Math.Min(bytes, endPosition - NextPosition);
         var skipped = NextPosition - _bufferedFrom;
@@ -94,14 +95,13 @@ public sealed class BatchReader(IDiskFile file, int position, int endPosition) :
     private void Rent(int bytes)
     {
         Dispose();
-        _buffer = ArrayPool<byte>.Shared.Rent(bytes);
+        _buffer = BytePool.Rent(bytes);
     }
 
     public void Dispose()
     {
-        if (_buffer.Length > 0)
-            ArrayPool<byte>.Shared.Return(_buffer);
-        _buffer = [];
+        BytePool.Return(_buffer);
+        (_buffer, _batch) = ([], default);
     }
 }
 
@@ -112,7 +112,7 @@ public sealed class BatchReader(IDiskFile file, int position, int endPosition) :
 internal ref struct BatchWalker(IDiskFile file, int position, int endPosition, Span<byte> buffer)
 {
     /// <summary>The size of a buffer on the stack; about one index interval.</summary>
-    public const int BufferBytes = 4096;
+    public static int BufferBytes => Knob.Of(4096, min: RecordBatchLayout.HeaderSizeBytes);
 
     private readonly Span<byte> _buffer = buffer;
     private int _bufferedFrom;

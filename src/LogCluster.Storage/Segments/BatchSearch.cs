@@ -1,16 +1,14 @@
-using System.Buffers;
-
 namespace LogCluster.Storage.Segments;
 
 /// <summary>Finds sound batches behind damage. It looks at every position, as the length of the damaged batch may be wrong.</summary>
 public static class BatchSearch
 {
-    private const int StepBytes = 1 << 20;
+    private static int StepBytes => Knob.Of(1 << 20, min: RecordBatchLayout.HeaderSizeBytes);
 
     /// <summary>The position of the first sound batch from <paramref name="position"/> on whose offsets lie within a range; -1 without one.</summary>
     public static int Find(IDiskFile file, int position, int fileBytes, long baseOffsetMin, long endOffset)
     {
-        var buffer = ArrayPool<byte>.Shared.Rent(Math.Clamp(fileBytes - position, 1, StepBytes));
+        var buffer = BytePool.Rent(Math.Clamp(fileBytes - position, 1, StepBytes));
         var found = -1;
         for (var at = position; found < 0 && fileBytes - at >= RecordBatchLayout.HeaderSizeBytes;)
         {
@@ -32,7 +30,7 @@ public static class BatchSearch
             at += count;
         }
 
-        ArrayPool<byte>.Shared.Return(buffer);
+        BytePool.Return(buffer);
         return found;
     }
 

@@ -12,10 +12,10 @@ internal sealed class LogSegment
     private const int Retired = int.MinValue;
 
     /// <summary>Whole pages, so that no append changes a page that is being written. A thousand logs leave at most 64 MB to their flush.</summary>
-    private const int WriteBackStepBytes = 64 << 10;
+    private static int WriteBackStepBytes => Knob.Of(64 << 10);
 
     /// <summary>Acknowledgements wait while the write-back starts. Older bytes, from before the topic had flush.policy=group, are left to the next flush.</summary>
-    private const int WriteBackBytesMax = 16 << 20;
+    private static int WriteBackBytesMax => Knob.Of(16 << 20);
 
     private readonly IDisk _disk;
     private readonly string _directory;

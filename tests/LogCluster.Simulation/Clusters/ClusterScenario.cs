@@ -46,7 +46,7 @@ public static class ClusterScenario
             MayBeOutdated = cluster.IsOutdatedCoordinator,
             ReplacedSince = cluster.CoordinatorReplacedSince,
         });
-        var violation = SimulationResult.ViolationOf(() => Run(workload));
+        var violation = SimulationResult.ViolationOf(seed, () => Run(workload));
         return new SimulationResult(
             seed, violation, world.TraceHash, world.EventCount, history.AcknowledgedRecords, history.RecordsRead, world.TraceLines)
         {

@@ -27,7 +27,7 @@ public static class DurabilityScenario
         var plan = DurabilityPlan.Of(world.Random, nodes: seed % DurabilityPlan.ClusterOneIn == 0 ? 3 : 1);
         var cluster = new SimulatedCluster(world, history, plan.Cluster, DurabilityMistakeList.Find(mistake));
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
-        var violation = SimulationResult.ViolationOf(() => Run(workload, new KeyLedger(history), plan));
+        var violation = SimulationResult.ViolationOf(seed, () => Run(workload, new KeyLedger(history), plan));
         return new SimulationResult(seed, violation, world.TraceHash, world.EventCount, history.AcknowledgedRecords, history.RecordsRead, world.TraceLines);
     }
 

@@ -32,7 +32,7 @@ public static class GroupScenario
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var history = new ClusterHistory(world);
         var groups = new List<GroupHistory>();
-        var violation = SimulationResult.ViolationOf(() => Run(world, history, groups, GroupMistakeList.Find(mistake)));
+        var violation = SimulationResult.ViolationOf(seed, () => Run(world, history, groups, GroupMistakeList.Find(mistake)));
         return new SimulationResult(
             seed, violation, world.TraceHash, world.EventCount, groups.Sum(group => group.AcknowledgedCommits), groups.Sum(group => group.AssignmentCount), world.TraceLines);
     }

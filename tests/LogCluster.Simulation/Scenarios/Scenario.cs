@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Durability;
 using LogCluster.Simulation.Groups;
@@ -41,12 +42,12 @@ public sealed record SimulationResult(
     /// </summary>
     public int LegalLosses { get; init; }
 
-    /// <summary>Runs a scenario, and returns the violation that ended it; null if there was none.</summary>
-    internal static string? ViolationOf(Action run)
+    /// <summary>Runs a scenario with the knobs of its seed, and returns the violation that ended it; null if there was none.</summary>
+    internal static string? ViolationOf(int seed, Action run)
     {
         try
         {
-            run();
+            Knob.With(SimulatedKnobs.Of(seed), run);
             return null;
         }
         catch (Exception e)

@@ -25,7 +25,7 @@ public static class SingleNodeScenario
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var history = new ClusterHistory(world);
-        var violation = SimulationResult.ViolationOf(() => Run(world, history, mistake));
+        var violation = SimulationResult.ViolationOf(seed, () => Run(world, history, mistake));
         return new SimulationResult(
             seed, violation, world.TraceHash, world.EventCount, history.AcknowledgedRecords, history.RecordsRead, world.TraceLines);
     }

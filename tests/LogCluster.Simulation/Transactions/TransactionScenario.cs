@@ -28,7 +28,7 @@ public static class TransactionScenario
         var plan = TransactionPlan.Of(world.Random);
         var cluster = new SimulatedCluster(world, history, plan.Cluster, StartingAt(plan.FirstEpoch, TransactionMistakeList.Find(mistake)));
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
-        var violation = SimulationResult.ViolationOf(() => Run(workload, new TransactionLedger(history), plan));
+        var violation = SimulationResult.ViolationOf(seed, () => Run(workload, new TransactionLedger(history), plan));
         return new SimulationResult(seed, violation, world.TraceHash, world.EventCount, history.AcknowledgedRecords, history.RecordsRead, world.TraceLines);
     }
 

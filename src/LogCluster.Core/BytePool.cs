@@ -1,0 +1,43 @@
+// The one place that may use the shared pool.
+#pragma warning disable RS0030
+using System.Buffers;
+
+namespace LogCluster.Core;
+
+/// <summary>
+/// Lends byte arrays. Huge ones bypass the pool, which would keep several of each size for each thread and processor: six requests of 62 MB
+/// left a node at 730 MB. Thread-safe.
+/// <para>
+/// Tests set the runtime switch <c>LogCluster.PoisonsMemory</c>. Memory is then overwritten when its loan ends, so that code which still uses
+/// it fails at once, and not only when somebody else happens to write there.
+/// </para>
+/// </summary>
+public static class BytePool
+{
+    /// <summary>Above the usual responses to followers.</summary>
+    private const int PooledBytesMax = 16 << 20;
+
+    /// <summary>Negative as a length, and the start of no valid varint, magic or UTF-8.</summary>
+    private const byte Poison = 0xDD;
+
+    private static readonly bool PoisonsMemory = AppContext.TryGetSwitch("LogCluster.PoisonsMemory", out var isOn) && isOn;
+
+    /// <summary>An array with any content, which may be longer. The caller returns it.</summary>
+    public static byte[] Rent(int bytesMin) =>
+        bytesMin > PooledBytesMax ? GC.AllocateUninitializedArray<byte>(bytesMin) : ArrayPool<byte>.Shared.Rent(bytesMin);
+
+    /// <summary>Does nothing for an empty array.</summary>
+    public static void Return(byte[] array)
+    {
+        OnLoanEnded(array);
+        if (array.Length is > 0 and <= PooledBytesMax)
+            ArrayPool<byte>.Shared.Return(array);
+    }
+
+    /// <summary>For a reader that lends a part of its buffer until its next move: these bytes are no longer valid.</summary>
+    public static void OnLoanEnded(Span<byte> lent)
+    {
+        if (PoisonsMemory)
+            lent.Fill(Poison);
+    }
+}
