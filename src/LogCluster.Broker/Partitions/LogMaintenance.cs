@@ -35,7 +35,9 @@ internal sealed partial class LogMaintenance : IDisposable
     private readonly Checkpoint _recoveryPoints;
     private readonly Checkpoint _highWatermarks;
     private readonly Dictionary<Partition, PartitionUpkeep> _upkeeps = [];
-    private readonly PriorityQueue<PartitionUpkeep, (long DueMs, long Order)> _queue = new();
+
+    /// <summary>Each partition is here at most once: a deadline of next week must not stay behind when an earlier one takes its place.</summary>
+    private readonly SortedSet<PartitionUpkeep> _queue = new(Comparer<PartitionUpkeep>.Create((a, b) => a.Place.CompareTo(b.Place)));
     private readonly CancellationTokenSource _stop = new();
     private RetentionRounds _retentionRounds;
     private long _order;
@@ -119,11 +121,16 @@ internal sealed partial class LogMaintenance : IDisposable
         _recoveryPoints.IsStale = _highWatermarks.IsStale = true;
         if (!_upkeeps.TryGetValue(partition, out var upkeep))
             _upkeeps[partition] = upkeep = new PartitionUpkeep(partition, _retentionRounds, nowMs);
-        upkeep.DueMs = nowMs;
-        Enqueue(upkeep);
+        _queue.Remove(upkeep);
+        Enqueue(upkeep, nowMs);
     }
 
-    private void Enqueue(PartitionUpkeep upkeep) => _queue.Enqueue(upkeep, (upkeep.DueMs, _order++));
+    private void Enqueue(PartitionUpkeep upkeep, long dueMs)
+    {
+        upkeep.Place = (dueMs, _order++);
+        if (dueMs != LogUpkeep.Never)
+            _queue.Add(upkeep);
+    }
 
     /// <summary>False when more partitions are due than one turn handles.</summary>
     private bool TryCatchUp()
@@ -131,12 +138,10 @@ internal sealed partial class LogMaintenance : IDisposable
         var nowMs = NowMs;
         for (var done = 0; done < PartitionsPerTurnMax; done++)
         {
-            if (_stop.IsCancellationRequested || !_queue.TryPeek(out var upkeep, out var place) || place.DueMs > nowMs)
+            if (_stop.IsCancellationRequested || _queue.Min is not { } upkeep || upkeep.Place.DueMs > nowMs)
                 return true;
-            _queue.Dequeue();
-            // A partition may be in the queue twice. Only the entry with its current deadline counts.
-            if (place.DueMs == upkeep.DueMs)
-                Maintain(upkeep, nowMs);
+            _queue.Remove(upkeep);
+            Maintain(upkeep, nowMs);
         }
 
         return false;
@@ -144,13 +149,15 @@ internal sealed partial class LogMaintenance : IDisposable
 
     private void Maintain(PartitionUpkeep upkeep, long nowMs)
     {
-        var isGone = upkeep.Partition.IsClosed || upkeep.Partition.IsOffline;
-        if (isGone || !Try(upkeep.Partition.TopicPartition.ToString(), () => _recoveryPoints.IsUrgent |= upkeep.Run(nowMs)))
-            upkeep.DueMs = isGone ? LogUpkeep.Never : nowMs + (long)FailureInterval.TotalMilliseconds;
-        if (isGone)
+        if (upkeep.Partition.IsClosed || upkeep.Partition.IsOffline)
+        {
             _upkeeps.Remove(upkeep.Partition);
-        else if (upkeep.DueMs != LogUpkeep.Never)
-            Enqueue(upkeep);
+            return;
+        }
+
+        var dueMs = nowMs + (long)FailureInterval.TotalMilliseconds;
+        Try(upkeep.Partition.TopicPartition.ToString(), () => _recoveryPoints.IsUrgent |= upkeep.Run(nowMs, out dueMs));
+        Enqueue(upkeep, dueMs);
     }
 
     /// <summary>The disk is full: deletes at once what may be deleted, without waiting for the next round of retention or file.delete.delay.ms.</summary>

@@ -22,11 +22,12 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
 
     public Partition Partition => partition;
 
-    /// <summary>Milliseconds since 1970; <see cref="LogUpkeep.Never"/> when there is nothing to do.</summary>
-    public long DueMs { get; set; } = LogUpkeep.Never;
+    /// <summary>Its key in the loop's queue: the deadline, and a unique number that orders equal deadlines.</summary>
+    public (long DueMs, long Order) Place { get; set; } = (LogUpkeep.Never, -1);
 
-    /// <summary>Does what is due and sets the next deadline. Returns true when it deleted segments. Throws IOException.</summary>
-    public bool Run(long nowMs)
+    /// <summary>Does what is due. Returns true when it deleted segments. Throws IOException.</summary>
+    /// <param name="dueMs">The next deadline, in milliseconds since 1970; <see cref="LogUpkeep.Never"/> when there is nothing to do.</param>
+    public bool Run(long nowMs, out long dueMs)
     {
         var log = partition.Log;
         var due = log.NextUpkeep(nowMs);
@@ -47,7 +48,7 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
             log.RemoveExpiredProducers(nowMs);
         }
 
-        DueMs = Next(log.NextUpkeep(nowMs), nowMs);
+        dueMs = Next(log.NextUpkeep(nowMs), nowMs);
         return deleted > 0;
     }
 
