@@ -1,4 +1,3 @@
-using System.Numerics;
 using System.Runtime.InteropServices;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Producers;
@@ -219,25 +218,20 @@ internal sealed class LogLoader
     {
         var segment = segments[index];
         var fileBytes = segment.SizeBytes;
-        var endOffset = segment.BaseOffset;
         if (mayTruncate && !_options.WasCleanlyClosed)
             _recoveredFrom ??= segment.BaseOffset;
-        CorrectHeaders(segment, fileBytes, nextBase);
         ReplayProducers(segments, segment.BaseOffset);
         segment.StartIndexes();
-        using (var reader = new BatchReader(segment.File, 0, fileBytes))
+        var scan = new SegmentScan(segment, fileBytes, nextBase, Math.Max(_options.RecoveryPoint, _options.HighWatermark), mayTruncate);
+        scan.Run(_epochs.Entries, reader =>
         {
-            var hasGap = false;
-            while (reader.MoveNext() && IsSound(reader, endOffset, segment, fileBytes, nextBase, checkCrc: mayTruncate, hasGap))
-            {
-                hasGap |= reader.Header.BaseOffset > endOffset;
-                endOffset = reader.Header.NextOffset;
-                segment.AddToIndexes(reader.Header);
-                ProducerReplay.Apply(_producers, segment, reader, _options.NowMs);
-                CheckEpoch(reader.Header.LeaderEpoch, reader.Header.BaseOffset);
-            }
-        }
-
+            segment.AddToIndexes(reader.Header);
+            ProducerReplay.Apply(_producers, segment, reader, _options.NowMs);
+            CheckEpoch(reader.Header.LeaderEpoch, reader.Header.BaseOffset);
+        });
+        segment.Transactions.WriteUnlessFull();
+        _report.HeadersCorrected += scan.HeadersCorrected;
+        var endOffset = scan.EndOffset;
         var isShort = index < segments.Count - 1 && endOffset != nextBase && nextBase > (_options.CompactedOffset ?? 0);
         var isDamaged = segment.SizeBytes < fileBytes || (mayTruncate && isShort);
         var truncated = isDamaged && mayTruncate;
@@ -277,34 +271,6 @@ internal sealed class LogLoader
         segment.File.SetLength(segment.SizeBytes);
         segment.File.Flush();
     }
-
-    private void CorrectHeaders(LogSegment segment, int fileBytes, long nextBase)
-    {
-        var changes = HeaderRepair.Find(segment.File, fileBytes, segment.BaseOffset, nextBase == long.MaxValue ? null : nextBase, _epochs.Entries);
-        HeaderRepair.Apply(segment.File, changes);
-        _report.HeadersCorrected += changes.Count;
-    }
-
-    private bool IsSound(BatchReader reader, long endOffset, LogSegment segment, int fileBytes, long nextBase, bool checkCrc, bool hasGap) =>
-        segment.CanHold(reader.Header.LastOffset) && (!checkCrc || reader.IsCrcValid) &&
-        (reader.Header.BaseOffset == endOffset ||
-            (reader.Header.BaseOffset > endOffset && (IsConfirmed(reader, segment, fileBytes, nextBase) ?? (hasGap || IsLastOffsetSound(reader.Header, endOffset)))));
-
-    /// <summary>Compaction leaves a gap before a batch, and so does a disk that changes its offset. The next batch or segment can tell; null without one.</summary>
-    private static bool? IsConfirmed(BatchReader reader, LogSegment segment, int fileBytes, long nextBase)
-    {
-        if (nextBase != long.MaxValue)
-            return reader.Header.NextOffset <= nextBase;
-        var next = new BatchWalker(segment.File, reader.NextPosition, fileBytes, stackalloc byte[RecordBatchLayout.HeaderSizeBytes]);
-        return next.MoveNext() ? next.Current.BaseOffset >= reader.Header.NextOffset : null;
-    }
-
-    /// <summary>
-    /// Whether the first gap of a segment, before the last batch of the log, comes from compaction. A checkpoint that has the end of the batch proves it. Otherwise a disk may have changed
-    /// the offset, but then by a single bit: more damage would reach the bytes that the checksum covers.
-    /// </summary>
-    private bool IsLastOffsetSound(in RecordBatchHeader last, long endOffset) =>
-        last.NextOffset <= Math.Max(_options.RecoveryPoint, _options.HighWatermark) || !BitOperations.IsPow2(last.BaseOffset ^ endOffset);
 
     /// <summary>
     /// The epoch file has no checksum. If it contradicts a batch it is damaged: a follower would ask its leader for an epoch that never existed.

@@ -42,8 +42,8 @@ internal sealed class PartitionFiles
             return new PartitionFiles(names);
         foreach (var name in disk.ListFiles(directory).Where(IsLeftover))
             disk.DeleteFile(Path.Combine(directory, name));
-        names = disk.ListFiles(directory);
-        foreach (var orphan in names.Where(name => IsOrphan(names, name)))
+        var left = disk.ListFiles(directory).ToHashSet(StringComparer.Ordinal);
+        foreach (var orphan in left.Where(name => IsOrphan(left, name)))
             disk.DeleteFile(Path.Combine(directory, orphan));
         return new PartitionFiles(disk.ListFiles(directory));
     }
@@ -56,10 +56,10 @@ internal sealed class PartitionFiles
         name.EndsWith(".tmp", StringComparison.Ordinal);
 
     /// <summary>An index without its log file.</summary>
-    private static bool IsOrphan(IReadOnlyList<string> names, string name) =>
+    private static bool IsOrphan(HashSet<string> names, string name) =>
         (name.EndsWith(SegmentFile.OffsetIndex, StringComparison.Ordinal) || name.EndsWith(SegmentFile.TimeIndex, StringComparison.Ordinal) ||
          name.EndsWith(SegmentFile.TransactionIndex, StringComparison.Ordinal)) &&
-        !names.Contains(Path.ChangeExtension(name, SegmentFile.Log), StringComparer.Ordinal);
+        !names.Contains(Path.ChangeExtension(name, SegmentFile.Log));
 
     /// <summary>
     /// A <c>.log.swap</c> is a complete compacted segment that replaces the segments in its offset range. If a <c>.cleaned</c> file exists at or

@@ -38,7 +38,11 @@ public sealed partial class PartitionLog : IDisposable
         _producers = loaded.Producers;
         _snapshots = loaded.Snapshots;
         _transactionIndexChecksums = loaded.Checksums;
-        _addAborted = (transaction, lastStableOffset) => ProducerReplay.AddAborted(Active, transaction, lastStableOffset);
+        _addAborted = (transaction, lastStableOffset) =>
+        {
+            ProducerReplay.AddAborted(Active, transaction, lastStableOffset);
+            Active.Transactions.WriteUnlessFull();
+        };
         LeaderEpochs = loaded.Epochs;
         RecoveryReport = loaded.Report;
         _changed = loaded.Report.HasChanges || loaded.LogEndOffset == loaded.Segments[0].BaseOffset;
@@ -320,26 +324,46 @@ public sealed partial class PartitionLog : IDisposable
     /// </summary>
     public int DeleteOldSegments(long highWatermark, long nowMs)
     {
+        for (var deleted = 0; ;)
+        {
+            var count = DeleteSomeOldSegments(highWatermark, nowMs);
+            deleted += count;
+            if (count < Retention.SegmentsPerStepMax)
+                return deleted;
+        }
+    }
+
+    private int DeleteSomeOldSegments(long highWatermark, long nowMs)
+    {
         lock (_sync)
         {
             CheckUsable();
             var count = Retention.CountDeletable(_view, Config, highWatermark, nowMs);
-            if (count == 0)
-                return 0;
-            if (count == _view.Segments.Length && !TryRoll(nowMs) && --count == 0)
-                return 0;
-            var deleted = _view.Segments[..count];
-            // The renames may fail, so they come first: the log is then unchanged and still accepts appends.
-            _segmentChanges.RenameFiles(deleted);
-            ChangeOrFail(() =>
+            if (count == _view.Segments.Length && !TryRoll(nowMs))
+                count--;
+            var renamed = 0;
+            try
             {
-                var kept = _view.Segments[count..];
-                PublishWith(Math.Max(_view.LogStartOffset, kept[0].BaseOffset), kept);
-                _segmentChanges.Delete(deleted, Config, nowMs);
-                OnLogStartAdvanced();
-            });
+                // A rename may fail, so they come first: the log then keeps the other segments, and still accepts appends.
+                for (; renamed < count; renamed++)
+                    _segmentChanges.RenameFiles(_view.Segments[renamed]);
+            }
+            finally
+            {
+                if (renamed > 0)
+                    ChangeOrFail(() => RemoveFirstSegments(renamed, nowMs));
+            }
+
             return count;
         }
+    }
+
+    private void RemoveFirstSegments(int count, long nowMs)
+    {
+        var (deleted, kept) = (_view.Segments[..count], _view.Segments[count..]);
+        PublishWith(Math.Max(_view.LogStartOffset, kept[0].BaseOffset), kept);
+        _segmentChanges.Delete(deleted, Config, nowMs);
+        OnLogStartAdvanced();
     }
 
     private void OnLogStartAdvanced()

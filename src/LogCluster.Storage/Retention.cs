@@ -6,8 +6,11 @@ namespace LogCluster.Storage;
 /// <summary>Decides which segments a log can delete: by time, by size, and below the log start offset. Pure, except that it reads the log.</summary>
 internal static class Retention
 {
+    /// <summary>A step keeps all files of its segments open for their readers, and appends wait for it.</summary>
+    public static int SegmentsPerStepMax => Knob.Of(16);
+
     /// <summary>
-    /// How many of the oldest segments can be deleted, but none that reaches above the high watermark. If even the last batch is old enough, or
+    /// How many of the oldest segments one step can delete, but none that reaches above the high watermark. If even the last batch is old enough, or
     /// below the log start offset, the active segment counts too; the log must then roll first.
     /// </summary>
     public static int CountDeletable(LogView view, LogConfig config, long highWatermark, long nowMs)
@@ -43,7 +46,7 @@ internal static class Retention
     private static int CountWhile(LogView view, int from, long highWatermark, Predicate<int> isDeletable)
     {
         var count = from;
-        while (count < view.Segments.Length && view.SizeOf(count) + (view.Segments.Length - 1 - count) > 0 &&
+        while (count < Math.Min(view.Segments.Length, SegmentsPerStepMax) && view.SizeOf(count) + (view.Segments.Length - 1 - count) > 0 &&
             view.EndOffsetOf(count) <= highWatermark && isDeletable(count))
         {
             count++;

@@ -10,7 +10,7 @@ namespace LogCluster.Storage;
 /// </summary>
 internal sealed class SegmentChanges(IDisk disk, string directory, ProducerStateTable producers, ProducerSnapshotFiles snapshots, UnflushedParts unflushed)
 {
-    private readonly List<(LogSegment Segment, long DueMs)> _deleted = [];
+    private readonly LinkedList<(LogSegment Segment, long DueMs)> _deleted = [];
 
     /// <summary>When the first deleted files may be unlinked; <see cref="LogUpkeep.Never"/> without any.</summary>
     public long NextPurgeMs => _deleted.Count == 0 ? LogUpkeep.Never : _deleted.Min(deleted => deleted.DueMs);
@@ -24,7 +24,7 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
         if (active.SizeBytes == 0)
         {
             // An empty segment whose base offset is too far below the next batches: nothing will ever be appended to it.
-            RenameFiles([active]);
+            RenameFiles(active);
             DeleteLater(active, nowMs);
             segments = segments[..^1];
         }
@@ -56,9 +56,10 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
     /// <param name="keptSnapshot">The start of a segment that takes their place.</param>
     public void Delete(LogSegment[] segments, LogConfig config, long nowMs, long keptSnapshot = -1)
     {
-        RenameFiles(segments);
         foreach (var segment in segments)
         {
+            // One at a time: its files are open from the rename until it is retired.
+            RenameFiles(segment);
             DeleteLater(segment, nowMs + config.FileDeleteDelayMs);
             if (segment.BaseOffset != keptSnapshot)
                 snapshots.Delete(segment.BaseOffset);
@@ -110,20 +111,14 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
     private void DeleteLater(LogSegment segment, long dueMs)
     {
         segment.Retire();
-        _deleted.Add((segment, dueMs));
+        _deleted.AddLast((segment, dueMs));
     }
 
     /// <summary>
-    /// Renames the segments' files, so that new segments can use their names; readers keep the files open. When this throws, the segments
-    /// remain readable. An index that keeps its name is harmless: a new segment replaces it, and a start deletes it.
+    /// Renames the files of a segment, so that new segments can use their names; readers keep the files open. When this throws, the segment
+    /// remains readable. An index that keeps its name is harmless: a new segment replaces it, and a start deletes it.
     /// </summary>
-    public void RenameFiles(LogSegment[] segments)
-    {
-        foreach (var segment in segments)
-            RenameFiles(segment);
-    }
-
-    private void RenameFiles(LogSegment segment)
+    public void RenameFiles(LogSegment segment)
     {
         segment.KeepOpen();
         foreach (var extension in SegmentFile.Extensions)
@@ -144,12 +139,15 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
     /// <summary>Removes and returns a deleted segment that is due and has no readers, or null. If unlinking fails, the next start retries.</summary>
     public LogSegment? TakePurgeable(long nowMs)
     {
-        var index = _deleted.FindIndex(deleted => deleted.DueMs <= nowMs && !deleted.Segment.IsLeased);
-        if (index < 0)
-            return null;
-        var segment = _deleted[index].Segment;
-        _deleted.RemoveAt(index);
-        return segment;
+        for (var node = _deleted.First; node is not null; node = node.Next)
+        {
+            if (node.Value.DueMs > nowMs || node.Value.Segment.IsLeased)
+                continue;
+            _deleted.Remove(node);
+            return node.Value.Segment;
+        }
+
+        return null;
     }
 }
 

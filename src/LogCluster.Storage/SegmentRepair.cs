@@ -14,6 +14,7 @@ public sealed class SegmentRepair : IDisposable
 
     /// <summary>The offsets of the markers that abort a transaction.</summary>
     private readonly HashSet<long> _aborts = [];
+    private uint _checksum;
 
     private SegmentRepair(PartitionLog log, LogSegment damaged, long endOffset, long nowMs)
     {
@@ -69,6 +70,7 @@ public sealed class SegmentRepair : IDisposable
         {
             _copy.Write(batches[..sizeBytes]);
             _copy.AddToIndexes(batches[..sizeBytes]);
+            _checksum = Crc32C.Append(_checksum, batches[..sizeBytes]);
         }
 
         return true;
@@ -84,17 +86,18 @@ public sealed class SegmentRepair : IDisposable
 
     /// <summary>
     /// Puts the copy into the place of the segment. False if the log has changed there meanwhile, or if the transaction index lacks an aborted transaction, whose records would look
-    /// committed: then the log has to be copied as a whole. Throws <see cref="IOException"/>.
+    /// committed: then the log has to be copied as a whole. Throws <see cref="IOException"/>, also if the file of the copy lacks what was appended.
     /// </summary>
     public bool TryFinish(long nowMs)
     {
         if (_damaged.Transactions.Load() is not { } aborted || !_aborts.IsSubsetOf(aborted.Select(transaction => transaction.LastOffset)))
             return false;
         foreach (var transaction in aborted)
-            _copy.Transactions.Append(transaction);
+            _copy.Transactions.Add(transaction);
         _copy.Seal();
         _copy.Flush(isSealed: true);
-        return _log.TryReplace([_damaged], _copy, nowMs);
+        _copy.File.CheckContent(_copy.Path, _copy.SizeBytes, _checksum);
+        return _copy.Transactions.Load()?.SequenceEqual(aborted) == true && _log.TryReplace([_damaged], _copy, nowMs);
     }
 
     /// <summary>Deletes the files, unless they have their place in the log.</summary>

@@ -111,7 +111,7 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
         _flushedNameChanges = Math.Max(_flushedNameChanges, plan.NameChanges ?? 0);
         _smallFiles.RemoveAll(file => file.NameChanges <= _flushedNameChanges);
         _isDirectoryNew &= !plan.IsDirectoryNew;
-        _sealed.RemoveAll(plan.HasSealed);
+        _sealed.RemoveAll(plan.Sealed.ToHashSet().Contains);
         if (plan.Truncations == _truncations)
             OnFlushedElsewhere(Math.Max(_recoveryPoint, plan.UpToOffset));
     }
@@ -142,7 +142,7 @@ internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, i
 
     public required IReadOnlyList<string> SmallFiles { get; init; }
 
-    public bool HasSealed(LogSegment segment) => _segments.Contains((segment, true));
+    public IEnumerable<LogSegment> Sealed => _segments.Where(part => part.IsSealed).Select(part => part.Segment);
 
     /// <summary>Adds a segment, unless the log has deleted it.</summary>
     public void Add(LogSegment segment, bool isSealed)

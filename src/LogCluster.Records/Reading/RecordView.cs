@@ -56,7 +56,7 @@ public ref struct RecordHeadersView
     public int Count { get; }
 
     /// <summary>All headers as encoded in the record, without their count.</summary>
-    internal readonly ReadOnlySpan<byte> Encoded => _encoded;
+    public readonly ReadOnlySpan<byte> Encoded => _encoded;
 
     public RecordHeaderView Current { get; private set; }
 

@@ -97,6 +97,7 @@ internal sealed class SnapshotPart : IDisposable
 {
     private readonly IDisk _disk;
     private IDiskFile? _file;
+    private uint _checksum;
 
     public SnapshotPart(IDisk disk, string path, OffsetAndEpoch id)
     {
@@ -119,13 +120,15 @@ internal sealed class SnapshotPart : IDisposable
         Invariant.Check(_file is not null);
         _file.Write(LengthBytes, bytes);
         LengthBytes += bytes.Length;
+        _checksum = Crc32C.Append(_checksum, bytes);
     }
 
-    /// <summary>Ends the writing. The content is durable on return, the name is not.</summary>
+    /// <summary>Ends the writing, and reads the file back: it will replace records of the log. The content is durable on return, the name is not.</summary>
     public void Finish()
     {
         Invariant.Check(_file is not null);
         _file.Flush();
+        _file.CheckContent(Path, LengthBytes, _checksum);
         _file.Dispose();
         _file = null;
     }

@@ -1,10 +1,14 @@
+using LogCluster.Storage.Producers;
+
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
 /// Decides which records of a batch remain, and rebuilds the batch if some go. Offsets, epochs and the codec stay. A batch with tombstones, or with the marker of an empty
 /// transaction, first gets a horizon (KIP-534): consumers have <c>delete.retention.ms</c> to see it before it goes. Not thread-safe; the owner disposes it.
 /// </summary>
-internal sealed class BatchCompactor(LatestOffsets latest, long deleteRetentionMs, long nowMs) : IDisposable
+/// <param name="producers">The active producers by id.</param>
+internal sealed class BatchCompactor(
+    LatestOffsets latest, IReadOnlyDictionary<long, ProducerState> producers, long deleteRetentionMs, long nowMs) : IDisposable
 {
     private readonly RecordBatchBuilder _builder = new();
 
@@ -41,6 +45,22 @@ internal sealed class BatchCompactor(LatestOffsets latest, long deleteRetentionM
         if (retained == 0 && !mustStay)
             return default;
         return retained == header.RecordCount && !needsHorizon ? batch : Rebuild(view, dropsAll, isOver, needsHorizon);
+    }
+
+    /// <summary>
+    /// This batch has to stay, because the next leader needs its epoch and sequence. A producer without a batch in its epoch has a marker
+    /// that began it.
+    /// </summary>
+    public bool IsNewestOfProducer(in RecordBatchHeader batch) =>
+        batch.HasProducerId && producers.TryGetValue(batch.ProducerId, out var producer) &&
+        (producer.LastBatch is { } last ? last.LastOffset == batch.LastOffset : batch.IsControl && batch.ProducerEpoch == producer.Epoch);
+
+    /// <summary>True if compaction must not remove this record.</summary>
+    /// <param name="isObsolete">See <see cref="Compact"/>.</param>
+    public bool MustKeep(in RecordBatchHeader batch, in RecordView record, bool isObsolete)
+    {
+        var isOver = batch.DeleteHorizonMs <= nowMs;
+        return batch.IsControl ? !(isObsolete && isOver) : !isObsolete && Remains(record, isOver);
     }
 
     /// <summary>The latest record of a key remains, and a tombstone until its horizon. Records without a key are from before the topic was compacted.</summary>

@@ -15,8 +15,15 @@ internal sealed class CompactedTransactions
     /// <param name="aborted">All aborted transactions of the log.</param>
     public CompactedTransactions(IEnumerable<AbortedTransaction> aborted) => _expected = new(aborted.OrderBy(transaction => transaction.FirstOffset));
 
-    /// <summary>True for records of an aborted transaction.</summary>
-    public bool IsAborted(in RecordBatchHeader batch)
+    /// <summary>Takes the next batch. True for records of an aborted transaction, and for the marker of one without batches.</summary>
+    /// <param name="aborted">The entry that the transaction index needs for this batch, if any.</param>
+    public bool IsObsolete(in RecordBatchView batch, out AbortedTransaction? aborted)
+    {
+        aborted = null;
+        return batch.Header.IsControl ? EndsEmpty(batch, out aborted) : IsAborted(batch.Header);
+    }
+
+    private bool IsAborted(in RecordBatchHeader batch)
     {
         if (!batch.IsTransactional)
             return false;
@@ -32,8 +39,7 @@ internal sealed class CompactedTransactions
         return true;
     }
 
-    /// <summary>True when no batch of the transaction was found before its marker. Otherwise <paramref name="aborted"/> belongs into the transaction index, if it is one.</summary>
-    public bool EndsEmpty(in RecordBatchView marker, out AbortedTransaction? aborted)
+    private bool EndsEmpty(in RecordBatchView marker, out AbortedTransaction? aborted)
     {
         aborted = null;
         using var records = new RecordReader(marker);

@@ -37,16 +37,14 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             yield break;
         var transactions = new CompactedTransactions(aborted);
         var producers = log.GetProducers().ToDictionary(producer => producer.ProducerId);
-        using var compactor = new BatchCompactor(latest, log.Config.DeleteRetentionMs, nowMs);
+        using var compactor = new BatchCompactor(latest, producers, log.Config.DeleteRetentionMs, nowMs);
+        var check = new MergeCheck(log.Disk, compactor, new CompactedTransactions(aborted));
         foreach (var group in SegmentGroups.Of([.. segments.Where(segment => segment.BaseOffset < latest.EndOffset)], range.EndOffset, log.Config))
         {
-            using var merge = new SegmentMerge(log, group, segment => Read(view, segment), transactions, producers, compactor, nowMs);
-            foreach (var bytes in merge.Run())
-            {
-                BytesRead += bytes;
+            using var merge = new SegmentMerge(log, group, segment => Read(view, segment), transactions, compactor, nowMs);
+            foreach (var bytes in merge.Run().Concat(check.Run(group, merge.Merged)))
                 yield return bytes;
-            }
-
+            BytesRead += group.Sum(segment => (long)segment.SizeBytes);
             BytesWritten += merge.Merged.SizeBytes;
             // The log was truncated meanwhile, lost old segments, moves, or is compacted no more. The next run reads it again.
             if (!log.TryReplace(group, merge.Merged, nowMs, range.Truncations))
@@ -97,11 +95,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
     /// <summary>False when the memory for keys is full.</summary>
     private bool TryAddKeys(LatestOffsets latest, in RecordBatchView batch, CompactedTransactions transactions)
     {
-        if (batch.Header.IsControl)
-        {
-            transactions.EndsEmpty(batch, out _);
-        }
-        else if (!transactions.IsAborted(batch.Header) && batch.Header.LastOffset >= range.FirstDirtyOffset)
+        if (!transactions.IsObsolete(batch, out _) && !batch.Header.IsControl && batch.Header.LastOffset >= range.FirstDirtyOffset)
         {
             using var records = new RecordReader(batch);
             while (records.MoveNext())
@@ -123,7 +117,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
 /// <summary>Keeps the files of segments while compaction reads them.</summary>
 internal sealed class SegmentLeases : IDisposable
 {
-    private readonly List<LogSegment> _leased;
+    private readonly HashSet<LogSegment> _leased;
 
     public SegmentLeases(LogSegment[] segments)
     {
@@ -141,19 +135,26 @@ internal sealed class SegmentLeases : IDisposable
             segment.Release();
     }
 
-    public void Dispose() => _leased.ForEach(segment => segment.Release());
+    public void Dispose() => Release([.. _leased]);
 }
 
 /// <summary>Neighbouring segments that fit into one after compaction. Without merging, a log would end with thousands of tiny segments.</summary>
 internal static class SegmentGroups
 {
+    /// <summary>The replacement keeps all files of a group open for a moment. The next compaction merges the results further.</summary>
+    private static int SegmentsMax => Knob.Of(64, min: 2);
+
     public static IEnumerable<LogSegment[]> Of(LogSegment[] segments, long endOffset, LogConfig config)
     {
         for (var from = 0; from < segments.Length;)
         {
             var (to, sizeBytes) = (from + 1, (long)segments[from].SizeBytes);
-            while (to < segments.Length && sizeBytes + segments[to].SizeBytes <= config.SegmentBytes && EndOf(to) - segments[from].BaseOffset <= int.MaxValue)
+            while (to < segments.Length && to - from < SegmentsMax && sizeBytes + segments[to].SizeBytes <= config.SegmentBytes &&
+                EndOf(to) - segments[from].BaseOffset <= int.MaxValue)
+            {
                 sizeBytes += segments[to++].SizeBytes;
+            }
+
             yield return segments[from..to];
             from = to;
         }

@@ -1,5 +1,4 @@
 using System.Buffers;
-using LogCluster.Storage.Producers;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage.Compaction;
@@ -9,9 +8,8 @@ namespace LogCluster.Storage.Compaction;
 /// Works in steps, so that it disturbs nothing else. Not thread-safe; disposing deletes the files of a segment that was not used.
 /// </summary>
 /// <param name="read">Reads a source, and throws when it is damaged.</param>
-/// <param name="producers">The active producers by id. The newest batch of each has to stay, because the next leader needs its epoch and sequence.</param>
 internal sealed class SegmentMerge(
-    PartitionLog log, LogSegment[] sources, Func<LogSegment, IEnumerable<BatchReader>> read, CompactedTransactions transactions, IReadOnlyDictionary<long, ProducerState> producers,
+    PartitionLog log, LogSegment[] sources, Func<LogSegment, IEnumerable<BatchReader>> read, CompactedTransactions transactions,
     BatchCompactor compactor, long nowMs) : IDisposable
 {
     private static int WriteBytes => Knob.Of(1 << 20);
@@ -41,30 +39,15 @@ internal sealed class SegmentMerge(
     private void Add(BatchReader reader, bool isLast)
     {
         var view = reader.View;
-        var header = view.Header;
-        bool isObsolete;
-        if (header.IsControl)
-        {
-            isObsolete = transactions.EndsEmpty(view, out var aborted);
-            if (aborted is { } transaction)
-                _merged.Transactions.Append(transaction);
-        }
-        else
-        {
-            isObsolete = transactions.IsAborted(header);
-        }
-
+        var isObsolete = transactions.IsObsolete(view, out var aborted);
+        if (aborted is { } transaction)
+            _merged.Transactions.Add(transaction);
         // The last batch says how far the segment reaches: after a crash in the middle of the replacement that decides which old segments go.
-        var remaining = compactor.Compact(reader.Batch, view, isObsolete, mustStay: isLast || IsNewestOfProducer(header));
+        var remaining = compactor.Compact(reader.Batch, view, isObsolete, mustStay: isLast || compactor.IsNewestOfProducer(view.Header));
         _unwritten.Write(remaining.Span);
         if (_unwritten.WrittenCount >= WriteBytes)
             Write();
     }
-
-    /// <summary>A producer without a batch in its epoch has a marker that began it.</summary>
-    private bool IsNewestOfProducer(in RecordBatchHeader batch) =>
-        batch.HasProducerId && producers.TryGetValue(batch.ProducerId, out var producer) &&
-        (producer.LastBatch is { } last ? last.LastOffset == batch.LastOffset : batch.IsControl && batch.ProducerEpoch == producer.Epoch);
 
     private void Write()
     {

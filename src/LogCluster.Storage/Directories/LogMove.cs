@@ -1,3 +1,5 @@
+using LogCluster.Core.Buffers;
+
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
@@ -64,20 +66,28 @@ public sealed class LogMove
         }
 
         bytes = slice.Length;
-        var buffer = BytePool.Rent(bytes);
-        try
-        {
-            var batches = buffer.AsMemory(0, bytes);
-            slice.CopyTo(0, batches.Span);
-            // A log may start in the middle of a batch, after its records were deleted.
-            if (RecordBatchHeader.TryRead(batches.Span, out var first) == BatchReadStatus.Complete && first.BaseOffset < NextOffset)
-                _future.TruncateTo(first.BaseOffset, nowMs);
-            return _future.AppendAsFollower(batches, nowMs).Error;
-        }
-        finally
-        {
-            BytePool.Return(buffer);
-        }
+        using var batches = new PooledBuffer(bytes);
+        slice.CopyTo(0, batches.Span);
+        // A log may start in the middle of a batch, after its records were deleted.
+        if (RecordBatchHeader.TryRead(batches.Span, out var first) == BatchReadStatus.Complete && first.BaseOffset < NextOffset)
+            _future.TruncateTo(first.BaseOffset, nowMs);
+        var from = NextOffset;
+        var error = _future.AppendAsFollower(batches.Memory, nowMs).Error;
+        if (error != ErrorCode.None || FutureHas(from, batches.Span))
+            return error;
+        _future.TruncateTo(from, nowMs);
+        throw new IOException($"{_future.Directory} differs at offset {from} from what was written to it");
+    }
+
+    /// <summary>Reads the last append back, because the copy will replace the log. It may have ended before a damaged batch.</summary>
+    private bool FutureHas(long offset, ReadOnlySpan<byte> batches)
+    {
+        using var slice = _future.Read(offset, batches.Length).Slice;
+        if (slice is null)
+            return false;
+        using var written = new PooledBuffer(slice.Length);
+        slice.CopyTo(0, written.Span);
+        return batches.StartsWith(written.Span);
     }
 
     /// <summary>Truncates the copy where the log was truncated, and deletes from it what was deleted from the log.</summary>

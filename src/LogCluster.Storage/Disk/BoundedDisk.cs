@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
@@ -9,7 +11,9 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
 {
     private readonly Lock _sync = new();
     private readonly Queue<BoundedFile> _open = new();
-    private readonly Dictionary<string, List<BoundedFile>> _byDirectory = new(StringComparer.Ordinal);
+
+    /// <summary>The files that are not disposed, each under its own path and under that of its directory.</summary>
+    private readonly Dictionary<string, HashSet<BoundedFile>> _byPath = new(StringComparer.Ordinal);
     private int _openCount;
 
     /// <summary>The number of open handles.</summary>
@@ -20,10 +24,8 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
         var file = new BoundedFile(this, disk, path, mode);
         lock (_sync)
         {
-            var directory = Path.GetDirectoryName(path)!;
-            if (!_byDirectory.TryGetValue(directory, out var files))
-                _byDirectory[directory] = files = [];
-            files.Add(file);
+            foreach (var key in (ReadOnlySpan<string>)[path, Path.GetDirectoryName(path)!])
+                (CollectionsMarshal.GetValueRefOrAddDefault(_byPath, key, out _) ??= []).Add(file);
         }
 
         return file;
@@ -63,9 +65,11 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
     {
         lock (_sync)
         {
-            var directory = Path.GetDirectoryName(path)!;
-            if (_byDirectory.TryGetValue(directory, out var files) && files.Remove(file) && files.Count == 0)
-                _byDirectory.Remove(directory);
+            foreach (var key in (ReadOnlySpan<string>)[path, Path.GetDirectoryName(path)!])
+            {
+                if (_byPath.TryGetValue(key, out var files) && files.Remove(file) && files.Count == 0)
+                    _byPath.Remove(key);
+            }
         }
     }
 
@@ -74,15 +78,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
     {
         BoundedFile[] affected;
         lock (_sync)
-        {
-            if (_byDirectory.TryGetValue(path, out var inside))
-                affected = [.. inside];
-            else if (_byDirectory.TryGetValue(Path.GetDirectoryName(path)!, out var beside))
-                affected = [.. beside.Where(file => file.Path == path)];
-            else
-                return;
-        }
-
+            affected = [.. _byPath.GetValueOrDefault(path) ?? []];
         foreach (var file in affected)
             file.Pin();
     }

@@ -1,4 +1,5 @@
 using System.Text;
+using LogCluster.Core.Buffers;
 
 namespace LogCluster.Storage.Disk;
 
@@ -77,19 +78,35 @@ public static class DiskExtensions
 
     /// <summary>Copies the bytes between two positions of a file to another one.</summary>
     /// <param name="at">Where they begin there.</param>
-    public static void CopyTo(this IDiskFile file, long from, long to, IDiskFile target, long at = 0)
+    public static void CopyTo(this IDiskFile file, long from, long to, IDiskFile target, long at = 0) =>
+        ReadPieces(file, from, to, (position, piece) => target.Write(at + position - from, piece));
+
+    /// <summary>CRC-32C of the first bytes of a file.</summary>
+    public static uint ChecksumOf(this IDiskFile file, long lengthBytes)
     {
-        var buffer = BytePool.Rent((int)Math.Clamp(to - from, 1, CopyBytes));
+        var checksum = 0u;
+        ReadPieces(file, 0, lengthBytes, (_, piece) => checksum = Crc32C.Append(checksum, piece));
+        return checksum;
+    }
+
+    /// <summary>Reads a new file back before it replaces other data. Throws <see cref="IOException"/> unless it has this length and CRC-32C.</summary>
+    public static void CheckContent(this IDiskFile file, string path, long lengthBytes, uint checksum)
+    {
+        if (file.Length != lengthBytes || file.ChecksumOf(lengthBytes) != checksum)
+            throw new IOException($"{path} differs from what was written to it, so it replaces nothing");
+    }
+
+    private static void ReadPieces(IDiskFile file, long from, long to, Action<long, ReadOnlySpan<byte>> use)
+    {
+        using var buffer = new PooledBuffer((int)Math.Clamp(to - from, 1, CopyBytes));
         for (var position = from; position < to;)
         {
-            var read = file.Read(position, buffer.AsSpan(0, (int)Math.Min(buffer.Length, to - position)));
+            var read = file.Read(position, buffer.Span[..(int)Math.Min(buffer.Length, to - position)]);
             if (read == 0)
                 throw new EndOfStreamException($"a file ends at position {position} instead of {to}");
-            target.Write(at + position - from, buffer.AsSpan(0, read));
+            use(position, buffer.Span[..read]);
             position += read;
         }
-
-        BytePool.Return(buffer);
     }
 
     public static void FlushFile(this IDisk disk, string path)

@@ -8,47 +8,46 @@ namespace LogCluster.Storage.Producers;
 /// </summary>
 internal sealed class OngoingTransactions
 {
-    private readonly SortedDictionary<long, long> _producerByFirstOffset = [];
-    private readonly SortedDictionary<long, CompletedTransaction> _unreplicatedByFirstOffset = [];
+    private const int KeptCapacityMax = 1_024;
+
+    // The first offsets of the open transactions, and of the ended ones.
+    private readonly SortedSet<long> _open = [];
+    private readonly SortedSet<long> _unreplicated = [];
+
+    /// <summary>In the order of their markers.</summary>
+    private readonly Queue<CompletedTransaction> _ended = new();
 
     /// <summary>The lowest first offset of these transactions; null without any.</summary>
     public long? FirstUnstableOffset
     {
         get
         {
-            var ongoing = _producerByFirstOffset.Count == 0 ? long.MaxValue : First(_producerByFirstOffset);
-            var unreplicated = _unreplicatedByFirstOffset.Count == 0 ? long.MaxValue : First(_unreplicatedByFirstOffset);
-            var first = Math.Min(ongoing, unreplicated);
+            var first = Math.Min(_open.Count == 0 ? long.MaxValue : _open.Min, _unreplicated.Count == 0 ? long.MaxValue : _unreplicated.Min);
             return first == long.MaxValue ? null : first;
         }
     }
 
-    private static long First<T>(SortedDictionary<long, T> sorted)
-    {
-        using var entries = sorted.GetEnumerator();
-        entries.MoveNext();
-        return entries.Current.Key;
-    }
-
-    public void Begin(long producerId, long firstOffset) => _producerByFirstOffset[firstOffset] = producerId;
+    public void Begin(long firstOffset) => _open.Add(firstOffset);
 
     /// <summary>Ends an open transaction, whose marker is not replicated yet; returns the last stable offset at its marker.</summary>
     public long Complete(in CompletedTransaction transaction)
     {
-        _producerByFirstOffset.Remove(transaction.FirstOffset);
-        _unreplicatedByFirstOffset[transaction.FirstOffset] = transaction;
-        return _producerByFirstOffset.Count == 0 ? transaction.LastOffset + 1 : First(_producerByFirstOffset);
+        _open.Remove(transaction.FirstOffset);
+        _unreplicated.Add(transaction.FirstOffset);
+        _ended.Enqueue(transaction);
+        return _open.Count == 0 ? transaction.LastOffset + 1 : _open.Min;
     }
 
     /// <summary>Removes the transactions whose markers are below the offset: these are replicated, or deleted. False if there are none.</summary>
     public bool RemoveEndedBelow(long offset)
     {
-        if (_unreplicatedByFirstOffset.Count == 0)
-            return false;
-        var ended = _unreplicatedByFirstOffset.Values.Where(transaction => transaction.LastOffset < offset).ToList();
-        foreach (var transaction in ended)
-            _unreplicatedByFirstOffset.Remove(transaction.FirstOffset);
-        return ended.Count > 0;
+        var countBefore = _ended.Count;
+        while (_ended.TryPeek(out var oldest) && oldest.LastOffset < offset)
+            _unreplicated.Remove(_ended.Dequeue().FirstOffset);
+        // Recovery adds all transactions of a segment at once.
+        if (_ended.Count == 0 && _ended.Capacity > KeptCapacityMax)
+            _ended.TrimExcess();
+        return _ended.Count < countBefore;
     }
 }
 

@@ -76,7 +76,7 @@ internal static class ProducerReplay
         table.Commit(reader.Header.NextOffset, aborted is null ? null : (transaction, lastStableOffset) => AddAborted(aborted, transaction, lastStableOffset), nowMs);
     }
 
-    public static void AddAborted(LogSegment segment, CompletedTransaction transaction, long lastStableOffset) => segment.Transactions.Append(
+    public static void AddAborted(LogSegment segment, CompletedTransaction transaction, long lastStableOffset) => segment.Transactions.Add(
         new AbortedTransaction(transaction.ProducerId, transaction.FirstOffset, transaction.LastOffset, lastStableOffset));
 }
 

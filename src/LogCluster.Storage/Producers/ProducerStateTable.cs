@@ -10,7 +10,7 @@ namespace LogCluster.Storage.Producers;
 internal sealed class ProducerStateTable(int expirationMs)
 {
     private readonly Dictionary<long, ProducerState> _staged = [];
-    private readonly List<(long ProducerId, long Offset, CompletedTransaction? Completed)> _stagedTransactions = [];
+    private readonly List<(long Offset, CompletedTransaction? Completed)> _stagedTransactions = [];
     private Dictionary<long, ProducerState>? _producers;
     private OngoingTransactions? _transactions;
 
@@ -47,7 +47,7 @@ internal sealed class ProducerStateTable(int expirationMs)
         if (batch.IsTransactional && state.TransactionFirstOffset is null)
         {
             state.TransactionFirstOffset = batch.BaseOffset;
-            _stagedTransactions.Add((batch.ProducerId, batch.BaseOffset, null));
+            _stagedTransactions.Add((batch.BaseOffset, null));
         }
 
         return ProducerVerdict.Accepted;
@@ -66,7 +66,7 @@ internal sealed class ProducerStateTable(int expirationMs)
         if (state.TransactionFirstOffset is { } first)
         {
             var completed = new CompletedTransaction(batch.ProducerId, first, batch.LastOffset, !marker.IsCommit);
-            _stagedTransactions.Add((batch.ProducerId, batch.LastOffset, completed));
+            _stagedTransactions.Add((batch.LastOffset, completed));
         }
 
         state.EndTransaction(batch.ProducerEpoch, marker.CoordinatorEpoch, batch.MaxTimestampMs);
@@ -85,12 +85,12 @@ internal sealed class ProducerStateTable(int expirationMs)
             (_producers ??= [])[producerId] = state;
         }
 
-        foreach (var (producerId, offset, ending) in _stagedTransactions)
+        foreach (var (offset, ending) in _stagedTransactions)
         {
             _transactions ??= new OngoingTransactions();
             if (ending is not { } completed)
             {
-                _transactions.Begin(producerId, offset);
+                _transactions.Begin(offset);
                 continue;
             }
 
@@ -142,7 +142,7 @@ internal sealed class ProducerStateTable(int expirationMs)
     {
         (_producers ??= [])[state.ProducerId] = state;
         if (state.TransactionFirstOffset is { } first)
-            (_transactions ??= new OngoingTransactions()).Begin(state.ProducerId, first);
+            (_transactions ??= new OngoingTransactions()).Begin(first);
     }
 }
 

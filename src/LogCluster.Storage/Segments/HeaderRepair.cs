@@ -33,6 +33,11 @@ public static class HeaderRepair
         return changes;
     }
 
+    /// <summary>False if <see cref="Find"/> would certainly leave this batch as it is.</summary>
+    internal static bool MayChange(in RecordBatchHeader batch, in BatchNeighbours neighbours) =>
+        (batch.BaseOffset != neighbours.PreviousEnd && neighbours.PreviousEnd + batch.LastOffsetDelta + 1 == neighbours.NextOffset) ||
+        batch.LeaderEpoch < neighbours.PreviousEpoch || batch.LeaderEpoch > neighbours.NextEpoch;
+
     private static LeaderEpoch EpochBetween(LeaderEpoch first, LeaderEpoch last, LeaderEpoch found, long offset, IReadOnlyList<EpochStart> epochs)
     {
         if (first > last || (found >= first && found <= last))

@@ -36,7 +36,8 @@ internal static class SegmentTruncation
         segment.LastAppendMs = old.LastAppendMs;
         segment.StartIndexes();
         foreach (var transaction in transactions.Where(transaction => transaction.LastOffset < endOffset))
-            segment.Transactions.Append(transaction);
+            segment.Transactions.Add(transaction);
+        segment.Transactions.WriteUnlessFull();
         RestoreIndexes(segment, offsetEntries, timeEntries, sizeBytes, endOffset);
         return segment;
     }
@@ -58,6 +59,7 @@ internal static class SegmentTruncation
             copy.SetLength(0);
             source.CopyTo(0, sizeBytes, copy);
             copy.Flush();
+            copy.CheckContent(temporary, sizeBytes, source.ChecksumOf(sizeBytes));
         }
 
         disk.Rename(temporary, old.Path);

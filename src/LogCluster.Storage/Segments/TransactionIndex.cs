@@ -9,35 +9,34 @@ namespace LogCluster.Storage.Segments;
 /// </summary>
 internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists)
 {
-    private volatile AbortedTransaction[]? _entries = exists ? null : [];
+    /// <summary>Null until the file is read.</summary>
+    private volatile Content? _content = exists ? null : Content.Empty;
 
-    /// <summary>The last entries, for which the disk had no room.</summary>
+    /// <summary>The last entries, which are only in memory.</summary>
     private volatile int _unwrittenCount;
 
     public string Path => name.Path;
 
-    /// <summary>The log may add an entry while a reader loads the others.</summary>
-    public IReadOnlyList<AbortedTransaction> Entries =>
-        _entries ?? (Load() is { } loaded ? Interlocked.CompareExchange(ref _entries, loaded, null) ?? loaded : throw new IOException($"{Path} is damaged"));
+    /// <summary>The entries at this moment. Later ones do not change it.</summary>
+    public ArraySegment<AbortedTransaction> Entries => Current.Entries;
 
-    public bool Exists => _entries is null or { Length: > 0 };
+    public bool Exists => _content is not { Entries.Count: 0 };
 
     public bool HasUnwritten => _unwrittenCount > 0;
 
     /// <summary>CRC-32C of the entries as they are in the file.</summary>
-    public uint Checksum
+    public uint Checksum => Current.Checksum;
+
+    private Content Current
     {
         get
         {
-            var checksum = 0u;
-            Span<byte> bytes = stackalloc byte[AbortedTransaction.EntryBytes];
-            foreach (var entry in Entries)
-            {
-                entry.Write(bytes);
-                checksum = Crc32C.Append(checksum, bytes);
-            }
-
-            return checksum;
+            if (_content is { } known)
+                return known;
+            var entries = Load() ?? throw new IOException($"{Path} is damaged");
+            var loaded = new Content(entries, entries.Aggregate(0u, Content.ChecksumWith));
+            // The log may add an entry while a reader loads the others.
+            return Interlocked.CompareExchange(ref _content, loaded, null) ?? loaded;
         }
     }
 
@@ -62,19 +61,27 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         return entries;
     }
 
-    /// <summary>The marker is in the log already, so a full disk must not refuse its entry. A start after a crash rebuilds the index of a segment that was not sealed.</summary>
-    public void Append(AbortedTransaction transaction)
+    /// <summary>Adds an entry in memory. The caller then writes it, or seals the segment.</summary>
+    public void Add(AbortedTransaction transaction)
     {
-        AbortedTransaction[] entries = [.. Entries, transaction];
+        var content = Current.With(transaction);
         _unwrittenCount++;
-        _entries = entries;
+        _content = content;
+    }
+
+    /// <summary>
+    /// The markers are in the log already, so a full disk must not refuse their entries. A start after a crash rebuilds the index of a
+    /// segment that was not sealed.
+    /// </summary>
+    public void WriteUnlessFull()
+    {
         try
         {
             WritePendingEntries();
         }
         catch (IOException fault) when (DiskFull.Is(fault))
         {
-            // The next append tries again, and so does sealing.
+            // The next entry tries again, and so does sealing.
         }
     }
 
@@ -83,10 +90,11 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     {
         if (!HasUnwritten)
             return;
-        var from = _entries!.Length - _unwrittenCount;
+        var entries = Entries;
+        var from = entries.Count - _unwrittenCount;
         var bytes = new byte[_unwrittenCount * AbortedTransaction.EntryBytes];
         for (var i = 0; i < _unwrittenCount; i++)
-            _entries[from + i].Write(bytes.AsSpan(i * AbortedTransaction.EntryBytes));
+            entries[from + i].Write(bytes.AsSpan(i * AbortedTransaction.EntryBytes));
         using (var file = disk.Open(Path, DiskOpen.OpenOrCreate))
             file.Write((long)from * AbortedTransaction.EntryBytes, bytes);
         _unwrittenCount = 0;
@@ -96,7 +104,7 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     public void StartEmpty()
     {
         disk.DeleteFile(Path);
-        (_entries, _unwrittenCount) = ([], 0);
+        (_content, _unwrittenCount) = (Content.Empty, 0);
     }
 
     /// <summary>
@@ -105,15 +113,44 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     /// </summary>
     public bool Collect(long fetchOffset, long endOffset, List<AbortedTransaction> found)
     {
-        foreach (var entry in Entries)
+        var entries = Entries.AsSpan();
+        var at = entries.BinarySearch(new MarkerOffset(fetchOffset));
+        foreach (var entry in entries[(at < 0 ? ~at : at)..])
         {
-            if (entry.LastOffset >= fetchOffset && entry.FirstOffset < endOffset)
+            if (entry.FirstOffset < endOffset)
                 found.Add(entry);
             if (entry.LastStableOffset >= endOffset)
                 return true;
         }
 
         return false;
+    }
+
+    /// <summary>Immutable. Its successor may share its array, and uses only the part behind these entries.</summary>
+    private sealed record Content(ArraySegment<AbortedTransaction> Entries, uint Checksum)
+    {
+        public static Content Empty { get; } = new(ArraySegment<AbortedTransaction>.Empty, 0);
+
+        public Content With(AbortedTransaction entry)
+        {
+            var array = Entries.Array!;
+            if (Entries.Count == array.Length)
+                Array.Resize(ref array, Math.Max(4, array.Length * 2));
+            array[Entries.Count] = entry;
+            return new(new(array, 0, Entries.Count + 1), ChecksumWith(Checksum, entry));
+        }
+
+        public static uint ChecksumWith(uint checksum, AbortedTransaction entry)
+        {
+            Span<byte> bytes = stackalloc byte[AbortedTransaction.EntryBytes];
+            entry.Write(bytes);
+            return Crc32C.Append(checksum, bytes);
+        }
+    }
+
+    private readonly struct MarkerOffset(long offset) : IComparable<AbortedTransaction>
+    {
+        public int CompareTo(AbortedTransaction other) => offset.CompareTo(other.LastOffset);
     }
 }
 
