@@ -35,6 +35,7 @@ internal sealed partial class NodeStorage : IDisposable
             NowMs = runtime.NowMs,
             Random = runtime.OwnRandom(),
             JournalBytesMax = settings.JournalBytesMax,
+            RecoveryThreads = settings.RecoveryThreads,
             Failed = directory => _failed.TryPost(directory),
             Full = _space.OnFull,
             Opening = opening,

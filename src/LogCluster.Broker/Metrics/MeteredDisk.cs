@@ -39,7 +39,7 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : IDisk
 
     public bool TryFlushAll(string directory) => metrics.Measure(() => disk.TryFlushAll(directory));
 
-    public void RunInParallel(IReadOnlyList<Action> jobs) => disk.RunInParallel(jobs);
+    public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax) => disk.RunInParallel(jobs, threadsMax);
 
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 

@@ -41,6 +41,8 @@ internal sealed record NodeSettings(
     /// <summary><c>logcluster.journal.bytes.max</c></summary>
     public long JournalBytesMax { get; private init; }
 
+    public int RecoveryThreads { get; private init; }
+
     /// <summary>Relative paths in the configuration are below it.</summary>
     public string BaseDirectory { get; private init; } = "/";
 
@@ -130,6 +132,7 @@ internal sealed record NodeSettings(
         {
             InterBrokerListener = (config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT").ToUpperInvariant(),
             JournalBytesMax = config.Long("logcluster.journal.bytes.max"),
+            RecoveryThreads = config.Int("num.recovery.threads.per.data.dir"),
             BaseDirectory = baseDirectory,
         };
         settings.CheckRoles();

@@ -21,23 +21,29 @@ internal sealed class TopicDeletion(MetadataImage image)
         foreach (var topic in request.Topics)
             Collect(topic);
         var topics = new SortedDictionary<Uuid, TopicImage>();
-        foreach (var id in _ids.Distinct())
-            FindById(id, topics);
-        foreach (var name in _names.Distinct(StringComparer.Ordinal))
-            FindByName(name, topics);
+        foreach (var (id, count) in _ids.CountBy(id => id))
+            FindById(id, count, topics);
+        var ids = _ids.ToHashSet();
+        foreach (var (name, count) in _names.CountBy(name => name, StringComparer.Ordinal))
+            FindByName(name, count, ids, topics);
         foreach (var topic in topics.Values)
             AddResult(topic.Name, topic.Id, null);
-        _response.Responses = [.. _response.Responses.OrderBy(result => PlaceIn(request, result))];
+        _response.Responses = InOrderOf(request);
         return new(_response, [.. topics.Keys.Select(id => new RemoveTopicRecord { TopicId = id })]);
     }
 
-    /// <summary>Results have the order of the request.</summary>
-    private static int PlaceIn(DeleteTopicsRequest request, DeleteTopicsResponse.DeletableTopicResult result) =>
-        request.TopicNames.Count > 0
-            ? request.TopicNames.IndexOf(result.Name!)
-            : request.Topics.FindIndex(topic => topic.Name is null ? topic.TopicId == result.TopicId : topic.Name == result.Name);
-
-    private bool IsRequestedById(TopicImage topic) => _ids.Contains(topic.Id);
+    /// <summary>Each result comes where the request first names its topic, by name or by id.</summary>
+    private List<DeleteTopicsResponse.DeletableTopicResult> InOrderOf(DeleteTopicsRequest request)
+    {
+        var places = new Dictionary<(string? Name, Uuid Id), int>();
+        foreach (var name in request.TopicNames)
+            places.TryAdd((name, Uuid.Zero), places.Count);
+        foreach (var topic in request.Topics)
+            places.TryAdd((topic.Name, topic.Name is null ? topic.TopicId : Uuid.Zero), places.Count);
+        return [.. _response.Responses.OrderBy(result => Math.Min(
+            result.Name is null ? int.MaxValue : places.GetValueOrDefault((result.Name, Uuid.Zero), int.MaxValue),
+            result.Name is not null && result.TopicId.IsZero ? int.MaxValue : places.GetValueOrDefault((null, result.TopicId), int.MaxValue)))];
+    }
 
     private void Collect(DeleteTopicsRequest.DeleteTopicState topic)
     {
@@ -51,9 +57,9 @@ internal sealed class TopicDeletion(MetadataImage image)
             _ids.Add(topic.TopicId);
     }
 
-    private void FindById(Uuid id, SortedDictionary<Uuid, TopicImage> topics)
+    private void FindById(Uuid id, int count, SortedDictionary<Uuid, TopicImage> topics)
     {
-        if (_ids.Count(other => other == id) > 1)
+        if (count > 1)
             Reject(null, id, "Duplicate topic id.");
         else if (image.FindTopic(id) is { } topic)
             topics.Add(id, topic);
@@ -61,9 +67,9 @@ internal sealed class TopicDeletion(MetadataImage image)
             AddResult(null, id, new Fault(ErrorCode.UnknownTopicId, "This server does not host this topic ID."));
     }
 
-    private void FindByName(string name, SortedDictionary<Uuid, TopicImage> topics)
+    private void FindByName(string name, int count, HashSet<Uuid> requestedIds, SortedDictionary<Uuid, TopicImage> topics)
     {
-        if (_names.Count(other => other == name) > 1)
+        if (count > 1)
         {
             Reject(name, Uuid.Zero, "Duplicate topic name.");
         }
@@ -71,7 +77,7 @@ internal sealed class TopicDeletion(MetadataImage image)
         {
             AddResult(name, Uuid.Zero, Fault.UnknownTopic);
         }
-        else if (IsRequestedById(topic))
+        else if (requestedIds.Contains(topic.Id))
         {
             topics.Remove(topic.Id);
             Reject(name, topic.Id, "The provided topic name maps to an ID that was already supplied.");

@@ -22,6 +22,9 @@ public sealed partial class LogDirectory : IDisposable
     /// <summary>Fewer logs are saved within milliseconds, so a flush meanwhile gains nothing.</summary>
     private static int EarlyFlushLogsMin => Knob.Of(100);
 
+    /// <summary>Saving a log both computes and waits, so this many also help on two processors.</summary>
+    private const int ClosingThreadsMin = 4;
+
     private static readonly TopicPartition MetadataPartition = new(MetadataTopic, 0);
 
     private readonly Lock _sync = new();
@@ -217,12 +220,12 @@ public sealed partial class LogDirectory : IDisposable
             }
         }
 
-        for (var i = 0; i < found.Count; i++)
+        var begun = 0;
+        _disk.RunInParallel(found.ConvertAll<Action>(log => () =>
         {
-            _options.Opening?.Invoke(new RecoveryProgress(Path, i, found.Count));
-            TryOpenLog(found[i].Name, found[i].Partition, found[i].Logs);
-        }
-
+            _options.Opening?.Invoke(new RecoveryProgress(Path, Interlocked.Increment(ref begun) - 1, found.Count));
+            TryOpenLog(log.Name, log.Partition, log.Logs);
+        }), _options.RecoveryThreads);
         _isIncomplete |= _checkpoints.RecoveryPoints.Any(durable => EndOffsetOf(durable.Key) < durable.Value);
         LowerCheckpoints();
         ReplayJournal();
@@ -271,14 +274,20 @@ public sealed partial class LogDirectory : IDisposable
         try
         {
             var log = OpenLog(name, partition, _options.ConfigOf(partition.Topic), _options.NowMs);
-            logs.Add(partition, log);
-            _isIncomplete |= log.RecoveryReport.BytesTruncated + log.RecoveryReport.SegmentsDropped > 0;
+            lock (_sync)
+            {
+                logs.Add(partition, log);
+                _isIncomplete |= log.RecoveryReport.BytesTruncated + log.RecoveryReport.SegmentsDropped > 0;
+            }
         }
         catch (Exception fault) when (fault is not IOException io || !DeviceFault.Is(io))
         {
-            if (ReferenceEquals(logs, _logs))
-                _unopened.Add(partition, fault);
-            OnUnopened(partition, fault);
+            lock (_sync)
+            {
+                if (ReferenceEquals(logs, _logs))
+                    _unopened.Add(partition, fault);
+                OnUnopened(partition, fault);
+            }
         }
     }
 
@@ -483,7 +492,7 @@ public sealed partial class LogDirectory : IDisposable
         // Saving many logs takes as long as flushing their records, so both run in parallel. The second flush covers the saved files.
         if (logs.Count(log => log.HasUnflushed) >= EarlyFlushLogsMin)
             jobs.Insert(0, () => _disk.TryFlushAll(Path));
-        _disk.RunInParallel(jobs);
+        _disk.RunInParallel(jobs, Math.Max(ClosingThreadsMin, _options.RecoveryThreads));
         var isFlushed = logs.Exists(log => log.HasUnflushed) && _disk.TryFlushAll(Path);
         foreach (var log in logs)
         {
@@ -530,6 +539,9 @@ public sealed record LogDirectoryOptions
 
     /// <summary>The size at which the journal lets logs be flushed, so that it can delete files.</summary>
     public long JournalBytesMax { get; init; } = 256 << 20;
+
+    /// <summary>How many logs are opened side by side (<c>num.recovery.threads.per.data.dir</c>). The callbacks run on those threads.</summary>
+    public int RecoveryThreads { get; init; } = 1;
 
     /// <summary>Called before each log is opened.</summary>
     public Action<RecoveryProgress>? Opening { get; init; }

@@ -118,7 +118,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
 
     public bool TryFlushAll(string directory) => disk.TryFlushAll(directory);
 
-    public void RunInParallel(IReadOnlyList<Action> jobs) => disk.RunInParallel(jobs);
+    public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax) => disk.RunInParallel(jobs, threadsMax);
 
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 

@@ -46,7 +46,7 @@ public interface IDisk
     bool TryFlushAll(string directory);
 
     /// <summary>Runs independent jobs on this disk, and throws the exception of one that failed. A real disk uses several threads, and waits for all of them.</summary>
-    void RunInParallel(IReadOnlyList<Action> jobs)
+    void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax)
     {
         foreach (var job in jobs)
             job();

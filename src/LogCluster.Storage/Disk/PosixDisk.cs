@@ -9,9 +9,6 @@ namespace LogCluster.Storage.Disk;
 /// <summary>The machine's file system. Stateless and thread-safe.</summary>
 public sealed class PosixDisk : IDisk
 {
-    /// <summary>Jobs on files both compute and wait, so this many also help on two processors.</summary>
-    private const int ThreadsMax = 4;
-
     public static PosixDisk Instance { get; } = new();
 
     public bool DirectoryExists(string path) => Directory.Exists(path);
@@ -87,13 +84,14 @@ public sealed class PosixDisk : IDisk
 
     public bool TryFlushAll(string directory) => PosixCalls.TryFlushFileSystem(directory);
 
-    public void RunInParallel(IReadOnlyList<Action> jobs)
+    public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax)
     {
         var taken = -1;
         Exception? failure = null;
         // The pool adds threads too slowly for jobs that wait.
-        var threads = jobs.Take(ThreadsMax).Select(_ => new Thread(Work)).ToList();
+        var threads = jobs.Take(threadsMax).Skip(1).Select(_ => new Thread(Work)).ToList();
         threads.ForEach(thread => thread.Start());
+        Work();
         threads.ForEach(thread => thread.Join());
         if (failure is not null)
             ExceptionDispatchInfo.Throw(failure);

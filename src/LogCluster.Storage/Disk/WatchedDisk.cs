@@ -52,7 +52,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         return isDone;
     }
 
-    public void RunInParallel(IReadOnlyList<Action> jobs) => disk.RunInParallel(jobs);
+    public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax) => disk.RunInParallel(jobs, threadsMax);
 
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 

@@ -40,7 +40,7 @@ public sealed class StockConfigurationTests
     {
         using var broker = new TestBroker(Stock);
         var ignored = Assert.Single(broker.Log, entry => entry.EventId == EventIds.SettingsWithoutEffect).Message;
-        Assert.All(["num.network.threads", "num.io.threads", "num.recovery.threads.per.data.dir"], key => Assert.Contains(key, ignored, StringComparison.Ordinal));
+        Assert.All(["num.network.threads", "num.io.threads"], key => Assert.Contains(key, ignored, StringComparison.Ordinal));
         broker.Run(async connection => await connection.CreateTopicAsync("t"));
         var meta = MetaProperties.Read(broker.Machine.Disk, "/tmp/kraft-combined-logs")!;
         Assert.False(meta.DirectoryId.IsZero);

@@ -1,4 +1,3 @@
-using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Mistakes;
@@ -20,7 +19,7 @@ internal class DiskDecorator(IDisk disk) : IDisk
 
     public DiskFileInfo Stat(string path) => Inner.Stat(path);
 
-    public IDiskFile Open(string path, DiskOpen mode) => new FileDecorator(this, path, Inner.Open(path, mode));
+    public virtual IDiskFile Open(string path, DiskOpen mode) => new FileDecorator(this, path, Inner.Open(path, mode));
 
     public virtual void Rename(string from, string to) => Inner.Rename(from, to);
 
@@ -47,6 +46,8 @@ internal class DiskDecorator(IDisk disk) : IDisk
 
     protected virtual void Flush(string path, IDiskFile file) => file.Flush();
 
+    protected virtual void Close(IDiskFile file) => file.Dispose();
+
     private sealed class FileDecorator(DiskDecorator disk, string path, IDiskFile file) : IDiskFile
     {
         public long Length => file.Length;
@@ -65,12 +66,6 @@ internal class DiskDecorator(IDisk disk) : IDisk
 
         public void Flush() => disk.Flush(path, file);
 
-        public void Dispose() => file.Dispose();
+        public void Dispose() => disk.Close(file);
     }
-}
-
-/// <summary>A mistake between the node and its disk.</summary>
-internal sealed class DiskMistake(Func<IDisk, DiskDecorator> wrap) : Mistake
-{
-    public override IDisk Wrap(SimulatedDisk disk) => wrap(disk);
 }
