@@ -63,8 +63,12 @@ internal sealed class LogClusterBroker(string executable, int port, string name 
 
     public override int ProcessId => _process!.Id;
 
+    /// <summary>More settings, each as <c>key=value</c>.</summary>
+    public string[] Settings { get; init; } = [];
+
     public override void Start() => _process = NodeProcess.Start(
-        executable, "--set", $"listeners=PLAINTEXT://127.0.0.1:{Port}", "--set", $"log.dirs={DataDirectory}");
+        executable,
+        [.. Settings.Concat([$"listeners=PLAINTEXT://127.0.0.1:{Port}", $"log.dirs={DataDirectory}"]).SelectMany(setting => new[] { "--set", setting })]);
 
     public override void Launch() => Start();
 

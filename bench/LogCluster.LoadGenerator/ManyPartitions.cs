@@ -73,14 +73,19 @@ internal static class ManyPartitions
         Check(response.Body.Topics[0].ErrorCode);
     }
 
-    private static async Task ProduceAsync(BrokerClient client, string topic, int partitions)
+    /// <summary>A request with one record for each partition of the topic.</summary>
+    public static ProduceRequest RecordForEach(string topic, int partitions)
     {
         using var batch = new RecordBatchBuilder();
         batch.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), NullableBytes.Null, "one of many"u8);
-        var bytes = batch.Build();
+        var bytes = batch.Build().ToArray();
         var data = Enumerable.Range(0, partitions).Select(index => new ProduceRequest.PartitionProduceData { Index = index, Records = new RecordData(bytes) });
-        var request = new ProduceRequest { Acks = -1, TimeoutMs = 60_000, TopicData = [new() { Name = topic, PartitionData = [.. data] }] };
-        using var response = await client.SendAsync(request, ProduceVersion, Timeout);
+        return new ProduceRequest { Acks = -1, TimeoutMs = 60_000, TopicData = [new() { Name = topic, PartitionData = [.. data] }] };
+    }
+
+    private static async Task ProduceAsync(BrokerClient client, string topic, int partitions)
+    {
+        using var response = await client.SendAsync(RecordForEach(topic, partitions), ProduceVersion, Timeout);
         foreach (var partition in response.Body.Responses[0].PartitionResponses)
             Check(partition.ErrorCode);
     }

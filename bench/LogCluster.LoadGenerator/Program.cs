@@ -4,6 +4,7 @@ using LogCluster.LoadGenerator.Compaction;
 using LogCluster.LoadGenerator.Controllers;
 using LogCluster.LoadGenerator.Flushes;
 using LogCluster.LoadGenerator.Groups;
+using LogCluster.LoadGenerator.Scale;
 using LogCluster.LoadGenerator.Transactions;
 using LogCluster.LoadGenerator.Workloads;
 
@@ -16,6 +17,7 @@ using LogCluster.LoadGenerator.Workloads;
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] compaction [KEYS]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] crash [GIGABYTES]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] flushes [ROUNDS]
+//        LogCluster.LoadGenerator SERVER scale [NAME,...]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER,...] workloads [NAME,... | all] [--rounds N] [--seconds S] [--rate R | --percent P] [--nodes 1|3]
 if (Array.IndexOf(args, "groups") is var groups and > 0)
     return await GroupSuite.RunAsync(args[0], args[(groups + 1)..]);
@@ -31,6 +33,8 @@ if (Array.IndexOf(args, "compaction") is var compaction and > 0)
     return await CompactionSuite.RunAsync(SuiteOptions.Parse(args[..compaction]), args[(compaction + 1)..]);
 if (Array.IndexOf(args, "crash") is var crash and > 0)
     return await CrashSuite.RunAsync(SuiteOptions.Parse(args[..crash]), args[(crash + 1)..]);
+if (Array.IndexOf(args, "scale") is var scale and > 0)
+    return await ScaleSuite.RunAsync(args[0], args[(scale + 1)..]);
 if (Array.IndexOf(args, "flushes") is var flushes and > 0)
     return await FlushSuite.RunAsync(SuiteOptions.Parse(args[..flushes]), args[(flushes + 1)..]);
 if (Array.IndexOf(args, "workloads") is var workloads and > 0)
