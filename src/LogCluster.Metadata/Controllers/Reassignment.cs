@@ -84,11 +84,13 @@ internal sealed class Reassignment(ControllerState state)
     {
         var removing = original.Except(target).ToList();
         var inSync = partition.InSyncReplicas.Where(replica => original.Contains(replica) || target.Contains(replica)).ToList();
-        // Replicas that only an earlier reassignment added leave at once, unless no other replica is in sync.
+        // Replicas that only an earlier reassignment added leave at once, unless no other replica is in sync. Then they may
+        // be the only ones with all records, also when they are down and so outside the ISR.
         if (inSync.Count == 0)
         {
             inSync = [.. partition.InSyncReplicas];
-            removing.AddRange(inSync);
+            var mayBeComplete = inSync.Union(partition.EligibleLeaderReplicas).Union(partition.LastKnownEligibleLeaderReplicas);
+            removing.AddRange((partition.IsInDoubt ? partition.Replicas : mayBeComplete).Except(original).Except(target));
         }
 
         Add(topic, index, new PartitionChangeBuilder(_view, topic, index, partition)

@@ -36,6 +36,21 @@ public sealed record PartitionImage
     /// <summary>True while a reassignment is in progress (KIP-455).</summary>
     public bool IsMoving => !AddingReplicas.IsEmpty || !RemovingReplicas.IsEmpty;
 
+    /// <summary>
+    /// True after metadata was lost, while nothing says which replicas have all records. The replica with the most complete log then leads.
+    /// </summary>
+    public bool IsInDoubt => Leader == NodeId.None && LeaderRecoveryState == LeaderRecovery.Recovering
+        && InSyncReplicas.IsEmpty && EligibleLeaderReplicas.IsEmpty && LastKnownEligibleLeaderReplicas.IsEmpty;
+
+    internal PartitionImage InDoubt() => this with
+    {
+        Leader = NodeId.None,
+        LeaderRecoveryState = LeaderRecovery.Recovering,
+        InSyncReplicas = [],
+        EligibleLeaderReplicas = [],
+        LastKnownEligibleLeaderReplicas = [],
+    };
+
     /// <summary>The first replica, which leads whenever it is in sync (KIP-183).</summary>
     public NodeId PreferredLeader => Replicas.IsEmpty ? NodeId.None : Replicas[0];
 

@@ -52,6 +52,25 @@ public sealed class ReassignmentTests
         Assert.Equal("[1,2] +[] -[]", Replicas());
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_second_reassignment_keeps_the_only_complete_replica_of_a_partition_without_a_leader(bool isEligible)
+    {
+        Move(3, 4);
+        _fixture.Apply(new PartitionChangeRecord
+        {
+            TopicId = _fixture.IdOf("t"),
+            PartitionId = 0,
+            Isr = [],
+            Leader = -1,
+            EligibleLeaderReplicas = isEligible ? [3] : [],
+            LastKnownElr = [3],
+        });
+        Assert.Equal(ErrorCode.None, Move(1, 2));
+        Assert.Equal("[1,2,3] +[] -[3]", Replicas());
+    }
+
     [Fact]
     public void Removing_replicas_applies_at_once_and_moves_a_removed_leader()
     {
