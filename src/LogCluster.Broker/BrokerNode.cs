@@ -5,6 +5,7 @@ using LogCluster.Broker.Groups;
 using LogCluster.Broker.Handlers;
 using LogCluster.Broker.Logging;
 using LogCluster.Broker.Metrics;
+using LogCluster.Broker.Partitions;
 using LogCluster.Broker.Requests;
 using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Settings;
@@ -26,6 +27,7 @@ public sealed class BrokerNode(
     NodeConfig config, IDisk disk, INetwork network, TimeProvider time, Random random, ILoggerFactory logging, IMeterFactory? meters = null) : IAsyncDisposable
 {
     private readonly TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _stuck = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly BrokerMetrics? _metrics = meters is null ? null : new BrokerMetrics(meters, time, config.Int("logcluster.metrics.topics.max"));
     private readonly NodeLogging _logging = new(logging, LogLevels.From(config), time);
 
@@ -40,6 +42,7 @@ public sealed class BrokerNode(
 
     private volatile RecoveryProgress? _recovery;
     private volatile StopCheck? _stopCheck;
+    private volatile DirectoryStalls? _stalls;
     private volatile bool _isStarted;
     private volatile bool _isStopping;
 
@@ -70,6 +73,11 @@ public sealed class BrokerNode(
     /// <summary>Fails when the node cannot go on; never completes otherwise.</summary>
     public Task Failed => _failed.Task;
 
+    /// <summary>
+    /// Fails with an <see cref="IOException"/> when a stop waits for a disk that does not answer; never completes otherwise.
+    /// </summary>
+    public Task StopStuck => _stuck.Task;
+
     /// <summary>Null until the node has started, and on a node that is no broker.</summary>
     public GroupReports? Groups => _isStarted ? _service?.Groups : null;
 
@@ -87,6 +95,7 @@ public sealed class BrokerNode(
             return
             [
                 .. _service is { IsFenced: true } ? ["The controller has fenced this broker."] : Array.Empty<string>(),
+                .. _stalls?.Reasons ?? [],
                 // The broker gave up its leaderships. A rolling update that went on now could leave too few replicas in sync.
                 .. _storage.Full.Select(directory => $"The disk of {directory} is full: its partitions take no more records."),
                 // Other brokers lead the partitions of a directory that failed, and this node serves the rest.
@@ -159,8 +168,9 @@ public sealed class BrokerNode(
         // Kafka requires that somebody formats a controller that does not join the voters by itself. An id in the configuration replaces that.
         var discovers = storage.IsBlank && settings.DiscoversItsCluster && (settings.MayCreateCluster || !settings.IsController || clusterId is not null);
         _discovery = discovers ? new ClusterDiscovery(runtime, settings) : null;
-        var discovered = _discovery is null ? null : await _discovery.RunAsync(runtime.Budgets.ControllerLimits(config)).WaitAsync(stop);
+        var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
+        new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.Int(CopiedNode.RestoreKey))).RefuseOrRestore();
         var replicas = _replicas = new NodeReplicas(runtime, storage, config, Probe, _metrics);
         _ = runtime.Loops.RunAsync("failed log directories", () => storage.HandleFailuresAsync(replicas.Partitions, () => _service?.NotifyController(), Fail));
 
@@ -175,15 +185,31 @@ public sealed class BrokerNode(
         var environment = CreateEnvironment(runtime, settings, storage, replicas, quorum, metadata);
         _controllerServer = StartControllerServer(settings, runtime, environment, quorum);
         quorum.Start(Fail);
+        var stalls = _stalls = new DirectoryStalls(
+            storage.Directories, config.Milliseconds("log.dir.failure.timeout.ms"), time, _logging.Of(LogArea.Storage));
+        _ = runtime.Loops.RunAsync("stalled disks", () => stalls.RunAsync(OnDisksWatched));
         _stopCheck = new StopCheck(Self, metadata, replicas.Live, quorum, time, Log);
 
         if (settings.IsBroker)
         {
             _service = new BrokerService(runtime, identity, environment, replicas, quorum);
-            await _service.StartAsync(settings.Listeners, Limits, stop);
+            await _service.StartAsync(settings, Limits, stop);
         }
 
         _isStarted = true;
+    }
+
+    /// <summary>
+    /// The whole node gives way: its fetchers, its maintenance and its metadata all come to wait for the one stalled disk.
+    /// </summary>
+    private void OnDisksWatched(bool isStalled)
+    {
+        _service?.GiveWay(isStalled);
+        if (!isStalled)
+            return;
+        if (_isStopping)
+            _stuck.TrySetException(new IOException(string.Join(' ', _stalls!.Reasons)));
+        _quorum!.ResignInBackground();
     }
 
     private NodeRuntime CreateRuntime()
@@ -227,6 +253,7 @@ public sealed class BrokerNode(
             Quotas = replicas.Replication.Quotas,
             Moves = replicas.Replication.Moves,
             InterBrokerBudget = runtime.Budgets.InterBroker,
+            WaitingFetchesBudget = runtime.Budgets.WaitingFetches,
             Groups = replicas.Groups,
             Transactions = replicas.Transactions,
             Markers = replicas.Markers,
@@ -238,6 +265,13 @@ public sealed class BrokerNode(
         };
     }
 
+    private ConnectionLimits ControllerLimits(NodeSettings settings, NodeRuntime runtime) => runtime.Budgets.ControllerLimits(config) with
+    {
+        ConnectionsMax = settings.IsBroker ? Limits.ConnectionsShare : Limits.ConnectionsMax(int.MaxValue),
+        ConnectionsMaxOrigin = "the controller's share of the open files",
+        ReservedMax = Limits.ConnectionsShare,
+    };
+
     /// <summary>Null on a node without a controller, or without a listener for others to reach it.</summary>
     private ConnectionServer? StartControllerServer(NodeSettings settings, NodeRuntime runtime, BrokerEnvironment environment, MetadataQuorum quorum)
     {
@@ -245,7 +279,7 @@ public sealed class BrokerNode(
             return null;
         var asController = environment with { AnswersAsController = true, ControllerClient = quorum.LocalClient() };
         var table = new ApiTable(HandlerSet.ForController(asController, quorum.Endpoint, controller), _metrics?.Requests);
-        var server = (runtime with { Network = runtime.Network.ForControllers() }).Serve(table, runtime.Budgets.ControllerLimits(config));
+        var server = (runtime with { Network = runtime.Network.ForControllers() }).Serve(table, ControllerLimits(settings, runtime));
         foreach (var listener in settings.ControllerListeners)
             server.Listen(listener.Name, listener.Address);
         return server;
@@ -317,7 +351,15 @@ public sealed class BrokerNode(
             await _quorum.StopAsync();
         if (_controllerServer is not null)
             await _controllerServer.StopAsync();
-        _storage?.Close(brokerEpoch);
+        try
+        {
+            _storage?.Close(brokerEpoch);
+        }
+        finally
+        {
+            _stalls?.Stop();
+        }
+
         if (isFirst)
             Log.LogNodeStopped(Self, new Duration(time.GetElapsedTime(startedAt)));
     }
@@ -333,6 +375,7 @@ public sealed class BrokerNode(
             await disconnected;
         if (_replicas is not null)
             await _replicas.Replication.StopAsync();
+        _stalls?.Stop();
         _quorum?.Dispose();
         _storage?.Dispose();
     }

@@ -56,11 +56,16 @@ internal sealed class BrokerService : IDisposable
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses { get; private set; } = [];
 
     /// <summary>Completes when the controller has unfenced this broker. Throws as <see cref="BrokerLifecycle.RegisterAsync"/> does.</summary>
-    public async Task StartAsync(IReadOnlyList<ListenerSpec> listeners, ProcessLimits limits, CancellationToken stop)
+    public async Task StartAsync(NodeSettings settings, ProcessLimits limits, CancellationToken stop)
     {
         var config = _environment.Config;
         await _lifecycle.RegisterAsync(config.Milliseconds("initial.broker.registration.timeout.ms"), stop);
         _replicas.SetStraysAside();
+        _server.Limits = _server.Limits with
+        {
+            ReservedMax = limits.ConnectionsShare,
+            NodesListener = settings.Listeners.Count > 1 ? settings.InterBrokerListener : null,
+        };
         _replicas.Live.Changed += current => SetConnectionsMax(current, limits);
         SetConnectionsMax(_replicas.Live.Current, limits);
         // A heartbeat says which log directories are cordoned.
@@ -72,12 +77,27 @@ internal sealed class BrokerService : IDisposable
         // Before the listeners open: the first fetch of a follower may change an ISR.
         var timeout = config.Milliseconds("controller.socket.timeout.ms");
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));
-        Addresses = [.. listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
+        Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
     }
 
     /// <summary>Has the controller hear at once what the next heartbeat says. From any thread.</summary>
     public void NotifyController() => _lifecycle.SendSoon();
+
+    /// <summary>
+    /// While a disk is stalled, the controller fences this broker, unless no other one could take over. Clients are turned away, because
+    /// the metadata here may still name this broker as their leader. Waits for no disk.
+    /// </summary>
+    public void GiveWay(bool isStalled)
+    {
+        var givesWay = isStalled
+            && (_lifecycle.WantsFence
+                || _environment.Metadata.Current.Brokers.Values.Any(other => other.Id != _environment.Self && other.IsActive));
+        if (givesWay == _lifecycle.WantsFence)
+            return;
+        _lifecycle.WantsFence = givesWay;
+        _server.Suspend(givesWay ? "a disk of this node does not answer" : null);
+    }
 
     /// <summary>Hands over what this broker leads, while it still answers its clients. The last broker keeps its partitions.</summary>
     public async Task LeaveAsync()
@@ -110,6 +130,23 @@ internal sealed class BrokerService : IDisposable
         _lagConnections.Dispose();
     }
 
-    private void SetConnectionsMax(NodeConfig current, ProcessLimits limits) =>
-        _server.SetConnectionsMax(limits.ConnectionsMax(current.Int("max.connections")), current.Int("max.connections.per.ip"));
+    private void SetConnectionsMax(NodeConfig current, ProcessLimits limits)
+    {
+        var byAddress = new Dictionary<string, int>(StringComparer.Ordinal);
+        foreach (var (host, count) in ConnectionOverrides.TryParse(current.Text(ConnectionOverrides.Key) ?? "") ?? [])
+        {
+            foreach (var address in _runtime.Network.AddressesOf(host))
+                byAddress[address] = count;
+        }
+
+        var configured = current.Int("max.connections");
+        _server.Limits = _server.Limits with
+        {
+            ConnectionsMax = limits.ConnectionsMax(configured),
+            ConnectionsMaxOrigin =
+                limits.ConnectionsMax(configured) < configured ? "the clients' share of the open files" : "max.connections",
+            ConnectionsPerAddressMax = current.Int("max.connections.per.ip"),
+            ConnectionsMaxByAddress = byAddress,
+        };
+    }
 }

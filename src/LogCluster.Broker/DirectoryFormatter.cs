@@ -30,13 +30,26 @@ public static class DirectoryFormatter
         var locks = new List<IDisposable>();
         try
         {
+            var skipped = new List<string>();
             foreach (var directory in settings.LogDirectories)
             {
-                disk.CreateDirectoryDurably(directory);
-                locks.Add(disk.TryLock(Path.Combine(directory, LogDirectory.LockFile)) ?? throw new IOException($"{directory} is locked: another process uses it."));
+                try
+                {
+                    disk.CreateDirectoryDurably(directory);
+                    locks.Add(disk.TryLock(Path.Combine(directory, LogDirectory.LockFile))
+                        ?? throw new IOException($"{directory} is locked: another process uses it.", LogDirectory.LockedCode));
+                    MetaProperties.Read(disk, directory);
+                }
+                catch (Exception e)
+                    when (request.IgnoresFormatted && directory != settings.DataDirectory && LogDirectorySet.CostsOnlyItsDirectory(e))
+                {
+                    // Scripts run this before every start, and the node starts without such a directory.
+                    settings = settings with { LogDirectories = [.. settings.LogDirectories.Where(other => other != directory)] };
+                    skipped.Add($"Skipped {directory}: {e.Message}");
+                }
             }
 
-            return string.Join('\n', Format(settings, disk, random, request));
+            return string.Join('\n', Format(settings, disk, random, request).Concat(skipped));
         }
         finally
         {

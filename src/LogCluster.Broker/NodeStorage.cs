@@ -64,8 +64,8 @@ internal sealed partial class NodeStorage : IDisposable
     public static NodeStorage Open(NodeRuntime runtime, NodeSettings settings, Action<RecoveryProgress> opening)
     {
         var storage = new NodeStorage(runtime, settings, opening);
-        foreach (var path in storage.Directories.Unopened)
-            storage.LogDirectoryUnopened(path);
+        foreach (var (path, reason) in storage.Directories.Unopened)
+            storage.LogDirectoryUnopened(path, reason);
         return storage;
     }
 
@@ -77,11 +77,15 @@ internal sealed partial class NodeStorage : IDisposable
     /// <param name="discovered">The cluster that a blank node found; null for other nodes.</param>
     public void Format(NodeSettings settings, string? configuredId, DiscoveredCluster? discovered)
     {
-        if (Directories.All.FirstOrDefault(directory => directory.Meta is null && directory.HasLogs) is { } lost)
+        foreach (var lost in Directories.All.Where(directory => directory.Meta is null && directory.HasLogs))
         {
-            throw new InvalidDataException(
+            var reason =
                 $"{lost.Path} has data in it, but its {MetaProperties.FileName} is missing, so nothing says to which node and cluster it belongs. " +
-                "Restore that file, or run \"logcluster format\" with the --cluster-id that it had, which \"logctl cluster describe\" shows on another node, to give the data to this node.");
+                "Restore that file, or run \"logcluster format\" with the --cluster-id that it had, which \"logctl cluster describe\" " +
+                "shows on another node, to give the data to this node.";
+            if (Directories.Metadata.Meta is null)
+                throw new InvalidDataException(reason);
+            Exclude(lost, reason);
         }
 
         var clusterId = Directories.All.Select(directory => directory.Meta?.ClusterId).FirstOrDefault(id => id is not null) ?? discovered?.ClusterId;
@@ -108,8 +112,21 @@ internal sealed partial class NodeStorage : IDisposable
             var id = Uuid.Random(_runtime.Random);
             if (directory.Meta is null && directory == Directories.Metadata && (settings.IsItsOwnBootstrapServer || discovered is { IsNew: true }))
                 DirectoryFormatter.WriteOnlyVoter(_runtime.Disk, settings, id);
-            directory.Format(new MetaProperties(clusterId, settings.Self, id));
+            try
+            {
+                directory.Format(new MetaProperties(clusterId, settings.Self, id));
+            }
+            catch (IOException e) when (directory != Directories.Metadata)
+            {
+                Exclude(directory, e.Message);
+            }
         }
+    }
+
+    private void Exclude(LogDirectory directory, string reason)
+    {
+        Directories.Exclude(directory, reason);
+        LogDirectoryUnopened(directory.Path, reason);
     }
 
     /// <summary>Applies <c>cordoned.log.dirs</c>: these directories get no new partitions.</summary>
@@ -205,8 +222,8 @@ internal sealed partial class NodeStorage : IDisposable
     [LoggerMessage(EventId = EventIds.DirectoryFormatted, Level = LogLevel.Information, Message = "Formatted {Directory} for cluster {ClusterId}")]
     private partial void LogDirectoryFormatted(string directory, string clusterId);
 
-    [LoggerMessage(EventId = EventIds.DirectoryUnopened, Level = LogLevel.Error, Message = "The log directory {Directory} could not be opened and is offline")]
-    private partial void LogDirectoryUnopened(string directory);
+    [LoggerMessage(EventId = EventIds.DirectoryUnopened, Level = LogLevel.Error, Message = "The log directory {Directory} could not be opened and is offline: {Reason}")]
+    private partial void LogDirectoryUnopened(string directory, string reason);
 
     [LoggerMessage(EventId = EventIds.DirectoryFailed, Level = LogLevel.Error, Message = "The log directory {Directory} failed and is offline until the node is started again: {Reason}")]
     private partial void LogDirectoryFailed(string directory, string reason);

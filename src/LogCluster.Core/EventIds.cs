@@ -47,6 +47,7 @@ public static class EventIds
     public const int SnapshotSetAside = 2030;
     public const int SnapshotFailed = 2031;
     public const int MetadataRecordsLost = 2032;
+    public const int CopyRestored = 2040;
 
     // 3000: storage
     public const int DirectoryFormatted = 3001;
@@ -54,6 +55,8 @@ public static class EventIds
     public const int DirectoryFailed = 3003;
     public const int DirectoryFull = 3004;
     public const int DirectoryHasSpace = 3005;
+    public const int DirectoryStalled = 3006;
+    public const int DirectoryAnswers = 3007;
     public const int ReplicasRecovered = 3010;
     public const int RecoveryTruncated = 3011;
     public const int ReplicaDamaged = 3012;
@@ -85,6 +88,7 @@ public static class EventIds
     public const int LeaderUnreachable = 4020;
     public const int LeaderReachable = 4021;
     public const int CopyLacksSpace = 4022;
+    public const int TruncatedRecordsSaved = 4030;
 
     // 5000: groups
     public const int GroupsLoaded = 5001;

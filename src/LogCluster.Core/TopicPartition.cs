@@ -42,6 +42,11 @@ public readonly record struct NodeId(int Value) : IComparable<NodeId>
 /// <summary>The number of leader changes of a partition; -1 if unknown.</summary>
 public readonly record struct LeaderEpoch(int Value) : IComparable<LeaderEpoch>
 {
+    /// <summary>
+    /// Added to each epoch when metadata is lost: more changes than a partition has while a controller is down for weeks.
+    /// </summary>
+    public const int RecoveryLeap = 1_000_000;
+
     public static readonly LeaderEpoch None = new(-1);
 
     public int CompareTo(LeaderEpoch other) => Value.CompareTo(other.Value);

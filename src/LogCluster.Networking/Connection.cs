@@ -61,17 +61,31 @@ public sealed partial class Connection : IDisposable
     /// <summary>The number of requests without a sent response.</summary>
     public long InFlight => Volatile.Read(ref _started) - _completed.Current;
 
-    /// <summary>The time since the last frame in either direction; zero while requests run. A stuck send counts as idle.</summary>
-    public TimeSpan Idle => InFlight > 0 && !_isSending ? TimeSpan.Zero : _time.GetElapsedTime(Volatile.Read(ref _lastActivity));
+    /// <summary>
+    /// The time since the last frame in either direction; zero while the peer waits for a response. A stuck send counts as idle.
+    /// </summary>
+    public TimeSpan Idle =>
+        InFlight > 0 && !_isSending && !IsAbandoned ? TimeSpan.Zero : _time.GetElapsedTime(Volatile.Read(ref _lastActivity));
+
+    /// <summary>
+    /// True when either side has closed the connection. A request should not begin another long wait then. From any thread.
+    /// </summary>
+    public bool IsAbandoned => _closed.Task.IsCompleted || _closing.IsCancellationRequested || _channel.HasPeerClosed;
+
+    /// <summary>Cancelled when this side closes the connection.</summary>
+    internal CancellationToken Closing => _closing.Token;
+
+    /// <summary>Set before the start for a connection on trial: judges its first frame. False ends the connection.</summary>
+    internal Func<PooledBuffer, bool>? IsAdmitted { get; set; }
 
     /// <summary>Updates the progress of the current frame. Called at intervals, by one thread at a time.</summary>
     internal FrameWatch Watch()
     {
         var incoming = _channel.Incoming;
         if (_isSending)
-            _watch.OnFrame(_completed.Current, isReceiving: false, _channel.SentBytes);
+            _watch.OnFrame(_completed.Current, isReceiving: false, _channel.SentBytes, HeldBytes);
         else if (incoming.HeldBytes > 0)
-            _watch.OnFrame(_started, isReceiving: true, incoming.ReceivedBytes);
+            _watch.OnFrame(_started, isReceiving: true, incoming.ReceivedBytes, incoming.HeldBytes);
         else
             _watch.OnIdle();
         return _watch;
@@ -122,6 +136,12 @@ public sealed partial class Connection : IDisposable
         while (await _channel.ReceiveAsync() is { } frame)
         {
             Volatile.Write(ref _lastActivity, _time.GetTimestamp());
+            if (_started == 0 && IsAdmitted?.Invoke(frame) == false)
+            {
+                frame.Dispose();
+                return;
+            }
+
             if (_responseBudget.AwaitedBytes > 0)
                 await WaitForMemoryAsync(frame);
             await _processor.ReadyAsync();

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using LogCluster.Core.Buffers;
 
 namespace LogCluster.Networking;
@@ -17,6 +18,20 @@ public sealed record ConnectionLimits
     /// <summary><c>max.connections</c>.</summary>
     public int ConnectionsMax { get; init; } = int.MaxValue;
 
+    /// <summary>What sets <see cref="ConnectionsMax"/>, for the log.</summary>
+    public string ConnectionsMaxOrigin { get; init; } = "max.connections";
+
+    /// <summary>Connections of other nodes beyond the limits for all and for one address, so that clients cannot lock them out.</summary>
+    public int ReservedMax { get; init; }
+
+    /// <summary>
+    /// The listener between brokers, if clients have another one. It may use half of the reserved places without a trial.
+    /// </summary>
+    public string? NodesListener { get; init; }
+
+    /// <summary><c>max.connections.per.ip.overrides</c>, by numeric address.</summary>
+    public IReadOnlyDictionary<string, int> ConnectionsMaxByAddress { get; init; } = ImmutableDictionary<string, int>.Empty;
+
     /// <summary><c>max.connections.per.ip</c>.</summary>
     public int ConnectionsPerAddressMax { get; init; } = int.MaxValue;
 
@@ -24,8 +39,8 @@ public sealed record ConnectionLimits
     public TimeSpan RequestStallMax { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// While memory is exhausted, connections whose frame was stuck for longer than this are closed, starting with the longest. Slow clients stay
-    /// connected.
+    /// While memory is exhausted, connections whose frame was stuck for longer than this are closed, starting with the longest. A frame
+    /// is stuck while it moves less than an eighth of the memory that its connection holds.
     /// </summary>
     public TimeSpan StallMaxWhenShort { get; init; } = TimeSpan.FromSeconds(2);
 

@@ -13,14 +13,18 @@ public sealed partial class ConnectionServer(
     /// <summary>How often the server looks for idle and stuck connections.</summary>
     private static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(1);
 
+    /// <summary>How long a connection on trial may be silent. A node sends its first request as soon as it has connected.</summary>
+    private static readonly TimeSpan TrialMax = TimeSpan.FromSeconds(2);
+
     private readonly Lock _lock = new();
     private readonly List<IFrameListener> _listeners = [];
     private readonly List<Task> _acceptLoops = [];
     private readonly Dictionary<Connection, Task> _connections = [];
-    private readonly Dictionary<string, int> _connectionsByHost = [];
+    private readonly ConnectionPlaces _places = new();
     private volatile ConnectionLimits _limits = limits;
     private ITimer? _sweep;
     private bool _stopping;
+    private string? _suspension;
 
     public int ConnectionCount
     {
@@ -31,9 +35,25 @@ public sealed partial class ConnectionServer(
         }
     }
 
-    /// <summary>Changes the limits for all connections and for those of one host. Open connections remain open.</summary>
-    public void SetConnectionsMax(int connectionsMax, int connectionsPerAddressMax) =>
-        _limits = _limits with { ConnectionsMax = connectionsMax, ConnectionsPerAddressMax = connectionsPerAddressMax };
+    /// <summary>
+    /// A change applies to new connections; open ones remain open. One thread at a time changes it, and keeps the budgets.
+    /// </summary>
+    public ConnectionLimits Limits
+    {
+        get => _limits;
+        set => _limits = value;
+    }
+
+    /// <summary>Closes all connections and refuses new ones for this reason, until a call with null.</summary>
+    public void Suspend(string? reason)
+    {
+        lock (_lock)
+        {
+            _suspension = reason;
+            foreach (var connection in reason is null ? [] : _connections.Keys.ToList())
+                connection.Dispose();
+        }
+    }
 
     /// <summary>Starts to listen; returns the actual address.</summary>
     public PeerAddress Listen(string name, PeerAddress address)
@@ -67,18 +87,40 @@ public sealed partial class ConnectionServer(
     {
         lock (_lock)
         {
-            var host = connection.Remote.Host;
-            var ofHost = _connectionsByHost.GetValueOrDefault(host);
-            if (_stopping)
-                return "the node is stopping";
-            if (_connections.Count >= _limits.ConnectionsMax)
-                return $"max.connections is {_limits.ConnectionsMax}";
-            if (ofHost >= _limits.ConnectionsPerAddressMax)
-                return $"max.connections.per.ip is {_limits.ConnectionsPerAddressMax}";
-            _connectionsByHost[host] = ofHost + 1;
+            if (_stopping || _suspension is not null)
+                return _suspension ?? "the node is stopping";
+            if (_places.TryAdd(connection, _limits) is { } limit && !TryAddOnTrial(connection, limit))
+                return limit;
             _connections[connection] = network.RunOnLoopAsync(() => ServeAsync(connection));
             return null;
         }
+    }
+
+    private bool TryAddOnTrial(Connection connection, string limit)
+    {
+        connection.IsAdmitted = frame => EndTrial(connection, limit, processor.IsFromNode(frame));
+        if (_places.TryAddOnTrial(connection, limit, _limits))
+            return true;
+        // Silent connections must not keep the reserved places, either.
+        if (_places.OnTrial is not [var oldest, ..])
+            return false;
+        EndTrial(oldest.Connection, oldest.Limit, isNode: false);
+        return _places.TryAddOnTrial(connection, limit, _limits);
+    }
+
+    private bool EndTrial(Connection connection, string limit, bool isNode)
+    {
+        lock (_lock)
+        {
+            _places.EndTrial(connection);
+            if (isNode)
+                return true;
+            _places.Remove(connection);
+        }
+
+        LogConnectionRefused(connection.Remote, limit);
+        connection.Dispose();
+        return false;
     }
 
     private async Task ServeAsync(Connection connection)
@@ -87,9 +129,7 @@ public sealed partial class ConnectionServer(
         lock (_lock)
         {
             _connections.Remove(connection);
-            var host = connection.Remote.Host;
-            if (--_connectionsByHost[host] == 0)
-                _connectionsByHost.Remove(host);
+            _places.Remove(connection);
         }
     }
 
@@ -100,15 +140,20 @@ public sealed partial class ConnectionServer(
         var stuck = new List<(Connection Connection, TimeSpan Stalled)>();
         lock (_lock)
         {
+            foreach (var (connection, limit) in _places.OnTrial.Where(trial => trial.Connection.Idle > TrialMax).ToList())
+                EndTrial(connection, limit, isNode: false);
             foreach (var connection in _connections.Keys)
             {
                 var watch = connection.Watch();
-                if (connection.Idle > current.IdleMax)
+                // Its socket is closed, so it needs no place while its last requests wait.
+                if (connection.Closing.IsCancellationRequested)
+                    _places.Remove(connection);
+                else if (connection.Idle > current.IdleMax)
                     connection.Dispose();
                 else if (watch.IsReceiving && watch.Stalled > current.RequestStallMax)
                     Close(connection, "its request stopped arriving");
-                else if (awaitedBytes > 0 && watch.Stalled > current.StallMaxWhenShort && connection.HeldBytes > 0)
-                    stuck.Add((connection, watch.Stalled));
+                else if (awaitedBytes > 0 && watch.Slow > current.StallMaxWhenShort && connection.HeldBytes > 0)
+                    stuck.Add((connection, watch.Slow));
             }
         }
 
@@ -163,24 +208,35 @@ internal sealed class FrameWatch(TimeProvider time)
     /// <summary>Fewer bytes do not count as progress: a client that sends single bytes holds as much memory as a stuck one.</summary>
     private const long MovedBytesMin = 4_096;
 
+    /// <summary>
+    /// The part of its memory that a frame has to move to count as fast. So the more a client holds, the faster it must be.
+    /// </summary>
+    private const int HeldPerMoved = 8;
+
     private long _frame = NoFrame;
-    private long _movedBytes;
-    private long _movedAt;
+    private (long Bytes, long At) _moved;
+    private (long Bytes, long At) _movedFast;
 
     /// <summary>Whether the frame is an incomplete request.</summary>
     public bool IsReceiving { get; private set; }
 
     /// <summary>The time since the last progress; zero between frames.</summary>
-    public TimeSpan Stalled => _frame == NoFrame ? TimeSpan.Zero : time.GetElapsedTime(_movedAt);
+    public TimeSpan Stalled => _frame == NoFrame ? TimeSpan.Zero : time.GetElapsedTime(_moved.At);
+
+    /// <summary>The time since the last progress that was in proportion to the memory held; zero between frames.</summary>
+    public TimeSpan Slow => _frame == NoFrame ? TimeSpan.Zero : time.GetElapsedTime(_movedFast.At);
 
     /// <param name="number">The number of the request, to recognise the next frame.</param>
     /// <param name="movedBytes">The transferred bytes of this frame, or of all frames.</param>
-    public void OnFrame(long number, bool isReceiving, long movedBytes)
+    public void OnFrame(long number, bool isReceiving, long movedBytes, long heldBytes)
     {
         var frame = (number * 2) + (isReceiving ? 0 : 1);
-        if (frame == _frame && movedBytes - _movedBytes is >= 0 and < MovedBytesMin)
-            return;
-        (_frame, IsReceiving, _movedBytes, _movedAt) = (frame, isReceiving, movedBytes, time.GetTimestamp());
+        var isNext = frame != _frame || movedBytes < _moved.Bytes;
+        (_frame, IsReceiving) = (frame, isReceiving);
+        if (isNext || movedBytes - _moved.Bytes >= MovedBytesMin)
+            _moved = (movedBytes, time.GetTimestamp());
+        if (isNext || movedBytes - _movedFast.Bytes >= Math.Max(MovedBytesMin, heldBytes / HeldPerMoved))
+            _movedFast = (movedBytes, time.GetTimestamp());
     }
 
     public void OnIdle() => _frame = NoFrame;

@@ -16,6 +16,9 @@ public interface INetwork
     /// <summary>Listens on an address. Throws <see cref="IOException"/> with a plain sentence if it is not available.</summary>
     IFrameListener Listen(PeerAddress address);
 
+    /// <summary>The addresses of a host, spelled as in <see cref="IFrameChannel.Remote"/>; none if it is unknown. May block.</summary>
+    IReadOnlyList<string> AddressesOf(string host) => [host];
+
     /// <summary>Opens an outgoing connection; throws <see cref="IOException"/> when the peer does not respond.</summary>
     ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation);
 
@@ -56,6 +59,9 @@ public interface IFrameChannel : IDisposable
 
     /// <summary>The sent bytes of all frames. Can be read from any thread.</summary>
     long SentBytes { get; }
+
+    /// <summary>True when the peer has closed the connection, also while frames of it are unread. Can be read from any thread.</summary>
+    bool HasPeerClosed { get; }
 
     /// <summary>From the next frame on, received frames acquire their memory from this budget.</summary>
     void UseReceiveBudget(MemoryBudget budget);

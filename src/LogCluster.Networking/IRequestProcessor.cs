@@ -10,6 +10,11 @@ public interface IRequestProcessor
     ValueTask ReadyAsync() => default;
 
     /// <summary>
+    /// Whether this request comes from another node of the cluster. Asked for the first one of a connection beyond the limits.
+    /// </summary>
+    bool IsFromNode(PooledBuffer frame) => false;
+
+    /// <summary>
     /// Starts a request and takes ownership of its frame. For an invalid frame, this call or one of the stages throws
     /// <see cref="InvalidFrameException"/>, which closes the connection.
     /// </summary>

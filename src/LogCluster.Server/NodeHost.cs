@@ -69,8 +69,9 @@ internal static class NodeHost
         Say($"LogCluster {ServerVersion.Text} is ready on {addresses} (node {node.Self}, data in {node.DataDirectory})");
         if (await Task.WhenAny(signals.First, node.Failed) == node.Failed)
             await node.Failed;
-        var stop = node.StopAsync();
-        if (await Task.WhenAny(stop, signals.Second) != stop)
+        // On another thread, because a stalled disk blocks it.
+        var stop = await Task.WhenAny(Task.Run(node.StopAsync, CancellationToken.None), node.StopStuck, signals.Second);
+        if (stop == signals.Second)
         {
             Say("Stopped at once after a second signal; the next start recovers the logs");
             return 1;

@@ -33,12 +33,14 @@ public sealed partial class PartitionLog
                 // A log that moved to another directory since the plan was made is durable there.
                 plan.Run(_failed, isDone || plan.Directory != Directory);
             }
-            catch
+            catch (Exception e)
             {
                 // A closed log may have been deleted with its directory.
                 if (_closed)
                     return;
-                _failed = true;
+                // A file that could not be opened was not flushed in vain, so a later flush still proves that it is durable.
+                if (e is not IOException fault || !OutOfHandles.Is(fault))
+                    _failed = true;
                 throw;
             }
         }

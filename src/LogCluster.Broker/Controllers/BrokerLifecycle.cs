@@ -32,6 +32,7 @@ internal sealed partial class BrokerLifecycle(
     private readonly TaskCompletionSource _mayStop = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isStopping;
     private volatile bool _isEnded;
+    private volatile bool _wantsFence;
     private long _brokerEpoch = -1;
     private long _answeredAt;
     private ErrorCode? _rejectedFor;
@@ -147,7 +148,7 @@ internal sealed partial class BrokerLifecycle(
                 BrokerId = identity.Self.Value,
                 BrokerEpoch = BrokerEpoch,
                 CurrentMetadataOffset = metadata.Current.NextOffset - 1,
-                WantFence = false,
+                WantFence = _wantsFence,
                 WantShutDown = _isStopping,
                 OfflineLogDirs = [.. directories.All.Where(directory => directory.IsOffline).Select(directory => directory.Id)],
                 CordonedLogDirs = [.. directories.All.Where(directory => directory.IsCordoned).Select(directory => directory.Id)],
@@ -213,6 +214,17 @@ internal sealed partial class BrokerLifecycle(
     {
         if (time.GetElapsedTime(Volatile.Read(ref _answeredAt)) > SilenceMax)
             _mayStop.TrySetResult();
+    }
+
+    /// <summary>Whether the heartbeats ask the controller to fence this broker. A change is sent at once. From any thread.</summary>
+    public bool WantsFence
+    {
+        get => _wantsFence;
+        set
+        {
+            _wantsFence = value;
+            SendSoon();
+        }
     }
 
     /// <summary>Sends the next heartbeat at once. From any thread.</summary>

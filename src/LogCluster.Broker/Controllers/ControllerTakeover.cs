@@ -43,6 +43,7 @@ internal sealed class ControllerTakeover(
             // This completes when everything from the former leader is committed.
             await events.BeginAsync();
             await Task.WhenAll(metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced && broker.Id != raft.Self.Id).Select(ProbeAsync));
+            await new LogEndSurvey(host, raft, runtime, AddressOf).RunAsync();
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException)
         {
@@ -50,15 +51,20 @@ internal sealed class ControllerTakeover(
         }
     }
 
-    private async Task ProbeAsync(BrokerImage broker)
+    private PeerAddress? AddressOf(BrokerImage broker)
     {
         var endpoint = broker.Endpoints.FirstOrDefault(endpoint => endpoint.Listener == settings.InterBrokerListener) ?? broker.Endpoints.FirstOrDefault();
-        if (endpoint is null)
+        return endpoint is null ? null : new PeerAddress(endpoint.Host, endpoint.Port);
+    }
+
+    private async Task ProbeAsync(BrokerImage broker)
+    {
+        if (AddressOf(broker) is not { } address)
             return;
         using var deadline = new CancellationTokenSource(ProbeTimeout, runtime.Time);
         try
         {
-            (await runtime.Network.ConnectAsync(new PeerAddress(endpoint.Host, endpoint.Port), deadline.Token)).Dispose();
+            (await runtime.Network.ConnectAsync(address, deadline.Token)).Dispose();
         }
         catch (OperationCanceledException)
         {

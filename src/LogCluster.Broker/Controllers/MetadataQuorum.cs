@@ -38,6 +38,7 @@ internal sealed partial class MetadataQuorum : IDisposable
     private readonly MetadataCache _cache;
     private readonly QuorumEvents _events;
     private ClusterEvents? _clusterEvents;
+    private Task _resignation = Task.CompletedTask;
     private readonly string _clusterId;
     private readonly List<ControllerClient> _clients = [];
 
@@ -209,6 +210,22 @@ internal sealed partial class MetadataQuorum : IDisposable
         var client = new ControllerClient(Raft, LocalController, channel, applied, _runtime.Time, timeout);
         _clients.Add(client);
         return client;
+    }
+
+    /// <summary>
+    /// Lets another voter lead, if there is one. Returns at once: a stalled disk may block the resignation, and the other voters then
+    /// elect a leader because their fetches get no response.
+    /// </summary>
+    public void ResignInBackground()
+    {
+        if (!Raft.IsLeader || !_resignation.IsCompleted)
+            return;
+        _resignation = _runtime.Loops.RunAsync("resignation", async () =>
+        {
+            await Task.Yield();
+            if (Raft.IsLeader && Raft.Voters.Count > 1)
+                Raft.Resign();
+        });
     }
 
     /// <summary>Resigns first if another voter can lead.</summary>

@@ -65,7 +65,9 @@ internal sealed class FetchReader(
             return partition.Reading.Redirect(target.CurrentEpoch, preferred);
         if (!IsReplica)
             return partition.Reading.Read(target.FetchOffset, target.CurrentEpoch, limitBytes, minOneBatch, readCommitted, alsoFromFollower);
-        var fetch = new ReplicaFetch(replica, replicaEpoch, target.CurrentEpoch, new(target.Wanted.LastFetchedEpoch), target.FetchOffset, target.Wanted.LogStartOffset);
+        var fetch = new ReplicaFetch(
+            replica, replicaEpoch, target.CurrentEpoch, new(target.Wanted.LastFetchedEpoch), target.FetchOffset,
+            target.Wanted.LogStartOffset, LacksSpace: target.Wanted.PartitionMaxBytes == 0);
         var isThrottled = partition.Settings.ThrottledAsLeader.Contains(partition.TopicPartition.Partition);
         if (isThrottled && broker.Quotas.Leader.IsExceeded && !partition.Reading.IsInSync(replica))
             (limitBytes, minOneBatch) = (0, false);

@@ -24,6 +24,9 @@ internal sealed class FetchSession(int id, bool usesTopicIds, TimeProvider time)
 
     public long LastUsed { get; set; }
 
+    /// <summary>How many of its targets the cache has counted.</summary>
+    public int CountedTargets { get; set; }
+
     public bool IsInUse => UsedBy is not null;
 
     /// <summary>The connection of the fetch in progress; null without one.</summary>

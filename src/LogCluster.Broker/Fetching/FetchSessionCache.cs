@@ -18,6 +18,10 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
 
     private readonly Lock _lock = new();
     private readonly SortedDictionary<int, FetchSession> _sessions = [];
+    private long _targetCount;
+
+    /// <summary>The partitions of all sessions together. Beyond that the largest session ends, and its client sends full fetches.</summary>
+    public long TargetsMax { get; init; } = long.MaxValue;
 
     public int Count
     {
@@ -55,6 +59,8 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
             }
 
             session?.BeginFetch(request, connection);
+            if (session is not null && session.Targets.Count != session.CountedTargets)
+                Recount(session);
             // A session without partitions ends: otherwise its client would wait for nothing.
             if (session is { Targets.Count: 0 } && request.SessionEpoch > InitialEpoch)
             {
@@ -94,10 +100,19 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
         }
     }
 
+    private void Recount(FetchSession session)
+    {
+        _targetCount += session.Targets.Count - session.CountedTargets;
+        session.CountedTargets = session.Targets.Count;
+        while (_targetCount > TargetsMax)
+            TryRemove(_sessions.Values.MaxBy(known => known.CountedTargets)!.Id);
+    }
+
     private bool TryRemove(int id)
     {
         if (!_sessions.Remove(id, out var session))
             return false;
+        _targetCount -= session.CountedTargets;
         session.Close();
         return true;
     }

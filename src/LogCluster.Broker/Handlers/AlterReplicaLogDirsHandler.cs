@@ -31,7 +31,7 @@ internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker) : Api
             return ErrorCode.InvalidTopicException;
         var directories = broker.Partitions.Directories;
         if (directories.All.FirstOrDefault(directory => directory.Path == path) is not { } target)
-            return directories.Unopened.Contains(path, StringComparer.Ordinal) ? ErrorCode.KafkaStorageError : ErrorCode.LogDirNotFound;
+            return directories.Unopened.Any(offline => offline.Path == path) ? ErrorCode.KafkaStorageError : ErrorCode.LogDirNotFound;
         if (target.IsOffline)
             return ErrorCode.KafkaStorageError;
         if (target.IsCordoned)

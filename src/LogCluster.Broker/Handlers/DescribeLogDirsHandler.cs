@@ -25,7 +25,7 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
             Results =
             [
                 .. directories.All.Select(directory => Describe(directory, places[directory], context.Version)),
-                .. directories.Unopened.Select(Offline),
+                .. directories.Unopened.Select(directory => Offline(directory.Path)),
             ],
         });
     }
@@ -72,7 +72,11 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
         OffsetLag = Math.Max(partition.HighWatermark.Current - partition.Log.LogEndOffset, 0),
         DamagedOffset = partition.Damage?.Offset ?? -1,
         DamagedFile = partition.Damage?.File ?? "",
+        EndOffset = IsInDoubt(partition) ? partition.Log.LogEndOffset : -1,
+        LatestEpoch = IsInDoubt(partition) ? partition.Log.LeaderEpochs.Latest.Value : -1,
     };
+
+    private static bool IsInDoubt(Partition partition) => partition.Leadership is { IsRecovering: true, InSyncReplicas.IsEmpty: true };
 
     private static DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition, LogMove move) => new()
     {

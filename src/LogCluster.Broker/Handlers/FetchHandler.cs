@@ -2,6 +2,7 @@ using LogCluster.Broker.Fetching;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
+using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -24,6 +25,14 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
     /// <summary>The first version in which a replica tells the epoch of its broker (KIP-903).</summary>
     private const short ReplicaStateVersion = 15;
 
+    /// <summary>
+    /// A longer wait needs memory from the budget. It also wakes at this interval, to see whether its client is still there.
+    /// </summary>
+    private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
+
+    /// <summary>A client whose machine is gone closes nothing. Only a response shows that, and an early one does no harm.</summary>
+    private static readonly TimeSpan WaitMax = TimeSpan.FromMinutes(10);
+
     private readonly BrokerEnvironment _broker;
     private readonly FetchSessionCache _sessions;
     private readonly int _bytesMax;
@@ -31,7 +40,10 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
     public FetchHandler(BrokerEnvironment broker, Random random)
     {
         _broker = broker;
-        _sessions = new FetchSessionCache(broker.Config.Int("max.incremental.fetch.session.cache.slots"), broker.Time, random);
+        _sessions = new FetchSessionCache(broker.Config.Int("max.incremental.fetch.session.cache.slots"), broker.Time, random)
+        {
+            TargetsMax = broker.WaitingFetchesBudget.LimitBytes / FetchTargets.TargetBytes,
+        };
         _bytesMax = broker.Config.Int("fetch.max.bytes");
     }
 
@@ -46,12 +58,16 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
             return new FetchResponse { ErrorCode = error };
         using var targets = session is null ? TargetsOf(request) : null;
         context.ReleaseRequest();
+        var maxWait = TimeSpan.FromMilliseconds(Math.Clamp(request.MaxWaitMs, 0, (long)WaitMax.TotalMilliseconds));
+        var heldBytes = maxWait > ShortWaitMax ? context.RequestBytes + (session?.Targets ?? targets!).SizeBytes : 0;
+        if (heldBytes > 0 && !_broker.WaitingFetchesBudget.TryAcquire(heldBytes))
+            (maxWait, heldBytes) = (ShortWaitMax, 0);
         try
         {
             var reader = FetchReader.Of(_broker, request, context.Version >= ReplicaStateVersion, context.Version >= FollowerReadVersion, usesTopicIds, _bytesMax);
             if (reader.IsReplica)
                 context.Connection.UseBudget(_broker.InterBrokerBudget);
-            using var round = await ReadEnoughAsync(request, reader, session, session?.Targets ?? targets!);
+            using var round = await ReadEnoughAsync(request, reader, session, session?.Targets ?? targets!, maxWait, context.Connection);
             if (_broker.Metrics is { } metrics)
             {
                 foreach (var (target, partition, read) in round.Reads)
@@ -68,6 +84,8 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         }
         finally
         {
+            if (heldBytes > 0)
+                _broker.WaitingFetchesBudget.Release(heldBytes);
             if (session is not null)
                 _sessions.Release(session);
         }
@@ -85,10 +103,10 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         return targets;
     }
 
-    private async ValueTask<FetchRound> ReadEnoughAsync(FetchRequest request, FetchReader reader, FetchSession? session, FetchTargets targets)
+    private async ValueTask<FetchRound> ReadEnoughAsync(
+        FetchRequest request, FetchReader reader, FetchSession? session, FetchTargets targets, TimeSpan maxWait, Connection connection)
     {
         var started = _broker.Time.GetTimestamp();
-        var maxWait = TimeSpan.FromMilliseconds(Math.Max(request.MaxWaitMs, 0));
         for (var isFirst = true; ; isFirst = false)
         {
             var round = reader.Read(targets.CollectDue(), isFirst);
@@ -97,7 +115,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
                 return round;
             try
             {
-                await WaitAsync(reader, round, targets, left);
+                await WaitAsync(reader, round, targets, left < ShortWaitMax ? left : ShortWaitMax);
             }
             catch
             {
@@ -105,6 +123,8 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
                 throw;
             }
 
+            if (maxWait > ShortWaitMax && connection.IsAbandoned)
+                return round;
             // A replica that is caught up fetches without end. Do not read again only to find nothing.
             var isOver = session is { IsOvertaken: true } || _broker.Time.GetElapsedTime(started) >= maxWait;
             if (isOver && round.Reads.Count == targets.Count && reader.IsUnchangedSince(round))

@@ -41,6 +41,8 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : IDisk
 
     public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax) => disk.RunInParallel(jobs, threadsMax);
 
+    public void WaitForHandles(TimeSpan pause) => disk.WaitForHandles(pause);
+
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 
     public long GetFreeBytes(string directory) => disk.GetFreeBytes(directory);

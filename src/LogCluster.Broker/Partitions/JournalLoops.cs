@@ -10,7 +10,7 @@ namespace LogCluster.Broker.Partitions;
 /// </summary>
 internal sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
 {
-    /// <summary>The time until the next attempt while the disk is full.</summary>
+    /// <summary>The time until the next attempt while the disk is full, or no file can be opened.</summary>
     private static readonly TimeSpan FullInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly OffsetMonitor _syncs = new(runtime.Time);

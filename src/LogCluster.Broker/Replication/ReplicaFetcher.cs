@@ -133,7 +133,15 @@ internal sealed partial class ReplicaFetcher(
             if (followed is { HasFailed: false } && followed.Partition.FollowerPosition is { } position && position.Epoch == followed.Epoch)
             {
                 followed.FetchOffset = position.Offset;
-                _session.Set(key, source.Describe(key.Partition, position));
+                var wanted = source.Describe(key.Partition, position);
+                if (followed.Partition.LacksSpace)
+                {
+                    // The leader keeps a replica that asks for nothing out of the ISR. It still learns which records it may delete.
+                    wanted.PartitionMaxBytes = 0;
+                    _outdated.Add(key);
+                }
+
+                _session.Set(key, wanted);
             }
             else
             {
@@ -312,6 +320,8 @@ internal sealed partial class ReplicaFetcher(
         var name = followed.Partition.TopicPartition;
         if (outcome.TruncatedFrom is { } end && end > followed.Partition.Log.LogEndOffset)
             LogTruncated(name, end, followed.Partition.Log.LogEndOffset, source.Source, followed.Epoch);
+        if (outcome.IsSaved)
+            LogTruncatedRecordsSaved(name, source.Source, followed.Partition.Log.Directory);
         if (outcome.LostBelowHighWatermark > 0)
             LogCommittedRecordsLost(name, outcome.LostBelowHighWatermark, source.Source);
         switch (outcome.Error)
@@ -389,6 +399,9 @@ internal sealed partial class ReplicaFetcher(
 
     [LoggerMessage(EventId = EventIds.CommittedRecordsLost, Level = LogLevel.Error, Message = "{Partition} lost {Count} committed offsets: leader {Leader} does not have them")]
     private partial void LogCommittedRecordsLost(TopicPartition partition, long count, NodeId leader);
+
+    [LoggerMessage(EventId = EventIds.TruncatedRecordsSaved, Level = LogLevel.Warning, Message = "{Partition} had records from before the metadata was recovered that leader {Leader} lacks. They may have been acknowledged, and are kept as *.log.truncated in {Directory}")]
+    private partial void LogTruncatedRecordsSaved(TopicPartition partition, NodeId leader, string directory);
 
     [LoggerMessage(EventId = EventIds.AppendFailed, Level = LogLevel.Error, Message = "Could not append records fetched from leader {Leader} to {Partition}: {Reason}")]
     private partial void LogAppendFailed(TopicPartition partition, NodeId leader, ErrorCode reason);

@@ -19,7 +19,9 @@ internal sealed partial class ReplicaRecovery(
 {
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>The shortest time between two withdrawals of a replica. Otherwise leadership would circle without end when every disk is full.</summary>
+    /// <summary>
+    /// The shortest time between two withdrawals of a leader. Otherwise leadership would circle without end when every disk is full.
+    /// </summary>
     private static readonly TimeSpan WithdrawalInterval = TimeSpan.FromSeconds(10);
 
     /// <summary>The longest pause before a postponed repair begins again, from its first record on.</summary>
@@ -40,10 +42,11 @@ internal sealed partial class ReplicaRecovery(
     {
         if (partition.IsClosed || partition.IsOffline)
             return;
-        bool isKnown;
+        bool isKnown, wasQuiet;
         lock (_lock)
         {
-            isKnown = _failed.ContainsKey(KeyOf(partition));
+            isKnown = _failed.TryGetValue(KeyOf(partition), out var known);
+            wasQuiet = isKnown && time.GetElapsedTime(known.FailedAt) > Recovered;
             _failed[KeyOf(partition)] = (partition, time.GetTimestamp());
         }
 
@@ -52,7 +55,7 @@ internal sealed partial class ReplicaRecovery(
             ReportDamage(partition, reason);
         else if (!isKnown)
             failures.Report(FailureDomain.Partition, partition.TopicPartition.ToString(), reason);
-        if (!isKnown)
+        if (!isKnown || wasQuiet)
             _wakes.Advance(_wakes.Current + 1);
     }
 
@@ -86,7 +89,7 @@ internal sealed partial class ReplicaRecovery(
                 recovered();
             missing = left.Count;
             foreach (var (topicId, partition, placed) in left)
-                Withdraw((topicId, partition), placed.InSyncReplicas.Length, placed.InSyncReplicas.Contains(self));
+                Withdraw((topicId, partition), placed.InSyncReplicas.Length, placed.InSyncReplicas.Contains(self), WithdrawalInterval);
             await _wakes.WaitForAsync(wakes + 1, CheckInterval);
         }
     }
@@ -199,19 +202,29 @@ internal sealed partial class ReplicaRecovery(
 
     private bool TryFinish(Partition partition, long failedAt, PartitionTable partitions)
     {
-        if (partition.IsClosed || partition.IsOffline || (!partition.NeedsRepair && time.GetElapsedTime(failedAt) > Recovered))
+        if (partition.IsClosed || partition.IsOffline)
             return true;
+        if (!partition.NeedsRepair && time.GetElapsedTime(failedAt) > Recovered)
+        {
+            if (partition.LacksSpace && partitions.Directories.Of(partition.Log).HasFreeSpace)
+                partition.OnSpaceFreed();
+            if (!partition.LacksSpace)
+                return true;
+        }
+
         var leadership = partition.Leadership;
         if (leadership.InSyncReplicas.Contains(self))
         {
-            Withdraw(KeyOf(partition), leadership.InSyncReplicas.Length, isInSync: true);
+            // A follower that keeps its place holds up every producer with acks=all.
+            var interval = leadership.Leader == self ? WithdrawalInterval : CheckInterval;
+            Withdraw(KeyOf(partition), leadership.InSyncReplicas.Length, isInSync: true, interval);
             return false;
         }
 
         if (leadership.Leader == self || leadership.Leader == NodeId.None)
             return false;
         if (!partition.NeedsRepair)
-            return true;
+            return !partition.LacksSpace;
         if (MayRepair(partition))
             return false;
         // Keep it for the next round: a replica that needs repair does not fetch, so it would not fail and be reported again.
@@ -221,9 +234,9 @@ internal sealed partial class ReplicaRecovery(
         return true;
     }
 
-    private void Withdraw((Uuid TopicId, int Partition) key, int inSyncCount, bool isInSync)
+    private void Withdraw((Uuid TopicId, int Partition) key, int inSyncCount, bool isInSync, TimeSpan interval)
     {
-        if (!isInSync || inSyncCount < 2 || (_withdrawnAt.TryGetValue(key, out var before) && time.GetElapsedTime(before) < WithdrawalInterval))
+        if (!isInSync || inSyncCount < 2 || (_withdrawnAt.TryGetValue(key, out var before) && time.GetElapsedTime(before) < interval))
             return;
         foreach (var (old, _) in _withdrawnAt.Where(entry => time.GetElapsedTime(entry.Value) >= WithdrawalInterval).ToList())
             _withdrawnAt.Remove(old);

@@ -74,6 +74,9 @@ internal sealed class RequestContext(ApiTable table, ApiKey api, RequestHeader h
     /// </summary>
     public Task Ordered { get; set; } = Task.CompletedTask;
 
+    /// <summary>The size of the request on the wire.</summary>
+    public int RequestBytes => frame.Length;
+
     public void ReleaseRequest() => frame.Dispose();
 
     /// <summary>The frame of a response. Its version is the request's, but for an ApiVersions request of an unknown version.</summary>

@@ -25,6 +25,12 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics
     /// <summary>In the order of their keys.</summary>
     public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
 
+    public bool IsFromNode(PooledBuffer frame)
+    {
+        var reader = new WireReader(frame.Memory);
+        return NodeClientIds.Contains(RequestHeader.Read(ref reader).ClientId) && !reader.Failed;
+    }
+
     public RequestRun Start(PooledBuffer frame, Connection connection)
     {
         try

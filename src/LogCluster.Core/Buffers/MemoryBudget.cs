@@ -16,6 +16,9 @@ public sealed class MemoryBudget(string name, long limitBytes)
 
     public long LimitBytes { get; } = limitBytes;
 
+    /// <summary>Memory for small amounts while this budget is exhausted, so that they do not queue behind large ones.</summary>
+    public MemoryBudget? Spare { get; init; }
+
     public long UsedBytes
     {
         get
@@ -54,6 +57,21 @@ public sealed class MemoryBudget(string name, long limitBytes)
             return WaitAsync(waiter, cancellation);
         }
     }
+
+    /// <summary>Acquires the bytes only if they are within the limit now, and no other caller waits.</summary>
+    public bool TryAcquire(long bytes)
+    {
+        lock (_lock)
+        {
+            if (_waiting.Count > 0 || _usedBytes + bytes > LimitBytes)
+                return false;
+            _usedBytes += bytes;
+            return true;
+        }
+    }
+
+    /// <summary>Returns the budget that granted the bytes at once, this one or its <see cref="Spare"/>; null if neither could.</summary>
+    public MemoryBudget? TryAcquireOrSpare(long bytes) => TryAcquire(bytes) ? this : Spare?.TryAcquireOrSpare(bytes);
 
     private async ValueTask WaitAsync(Waiter waiter, CancellationToken cancellation)
     {

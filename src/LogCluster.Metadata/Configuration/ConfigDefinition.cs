@@ -67,6 +67,8 @@ public sealed record ConfigDefinition(
 
                 shown = parts.FirstOrDefault(part => Rule.FaultOfText(part) is not null) ?? value;
                 return parts.Select(Rule.FaultOfText).FirstOrDefault(fault => fault is not null);
+            case ConfigType.String when Name == ConnectionOverrides.Key:
+                return ConnectionOverrides.TryParse(value) is null ? "Expected HOST:COUNT, separated by commas" : null;
             default:
                 return Rule.FaultOfText(value);
         }

@@ -9,9 +9,6 @@ namespace LogCluster.Metadata.Images;
 /// </summary>
 public static class MetadataImageRecords
 {
-    /// <summary>More changes than a partition can have while a controller is down for weeks.</summary>
-    private const int EpochLeap = 1_000_000;
-
     private const long ProducerIdLeap = 1_000_000_000_000;
 
     /// <summary>Creates the records lazily, because an image may be of any size.</summary>
@@ -47,20 +44,35 @@ public static class MetadataImageRecords
     /// <summary>
     /// The changes that an image needs if later records are lost for good. Brokers may still have the epochs and producer ids of those, which must not come again.
     /// </summary>
-    public static IEnumerable<IMetadataRecord> LeapFrom(MetadataImage image)
+    /// <param name="isInDoubt">Selects the partitions whose ISR may be outdated, see <see cref="PartitionImage.IsInDoubt"/>.</param>
+    public static IEnumerable<IMetadataRecord> LeapFrom(MetadataImage image, Predicate<PartitionImage> isInDoubt)
     {
         yield return new ProducerIdsRecord { BrokerId = NodeId.None.Value, NextProducerId = image.NextProducerId + ProducerIdLeap };
         foreach (var topic in image.Topics.Values)
         {
             foreach (var (index, partition) in topic.Partitions)
             {
-                yield return Partition(topic.Id, index, partition with
+                yield return Partition(topic.Id, index, (isInDoubt(partition) ? partition.InDoubt() : partition) with
                 {
-                    LeaderEpoch = new LeaderEpoch(partition.LeaderEpoch.Value + EpochLeap),
-                    PartitionEpoch = partition.PartitionEpoch + EpochLeap,
+                    LeaderEpoch = new LeaderEpoch(partition.LeaderEpoch.Value + LeaderEpoch.RecoveryLeap),
+                    PartitionEpoch = partition.PartitionEpoch + LeaderEpoch.RecoveryLeap,
                 });
             }
         }
+    }
+
+    /// <summary>
+    /// The records of an image for a cluster that is restored from copies of its disks. Every broker is fenced, so no node connects to the
+    /// addresses of the original. Every partition is in doubt, because the copies are from different moments.
+    /// </summary>
+    public static IEnumerable<IMetadataRecord> OfRestored(MetadataImage image)
+    {
+        var builder = new MetadataImageBuilder();
+        var fences = image.Brokers.Values
+            .Select(broker => new BrokerRegistrationChangeRecord { BrokerId = broker.Id.Value, BrokerEpoch = broker.Epoch, Fenced = 1 });
+        foreach (var record in Of(image).Concat(LeapFrom(image, _ => true)).Concat(fences))
+            builder.Apply(record);
+        return Of(builder.Build(image.NextOffset));
     }
 
     private static RegisterBrokerRecord Broker(BrokerImage broker) => new()

@@ -34,6 +34,9 @@ internal sealed class PolledSocket : IDisposable
 
     public Readiness Writable { get; } = new();
 
+    /// <summary>True when the peer has closed or reset the connection, also while bytes of it are unread.</summary>
+    public bool HasPeerClosed => _readable.IsSignalledForever;
+
     /// <summary>Returns the number of bytes; 0 when the peer has closed the connection.</summary>
     public int Receive(Span<byte> destination)
     {

@@ -16,6 +16,8 @@ internal sealed class Readiness : IValueTaskSource
     private int _state;
     private volatile bool _isSignalledForever;
 
+    public bool IsSignalledForever => _isSignalledForever;
+
     /// <summary>Always gives up the thread, also after a signal, so that a busy socket cannot keep it from the others.</summary>
     public ValueTask WaitAsync()
     {

@@ -47,6 +47,8 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     public long SentBytes => _sender.SentBytes;
 
+    public bool HasPeerClosed => _socket.HasPeerClosed;
+
     public void UseReceiveBudget(MemoryBudget budget) => _receiveBudget = budget;
 
     public async ValueTask<PooledBuffer?> ReceiveAsync()
@@ -66,7 +68,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
         var size = BinaryPrimitives.ReadInt32BigEndian(_sizeField);
         if (size < 0 || size > _options.FrameBytesMax)
             throw new InvalidFrameException($"The frame size {size} is not between 0 and {_options.FrameBytesMax}.");
-        var buffer = await RentAsync(Math.Min(size, FirstPieceBytes), heldBytes: 0);
+        var buffer = await RentAsync(Math.Min(size, FirstPieceBytes), heldBytes: 0, isSmall: size <= FirstPieceBytes);
         try
         {
             await FillAsync(buffer.Memory, endAllowed: false);
@@ -98,11 +100,13 @@ internal sealed class TcpFrameChannel : IFrameChannel
         return larger;
     }
 
-    private async ValueTask<PooledBuffer> RentAsync(int size, int heldBytes)
+    private async ValueTask<PooledBuffer> RentAsync(int size, int heldBytes, bool isSmall = false)
     {
         var budget = _hasReceived || size > UnbudgetedFirstFrameBytesMax ? _receiveBudget : null;
         _hasReceived = true;
-        if (budget is not null)
+        if (isSmall && budget?.TryAcquireOrSpare(size) is { } granted)
+            budget = granted;
+        else if (budget is not null)
             await AcquireMemoryAsync(budget, size, heldBytes);
         try
         {

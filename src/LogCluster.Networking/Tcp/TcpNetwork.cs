@@ -37,6 +37,19 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : INetwork
         return new TcpFrameListener(socket, this);
     }
 
+    public IReadOnlyList<string> AddressesOf(string host)
+    {
+        try
+        {
+            var addresses = IPAddress.TryParse(host, out var numeric) ? [numeric] : Dns.GetHostAddresses(host);
+            return [.. addresses.Select(address => AddressOf(new IPEndPoint(address, 0)).Host)];
+        }
+        catch (Exception e) when (e is SocketException or ArgumentException)
+        {
+            return [];
+        }
+    }
+
     public async ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation)
     {
         try

@@ -111,7 +111,7 @@ internal sealed class InSyncLeader
     private bool IsAboutToJoin(FollowerProgress follower, long logEndOffset, long nowMs) =>
         follower.IsCaughtUp(logEndOffset, nowMs, _parameters.ReplicaLagMsMax) && !follower.IsStuck(logEndOffset, nowMs) && IsEligible(follower);
 
-    private bool IsEligible(FollowerProgress follower) =>
+    private bool IsEligible(FollowerProgress follower) => !follower.LacksSpace &&
         _parameters.Rules.IsCurrentBrokerEpoch(follower.BrokerEpoch, _parameters.Brokers.EligibleEpochOf(follower.Broker));
 
     /// <summary>False when no other replica in sync has fetched for a while.</summary>
@@ -191,6 +191,9 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
     /// <summary>The broker epoch under which the replica fetches (KIP-903); null before its first fetch, -1 from a broker that does not send it.</summary>
     public long? BrokerEpoch { get; private set; }
 
+    /// <summary>See <see cref="ReplicaFetch.LacksSpace"/>.</summary>
+    public bool LacksSpace { get; private set; }
+
     /// <summary>When a leader begins, each member of the ISR counts as caught up, so that it has the whole time limit to fetch.</summary>
     public void AssumeCaughtUp(long nowMs) => LastCaughtUpMs = nowMs;
 
@@ -205,7 +208,7 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
         if (fetch.Offset != EndOffset || fetch.Offset >= leaderEndOffset)
             _lastProgressMs = nowMs;
         OnFetch(fetch.Offset, leaderEndOffset, nowMs);
-        (LogStartOffset, BrokerEpoch) = (fetch.LogStartOffset, fetch.BrokerEpoch);
+        (LogStartOffset, BrokerEpoch, LacksSpace) = (fetch.LogStartOffset, fetch.BrokerEpoch, fetch.LacksSpace);
         return true;
     }
 

@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Records;
 using LogCluster.Storage;
+using LogCluster.Storage.Disk;
 
 namespace LogCluster.Replication.InSync;
 
@@ -24,6 +25,7 @@ public sealed class Partition
     private OffsetMonitor? _synced;
     private volatile bool _isClosed;
     private volatile bool _isOffline;
+    private volatile bool _lacksSpace;
     private ImmutableList<LogDamage> _damage = [];
     private int _isChangeSignalled;
 
@@ -67,6 +69,12 @@ public sealed class Partition
 
     /// <summary>The log directory of this replica has failed; see <see cref="TakeOffline"/>.</summary>
     public bool IsOffline => _isOffline;
+
+    /// <summary>The disk was too full for the last append. As a follower this replica stays out of the ISR meanwhile.</summary>
+    public bool LacksSpace => _lacksSpace;
+
+    /// <summary>The disk has space again.</summary>
+    public void OnSpaceFreed() => _lacksSpace = false;
 
     /// <summary>The log cannot be trusted any more: another replica has to take over, and then this log is copied again.</summary>
     public bool NeedsRepair => Damage is not null || Log.IsFailed;
@@ -141,8 +149,12 @@ public sealed class Partition
     /// <summary>The log has the records of this file again.</summary>
     public void OnRepaired(LogDamage damage) => ImmutableInterlocked.Update(ref _damage, known => known.Remove(damage));
 
-    internal void ReportFailure(Exception? reason = null) =>
+    internal void ReportFailure(Exception? reason = null)
+    {
+        if (reason is IOException fault && DiskFull.Is(fault))
+            _lacksSpace = true;
         _context.ReplicaFailed?.Invoke(this, reason ?? new IOException($"The log of {TopicPartition} has failed and takes no more records."));
+    }
 
     /// <summary>Takes the role that the metadata gives to this node. Metadata older than what is known is ignored.</summary>
     public void Apply(PartitionLeadership leadership)
@@ -458,6 +470,8 @@ public sealed class Partition
             return new(refused);
         if (!step.Batches.IsEmpty && Log.AppendAsFollower(step.Batches, _context.NowMs).Error is var error and not ErrorCode.None)
             return new(error);
+        if (_lacksSpace && !step.Batches.IsEmpty)
+            OnSpaceFreed();
         return new(FollowBounds(answer));
     }
 
@@ -476,12 +490,19 @@ public sealed class Partition
     private FollowOutcome Truncate(in FollowerStep step)
     {
         var (end, latest) = (Log.LogEndOffset, Log.LeaderEpochs.Latest);
-        Log.TruncateTo(step.TruncateTo!.Value, _context.NowMs);
+        var offset = step.TruncateTo!.Value;
+        // After metadata was lost, the leader may have been elected from an outdated ISR.
+        var isSaved = offset < end && Leadership.Epoch.Value >= LeaderEpoch.RecoveryLeap
+            && Leadership.Epoch.Value - Log.LeaderEpochs.EpochAt(Math.Max(offset, Log.LogStartOffset)).Value > LeaderEpoch.RecoveryLeap / 2;
+        if (isSaved)
+            TruncatedRecords.Save(Log, offset);
+        Log.TruncateTo(offset, _context.NowMs);
         var lost = _core.OnTruncated(Log.LogEndOffset);
         PublishHighWatermark();
         // The log has read its transactions again, and does not know which of their markers are committed.
         Log.OnHighWatermarkAdvanced(HighWatermark.Current);
-        return new(Log.LogEndOffset == end && Log.LeaderEpochs.Latest == latest ? ErrorCode.OffsetOutOfRange : ErrorCode.None, end, lost);
+        return new(Log.LogEndOffset == end
+            && Log.LeaderEpochs.Latest == latest ? ErrorCode.OffsetOutOfRange : ErrorCode.None, end, lost, isSaved);
     }
 
     /// <summary>Repairs a log whose end is outside of its leader's log, after the leader answered OFFSET_OUT_OF_RANGE.</summary>

@@ -8,9 +8,11 @@ namespace LogCluster.Replication.InSync;
 /// <param name="CurrentEpoch">The leader epoch that the replica knows; none is not checked.</param>
 /// <param name="LastFetchedEpoch">The epoch of the replica's last record; none from a replica that does not truncate by epochs.</param>
 /// <param name="Offset">The end of the replica's log.</param>
+/// <param name="LacksSpace">The replica asks for no bytes, because its disk is full. It must not join the ISR.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct ReplicaFetch(
-    NodeId Replica, long BrokerEpoch, LeaderEpoch CurrentEpoch, LeaderEpoch LastFetchedEpoch, long Offset, long LogStartOffset);
+    NodeId Replica, long BrokerEpoch, LeaderEpoch CurrentEpoch, LeaderEpoch LastFetchedEpoch, long Offset, long LogStartOffset,
+    bool LacksSpace = false);
 
 /// <summary>Where a follower's next fetch begins, and from which leader it fetches.</summary>
 /// <param name="Offset">The end of the follower's log.</param>
@@ -33,5 +35,7 @@ public readonly record struct FetchedPartition(
 /// </summary>
 /// <param name="TruncatedFrom">The end of the log before it was truncated; null when it was not.</param>
 /// <param name="LostBelowHighWatermark">How many committed records were truncated: only an unclean election, or disks that lost acknowledged records, can cause that.</param>
+/// <param name="IsSaved">The truncated records were copied to files beside the log.</param>
 [StructLayout(LayoutKind.Auto)]
-public readonly record struct FollowOutcome(ErrorCode Error, long? TruncatedFrom = null, long LostBelowHighWatermark = 0);
+public readonly record struct FollowOutcome(
+    ErrorCode Error, long? TruncatedFrom = null, long LostBelowHighWatermark = 0, bool IsSaved = false);

@@ -46,7 +46,7 @@ public sealed class QuorumRemains
     /// <summary>Makes this replica the only voter, and appends records for the state machine. Durable on return. Other nodes can join it later.</summary>
     public void KeepOnly(Voter self, IEnumerable<byte[]> records, long nowMs)
     {
-        var epoch = new LeaderEpoch(Math.Max(_latestEpoch.Value, 0) + EpochLeap);
+        var epoch = NextEpoch;
         // Only a control batch can begin an epoch.
         using var batch = new RecordBatchBuilder { IsControl = true };
         _format.AppendVoters(batch, nowMs, VoterSet.Of(self));
@@ -63,6 +63,21 @@ public sealed class QuorumRemains
             Append(batch, epoch, nowMs);
         _log.Flush(nowMs);
     }
+
+    /// <summary>
+    /// Makes this replica the only voter, and replaces its log by a snapshot of these records. So no replica ever reads the former voters
+    /// again. Atomic, and durable on return.
+    /// </summary>
+    public void StartAgain(Voter self, SnapshotStore snapshots, IEnumerable<byte[]> state, long nowMs)
+    {
+        using var snapshot = snapshots.Create(new OffsetAndEpoch(End.Offset + 1, NextEpoch), nowMs, VoterSet.Of(self));
+        foreach (var record in state)
+            snapshot.Append(record);
+        snapshot.Complete();
+        SnapshotStart.Reconcile(_log, snapshots, nowMs);
+    }
+
+    private LeaderEpoch NextEpoch => new(Math.Max(_latestEpoch.Value, 0) + EpochLeap);
 
     private void Append(RecordBatchBuilder batch, LeaderEpoch epoch, long nowMs)
     {

@@ -18,9 +18,10 @@ namespace LogCluster.Server.Http;
 /// </summary>
 internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposable
 {
-    private const int ConnectionsMax = 100;
+    private const int ConnectionsMax = 64;
     private const long RequestHeadBytesMax = 16 << 10;
 
+    private readonly HttpConnections _connections = new(ConnectionsMax);
     private readonly KestrelServer _kestrel;
     private readonly HttpPages _pages;
     private readonly PeerAddress _address;
@@ -30,10 +31,13 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
         _pages = pages;
         _address = address;
         var options = new KestrelServerOptions { AddServerHeader = false, ApplicationServices = NoServices.Instance };
-        options.Limits.MaxConcurrentConnections = ConnectionsMax;
         options.Limits.MaxRequestBodySize = 0;
         options.Limits.MaxRequestHeadersTotalSize = (int)RequestHeadBytesMax;
-        options.Listen(EndPointOf(address), listen => listen.Protocols = HttpProtocols.Http1);
+        options.Listen(EndPointOf(address), listen =>
+        {
+            listen.Protocols = HttpProtocols.Http1;
+            listen.Use(next => connection => _connections.ServeAsync(connection, next));
+        });
         _kestrel = new KestrelServer(Options.Create(options), new SocketTransportFactory(Options.Create(new SocketTransportOptions()), logging), logging);
     }
 
@@ -70,6 +74,7 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
 
     public async Task ProcessRequestAsync(HttpContext context)
     {
+        _connections.OnRequest(context.Connection.Id, isRunning: true);
         var page = await _pages.FindAsync(context.Request.Method, context.Request.Path.Value ?? "/", context.Request.QueryString.Value ?? "", context.RequestAborted);
         context.Response.StatusCode = page.Status;
         // Through a loopback address a program cannot know which node it reached.
@@ -80,10 +85,8 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
             await context.Response.Body.WriteAsync(page.Body);
     }
 
-    public void DisposeContext(HttpContext context, Exception? exception)
-    {
-        // Nothing to release.
-    }
+    public void DisposeContext(HttpContext context, Exception? exception) =>
+        _connections.OnRequest(context.Connection.Id, isRunning: false);
 
     public async ValueTask DisposeAsync()
     {

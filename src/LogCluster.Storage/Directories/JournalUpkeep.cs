@@ -13,24 +13,46 @@ internal static class JournalUpkeep
         List<PartitionLog> logs = [.. journal.TakeUnflushed().OfType<PartitionLog>().Where(log => log.IsUsable)];
         if (logs.Count > 0)
         {
-            Flush(logs, disk, directory, nowMs);
+            var shortage = Flush(logs, disk, directory, nowMs);
             journal.OnFlushed(logs);
+            if (shortage is not null)
+            {
+                // The caller pauses after a failure, and the next run flushes these logs again.
+                logs.ForEach(journal.Join);
+                throw shortage;
+            }
         }
 
         journal.Trim();
     }
 
-    private static void Flush(List<PartitionLog> logs, WatchedDisk disk, string directory, long nowMs)
+    /// <summary>Returns the fault if a log could not be flushed for lack of file descriptors.</summary>
+    private static IOException? Flush(List<PartitionLog> logs, WatchedDisk disk, string directory, long nowMs)
     {
+        IOException? shortage = null;
         // Most of the work is done here. The second flush covers what the plans have beyond it.
         var isWholeDisk = logs.Count > FlushedSinglyMax && TryFlushAll(disk, directory);
         var plans = new List<(PartitionLog Log, FlushPlan Plan)>();
         foreach (var log in logs)
             UnlessUnusable(() => plans.Add((log, log.BeginFlush(nowMs))));
-        if (isWholeDisk)
-            TryFlushAll(disk, directory);
+        isWholeDisk = isWholeDisk && TryFlushAll(disk, directory);
         foreach (var (log, plan) in plans)
             UnlessUnusable(() => log.FinishFlush(plan, isWholeDisk && IsHere(plan.Directory)));
+        return shortage;
+
+        // A log that fails, or is deleted meanwhile, does not keep others from being flushed. Its users notice that.
+        void UnlessUnusable(Action flush)
+        {
+            try
+            {
+                flush();
+            }
+            catch (Exception e) when (e is IOException or ObjectDisposedException)
+            {
+                if (e is IOException fault && OutOfHandles.Is(fault))
+                    shortage = fault;
+            }
+        }
 
         // A log may have moved to another disk, while the journal here still has entries of it.
         bool IsHere(string logDirectory) => Path.GetDirectoryName(logDirectory) == directory;
@@ -43,23 +65,14 @@ internal static class JournalUpkeep
         {
             return disk.TryFlushAll(directory);
         }
+        catch (IOException fault) when (OutOfHandles.Is(fault))
+        {
+            return false;
+        }
         catch (IOException fault)
         {
             disk.Fail(fault);
             throw;
-        }
-    }
-
-    /// <summary>A log that fails, or is deleted meanwhile, does not keep others from being flushed.</summary>
-    private static void UnlessUnusable(Action flush)
-    {
-        try
-        {
-            flush();
-        }
-        catch (Exception e) when (e is IOException or ObjectDisposedException)
-        {
-            // The log refuses changes from now on, and its users notice that.
         }
     }
 }

@@ -16,6 +16,9 @@ public sealed partial class LogDirectory : IDisposable
     public const string LockFile = ".lock";
     public const string MetadataTopic = "__cluster_metadata";
 
+    /// <summary>EAGAIN on Linux: the error number of a directory that another process uses.</summary>
+    public const int LockedCode = 11;
+
     /// <summary>With less free space a directory counts as full: the next appends to its logs would fail.</summary>
     private const long FreeBytesMin = 4 << 20;
 
@@ -67,7 +70,7 @@ public sealed partial class LogDirectory : IDisposable
     public static LogDirectory Open(IDisk disk, string path, LogDirectoryOptions options)
     {
         var processLock = disk.TryLock(System.IO.Path.Combine(path, LockFile)) ??
-            throw new IOException($"{path} is locked: another process uses it");
+            throw new IOException($"{path} is locked: another process uses it", LockedCode);
         LogDirectory? directory = null;
         try
         {
@@ -95,6 +98,12 @@ public sealed partial class LogDirectory : IDisposable
     public IOException? Fault => _disk.Fault;
 
     public bool IsOffline => Fault is not null;
+
+    /// <inheritdoc cref="WatchedDisk.IsStalled"/>
+    public bool IsStalled(TimeSpan interval, TimeSpan limit) => _disk.IsStalled(interval, limit);
+
+    /// <summary>From now on the directory also goes offline when it takes no new files, whatever the reason.</summary>
+    internal void FailWhenUnwritable() => _disk.ProbedDirectory = Path;
 
     /// <summary>
     /// The broker epoch of the last clean stop. Null after a crash, at the first start, and when a log is missing, too short, damaged or could not be opened: the

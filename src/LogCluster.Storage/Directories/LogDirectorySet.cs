@@ -11,13 +11,14 @@ public sealed class LogDirectorySet : IDisposable
     /// <summary>Held while logs are created, moved and removed: a search during a move could miss the log in both directories.</summary>
     private readonly Lock _places = new();
 
-    private LogDirectorySet(IReadOnlyList<LogDirectory> all, IReadOnlyList<string> unopened) => (All, Unopened) = (all, unopened);
+    private LogDirectorySet(IReadOnlyList<LogDirectory> all, IReadOnlyList<UnopenedDirectory> unopened) =>
+        (All, Unopened) = (all, unopened);
 
     /// <summary>All opened directories, in the order of the configuration, including those that are offline by now.</summary>
-    public IReadOnlyList<LogDirectory> All { get; }
+    public IReadOnlyList<LogDirectory> All { get; private set; }
 
-    /// <summary>The paths of directories whose device failed while they were opened.</summary>
-    public IReadOnlyList<string> Unopened { get; }
+    /// <summary>The directories that were offline from the start.</summary>
+    public IReadOnlyList<UnopenedDirectory> Unopened { get; private set; }
 
     /// <summary>The directory with the metadata log; the node cannot run without it.</summary>
     public LogDirectory Metadata => All[0];
@@ -32,13 +33,14 @@ public sealed class LogDirectorySet : IDisposable
         Unopened.Count == 0 && All.All(directory => directory.PreviousBrokerEpoch == Metadata.PreviousBrokerEpoch) ? Metadata.PreviousBrokerEpoch : null;
 
     /// <summary>
-    /// Opens the directories and creates those that are missing. Skips a directory whose device fails, except the first. Throws IOException when
-    /// another process uses one of them or a disk fails otherwise. A partition may have logs in two of them, see <see cref="SetDuplicatesAside"/>.
+    /// Opens the directories and creates those that are missing. Skips a directory with any fault, except the first. Throws for that
+    /// one, and IOException when another process uses one of them.
+    /// A partition may have logs in two of them, see <see cref="SetDuplicatesAside"/>.
     /// </summary>
     public static LogDirectorySet Open(IDisk disk, IReadOnlyList<string> paths, LogDirectoryOptions options)
     {
         var opened = new List<LogDirectory>();
-        var unopened = new List<string>();
+        var unopened = new List<UnopenedDirectory>();
         try
         {
             foreach (var path in paths)
@@ -48,12 +50,15 @@ public sealed class LogDirectorySet : IDisposable
                     Create(disk, path);
                     opened.Add(LogDirectory.Open(disk, path, options));
                 }
-                catch (IOException e) when (opened.Count > 0 && DeviceFault.Is(e))
+                catch (Exception e) when (opened.Count > 0 && CostsOnlyItsDirectory(e))
                 {
-                    unopened.Add(path);
+                    unopened.Add(new UnopenedDirectory(path, e.Message));
                 }
             }
 
+            // The node ends with the first directory, so that one fails only with its device.
+            foreach (var directory in opened.Skip(1))
+                directory.FailWhenUnwritable();
             var set = new LogDirectorySet(opened, unopened);
             set.ResumeMoves(options.NowMs);
             return set;
@@ -63,6 +68,22 @@ public sealed class LogDirectorySet : IDisposable
             opened.ForEach(directory => directory.Dispose());
             throw;
         }
+    }
+
+    /// <summary>True for any fault of a directory, except that another process uses it: then the node may be running twice.</summary>
+    public static bool CostsOnlyItsDirectory(Exception fault) =>
+        fault is InvalidDataException or IOException { HResult: not LogDirectory.LockedCode };
+
+    /// <summary>
+    /// Closes a directory other than the first, as if it could not be opened. Only during the start, before logs are in use.
+    /// </summary>
+    public void Exclude(LogDirectory directory, string reason)
+    {
+        Invariant.Check(directory != Metadata);
+        foreach (var move in Moves.Where(move => move.Target == directory))
+            move.Log.IsMoving = false;
+        (All, Unopened) = ([.. All.Where(other => other != directory)], [.. Unopened, new UnopenedDirectory(directory.Path, reason)]);
+        directory.Dispose();
     }
 
     private static void Create(IDisk disk, string path)
@@ -83,9 +104,21 @@ public sealed class LogDirectorySet : IDisposable
         foreach (var move in Moves)
         {
             if (move.Log.IsMoving || Of(move.Log) == move.Target || move.Log.TopicId != move.Target.FindFuture(move.Log.Partition)?.TopicId)
-                move.Target.DeleteFuture(move.Log.Partition, nowMs);
+                DeleteFutureUnlessOffline(move, nowMs);
             else
                 move.Log.IsMoving = true;
+        }
+    }
+
+    private static void DeleteFutureUnlessOffline(LogMove move, long nowMs)
+    {
+        try
+        {
+            move.Target.DeleteFuture(move.Log.Partition, nowMs);
+        }
+        catch (IOException) when (move.Target.IsOffline)
+        {
+            // The directory has reported its failure, and the others go on.
         }
     }
 
@@ -314,3 +347,6 @@ public sealed class LogDirectorySet : IDisposable
             directory.Dispose();
     }
 }
+
+/// <summary>A log directory that is offline since the start, and why.</summary>
+public sealed record UnopenedDirectory(string Path, string Reason);

@@ -6,22 +6,33 @@ namespace LogCluster.Storage.Disk;
 /// A disk that limits the number of open file handles: it closes those that were not used lately, and reopens them when needed. A file that is
 /// renamed, replaced or deleted keeps its handle until it is disposed, as it could not be reopened by name. Such handles, and handles in use, may
 /// exceed the limit. Thread-safe.
+/// <para>When the process has no file descriptor left, a call closes idle files, waits and tries again. So a short lack fails
+/// nothing.</para>
 /// </summary>
 public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
 {
+    /// <summary>About a minute. After that, calls fail at once until one succeeds: the caller itself may hold the descriptors.</summary>
+    private const int AttemptsMax = 70;
+
+    private const int PauseMsMax = 1_000;
+
+    /// <summary>More than one, because a new connection may take a descriptor first.</summary>
+    private const int ClosedPerAttempt = 4;
+
     private readonly Lock _sync = new();
     private readonly Queue<BoundedFile> _open = new();
 
     /// <summary>The files that are not disposed, each under its own path and under that of its directory.</summary>
     private readonly Dictionary<string, HashSet<BoundedFile>> _byPath = new(StringComparer.Ordinal);
     private int _openCount;
+    private volatile bool _hasWaitedInVain;
 
     /// <summary>The number of open handles.</summary>
     public int OpenCount => Volatile.Read(ref _openCount);
 
     public IDiskFile Open(string path, DiskOpen mode)
     {
-        var file = new BoundedFile(this, disk, path, mode);
+        var file = WithHandle(() => new BoundedFile(this, disk, path, mode));
         lock (_sync)
         {
             foreach (var key in (ReadOnlySpan<string>)[path, Path.GetDirectoryName(path)!])
@@ -39,15 +50,53 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
             _open.Enqueue(file);
             if (_open.Count > openFilesMax * 2)
                 DropClosed();
-            // Second chance: a file that was used since the last look stays open for one more round.
-            for (var looks = _open.Count * 2; _openCount > openFilesMax && looks > 0 && _open.Count > 0; looks--)
-            {
-                var candidate = _open.Dequeue();
-                if (!candidate.TryCloseIdle() && candidate.IsEvictable)
-                    _open.Enqueue(candidate);
-            }
+            CloseIdleDownTo(openFilesMax);
         }
     }
+
+    /// <summary>Second chance: a file that was used since the last look stays open for one more round.</summary>
+    private void CloseIdleDownTo(int openCount)
+    {
+        for (var looks = _open.Count * 2; _openCount > openCount && looks > 0 && _open.Count > 0; looks--)
+        {
+            var candidate = _open.Dequeue();
+            if (!candidate.TryCloseIdle() && candidate.IsEvictable)
+                _open.Enqueue(candidate);
+        }
+    }
+
+    /// <summary>Runs a call that needs a file descriptor. The caller must not hold the lock of a file.</summary>
+    internal TResult WithHandle<TResult>(Func<TResult> call)
+    {
+        for (var (attempt, pauseMs) = (1, 1); ; (attempt, pauseMs) = (attempt + 1, Math.Min(2 * pauseMs, PauseMsMax)))
+        {
+            try
+            {
+                var result = call();
+                _hasWaitedInVain = false;
+                return result;
+            }
+            catch (IOException fault) when (OutOfHandles.Is(fault))
+            {
+                if (attempt == AttemptsMax || (attempt > 1 && _hasWaitedInVain))
+                {
+                    _hasWaitedInVain = true;
+                    throw;
+                }
+            }
+
+            lock (_sync)
+                CloseIdleDownTo(_openCount - ClosedPerAttempt);
+            if (attempt > 1)
+                disk.WaitForHandles(TimeSpan.FromMilliseconds(pauseMs));
+        }
+    }
+
+    private void WithHandle(Action call) => WithHandle(() =>
+    {
+        call();
+        return 0;
+    });
 
     /// <summary>Disposed files stay in the queue until it is cleaned up here.</summary>
     private void DropClosed()
@@ -80,7 +129,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
         lock (_sync)
             affected = [.. _byPath.GetValueOrDefault(path) ?? []];
         foreach (var file in affected)
-            file.Pin();
+            WithHandle(file.Pin);
     }
 
     public void Rename(string from, string to)
@@ -99,28 +148,28 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
     public void DeleteDirectory(string path)
     {
         Pin(path);
-        disk.DeleteDirectory(path);
+        WithHandle(() => disk.DeleteDirectory(path));
     }
 
     public bool DirectoryExists(string path) => disk.DirectoryExists(path);
 
     public void CreateDirectory(string path) => disk.CreateDirectory(path);
 
-    public IReadOnlyList<string> ListFiles(string directory) => disk.ListFiles(directory);
+    public IReadOnlyList<string> ListFiles(string directory) => WithHandle(() => disk.ListFiles(directory));
 
-    public IReadOnlyList<string> ListDirectories(string directory) => disk.ListDirectories(directory);
+    public IReadOnlyList<string> ListDirectories(string directory) => WithHandle(() => disk.ListDirectories(directory));
 
     public bool FileExists(string path) => disk.FileExists(path);
 
     public DiskFileInfo Stat(string path) => disk.Stat(path);
 
-    public void FlushDirectory(string path) => disk.FlushDirectory(path);
+    public void FlushDirectory(string path) => WithHandle(() => disk.FlushDirectory(path));
 
-    public bool TryFlushAll(string directory) => disk.TryFlushAll(directory);
+    public bool TryFlushAll(string directory) => WithHandle(() => disk.TryFlushAll(directory));
 
     public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax) => disk.RunInParallel(jobs, threadsMax);
 
-    public IDisposable? TryLock(string path) => disk.TryLock(path);
+    public IDisposable? TryLock(string path) => WithHandle(() => disk.TryLock(path));
 
     public long GetFreeBytes(string directory) => disk.GetFreeBytes(directory);
 

@@ -111,6 +111,18 @@ internal sealed class BoundedFile : IDiskFile
 
     private IDiskFile Acquire()
     {
+        try
+        {
+            return AcquireAtOnce();
+        }
+        catch (IOException fault) when (OutOfHandles.Is(fault))
+        {
+            return _owner.WithHandle(AcquireAtOnce);
+        }
+    }
+
+    private IDiskFile AcquireAtOnce()
+    {
         IDiskFile file;
         bool opened;
         lock (_sync)

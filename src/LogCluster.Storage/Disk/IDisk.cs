@@ -52,6 +52,13 @@ public interface IDisk
             job();
     }
 
+    /// <summary>
+    /// Blocks the caller so that others can close files, see <see cref="OutOfHandles"/>. A disk in memory returns at once.
+    /// </summary>
+    void WaitForHandles(TimeSpan pause)
+    {
+    }
+
     /// <summary>Creates and locks a file; null when another process, or another caller in this one, holds the lock. Disposing unlocks.</summary>
     IDisposable? TryLock(string path);
 

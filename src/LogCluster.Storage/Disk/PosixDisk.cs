@@ -110,6 +110,8 @@ public sealed class PosixDisk : IDisk
         }
     }
 
+    public void WaitForHandles(TimeSpan pause) => Thread.Sleep(pause);
+
     public IDisposable? TryLock(string path) => Do("lock", path, () => PosixLock.TryAcquire(path));
 
     public long GetFreeBytes(string directory) => Do("look up the space of", directory, () => new DriveInfo(directory).AvailableFreeSpace);

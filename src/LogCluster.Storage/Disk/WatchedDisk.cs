@@ -11,7 +11,27 @@ namespace LogCluster.Storage.Disk;
 /// <param name="beforeChange">Called with the path before each change. The change fails if this throws.</param>
 public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action? onFull = null, Action<string>? beforeChange = null) : IDisk
 {
+    private const string ProbeFile = ".probe";
+
+    /// <summary>A flush of a whole file system may have gigabytes to write, so it gets this many times the time of other calls.</summary>
+    private const int WholeFlushFactor = 4;
+
+    // Apart, because writes to the page cache go on while flushes hang.
+    private readonly DiskCalls _changes = new();
+    private readonly DiskCalls _flushes = new();
+    private readonly DiskCalls _wholeFlushes = new();
     private IOException? _fault;
+
+    /// <summary>
+    /// If set, a change that the system refuses leads to a test of this directory. If that takes no new file either, it fails as a
+    /// device does: somebody has removed it, or has taken the permissions away.
+    /// </summary>
+    public string? ProbedDirectory { get; set; }
+
+    /// <summary>Whether changes or flushes have not returned for <paramref name="limit"/>. One watcher calls it at intervals.</summary>
+    public bool IsStalled(TimeSpan interval, TimeSpan limit) =>
+        (_changes.StalledFor(interval) >= limit) | (_flushes.StalledFor(interval) >= limit)
+        | (_wholeFlushes.StalledFor(interval) / WholeFlushFactor >= limit);
 
     /// <summary>The first fault of the device; null if there was none.</summary>
     public IOException? Fault => Volatile.Read(ref _fault);
@@ -43,12 +63,12 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
 
     public void DeleteDirectory(string path) => Change(path, () => disk.DeleteDirectory(path));
 
-    public void FlushDirectory(string path) => Change(path, () => disk.FlushDirectory(path), keepsContent: true);
+    public void FlushDirectory(string path) => Change(path, () => disk.FlushDirectory(path), keepsContent: true, _flushes);
 
     public bool TryFlushAll(string directory)
     {
         var isDone = false;
-        Change(directory, () => isDone = disk.TryFlushAll(directory), keepsContent: true);
+        Change(directory, () => isDone = disk.TryFlushAll(directory), keepsContent: true, _wholeFlushes);
         return isDone;
     }
 
@@ -63,9 +83,10 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
     private void BeforeChange(string path) => beforeChange?.Invoke(path);
 
     /// <param name="keepsContent">A flush, or opening a file: nothing that can be read changes.</param>
-    private void Change(string path, Action change, bool keepsContent = false)
+    private void Change(string path, Action change, bool keepsContent = false, DiskCalls? calls = null)
     {
         CheckOnline(path);
+        (calls ??= _changes).Begin();
         try
         {
             if (!keepsContent)
@@ -76,6 +97,10 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         {
             RecordFault(e);
             throw;
+        }
+        finally
+        {
+            calls.End();
         }
     }
 
@@ -91,6 +116,25 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
             onFull?.Invoke();
         if (DeviceFault.Is(fault))
             Fail(fault);
+        else if (ProbedDirectory is { } directory && fault is not FileNotFoundException && !IsShortage(fault))
+            Probe(directory);
+    }
+
+    private static bool IsShortage(IOException fault) => DiskFull.Is(fault) || OutOfHandles.Is(fault);
+
+    private void Probe(string directory)
+    {
+        try
+        {
+            var path = Path.Combine(directory, ProbeFile);
+            disk.Open(path, DiskOpen.OpenOrCreate).Dispose();
+            disk.DeleteFile(path);
+        }
+        catch (IOException fault)
+        {
+            if (!IsShortage(fault))
+                Fail(fault);
+        }
     }
 
     /// <summary>Refuses all changes from now on, as after a fault of the device.</summary>
@@ -115,6 +159,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         public void Write(long offset, ReadOnlySpan<byte> source)
         {
             owner.CheckOnline(path);
+            owner._changes.Begin();
             try
             {
                 owner.BeforeChange(path);
@@ -125,36 +170,15 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
                 owner.RecordFault(e);
                 throw;
             }
-        }
-
-        public void SetLength(long length)
-        {
-            owner.CheckOnline(path);
-            try
+            finally
             {
-                owner.BeforeChange(path);
-                file.SetLength(length);
-            }
-            catch (IOException e)
-            {
-                owner.RecordFault(e);
-                throw;
+                owner._changes.End();
             }
         }
 
-        public void Flush()
-        {
-            owner.CheckOnline(path);
-            try
-            {
-                file.Flush();
-            }
-            catch (IOException e)
-            {
-                owner.RecordFault(e);
-                throw;
-            }
-        }
+        public void SetLength(long length) => owner.Change(path, () => file.SetLength(length));
+
+        public void Flush() => owner.Change(path, file.Flush, keepsContent: true, owner._flushes);
 
         public void Dispose() => file.Dispose();
     }
@@ -173,6 +197,13 @@ public static class DeviceFault
 public static class LostContent
 {
     public static bool Is(IOException fault) => fault is EndOfStreamException or FileNotFoundException || DeviceFault.Is(fault);
+}
+
+/// <summary>Tells a lack of file descriptors from other I/O errors. The call has not reached the disk, so it is safe to retry.</summary>
+public static class OutOfHandles
+{
+    /// <summary>ENFILE and EMFILE, with their numbers on Linux.</summary>
+    public static bool Is(IOException fault) => fault.HResult is 23 or 24;
 }
 
 /// <summary>Tells a full disk, or an exhausted quota, from other I/O errors.</summary>

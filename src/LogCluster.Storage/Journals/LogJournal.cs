@@ -36,7 +36,9 @@ public sealed class LogJournal : IDisposable
     private IDiskFile? _file;
     private long _position;
     private long _syncedFrame;
-    private volatile bool _isFull;
+
+    /// <summary>Why the current frame has to wait: the disk is full, or the process has no file descriptor left.</summary>
+    private volatile IOException? _shortage;
     private volatile bool _isClosed;
 
     /// <param name="bytesMax">With more bytes, logs are flushed so that files can be deleted.</param>
@@ -78,16 +80,16 @@ public sealed class LogJournal : IDisposable
         return frame.Number;
     }
 
-    /// <summary>Throws as a full disk does while the journal has no room. Nothing can be acknowledged then, so appends are refused.</summary>
+    /// <summary>Throws as the disk did while the journal cannot grow. Nothing can be acknowledged then, so appends are refused.</summary>
     internal void CheckRoom()
     {
-        if (_isFull)
-            throw new IOException($"The journal in {_directory} cannot grow: no space left on device.", DiskFull.Code);
+        if (_shortage is { } shortage)
+            throw new IOException($"The journal in {_directory} cannot grow: {shortage.Message}", shortage.HResult);
     }
 
     /// <summary>
-    /// Makes all entries durable that were added before. Returns false while the disk is full; a later call then tries again. Throws
-    /// <see cref="IOException"/> when the log directory has failed.
+    /// Makes all entries durable that were added before. Returns false while the disk is full or no file can be opened; a later call
+    /// then tries again. Throws <see cref="IOException"/> when the log directory has failed.
     /// </summary>
     public bool TrySync()
     {
@@ -113,13 +115,17 @@ public sealed class LogJournal : IDisposable
     {
         try
         {
-            _isFull = !TryWrite(frame.Number, frame.Seal());
-            if (_isFull)
+            if (!TryWrite(frame.Number, frame.Seal()))
                 return false;
             // Never tried again: the system may drop what it could not write.
             _file!.Flush();
             if (_position == 0)
                 _disk.FlushDirectory(_directory);
+        }
+        catch (IOException fault) when (OutOfHandles.Is(fault))
+        {
+            _shortage = fault;
+            return false;
         }
         catch (IOException fault)
         {
@@ -127,6 +133,7 @@ public sealed class LogJournal : IDisposable
             throw;
         }
 
+        _shortage = null;
         _position += frame.SizeBytes;
         Note(frame);
         Volatile.Write(ref _syncedFrame, frame.Number);
@@ -150,6 +157,7 @@ public sealed class LogJournal : IDisposable
         {
             // A start would take the rest for damage if a shorter frame followed.
             _file?.SetLength(_position);
+            _shortage = fault;
             return false;
         }
     }

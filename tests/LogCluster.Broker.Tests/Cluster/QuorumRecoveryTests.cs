@@ -1,6 +1,9 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Core.Wire;
 using LogCluster.Protocol;
+using LogCluster.Simulation.Clusters;
+using LogCluster.Storage.Disk;
 using static LogCluster.Broker.Tests.Support.Requests;
 
 namespace LogCluster.Broker.Tests.Cluster;
@@ -71,6 +74,82 @@ public sealed class QuorumRecoveryTests
         Assert.InRange(epoch, lost.Epoch + 1_000, int.MaxValue);
         Assert.InRange(producerId, lost.ProducerId + 1_000_000, long.MaxValue);
         Assert.Empty(cluster.Failures);
+    }
+
+    /// <summary>Controller 1 still takes broker 4 for the leader, and both brokers for in sync.</summary>
+    [Theory]
+    [InlineData(4, 5)]
+    [InlineData(5, 4)]
+    public void The_longest_log_leads_when_the_last_controller_was_behind(int first, int second)
+    {
+        using var cluster = LoseMajorityBehind(shorter: 4, longer: 5);
+        foreach (var id in (int[])[first, second])
+        {
+            cluster.Machine(id).Disk.DeleteDirectory(Metadata);
+            cluster.Start(id);
+            cluster.Run(() => cluster.Delay(TimeSpan.FromMinutes(1)));
+        }
+
+        cluster.Run(5, async connection =>
+        {
+            await cluster.UntilInSyncAsync(5, "t", 2);
+            Assert.Equal(
+                ["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
+        });
+        Assert.Empty(cluster.Failures);
+    }
+
+    /// <summary>The topic allows an election without node 2, which was one of the lost controllers.</summary>
+    [Fact]
+    public void A_replica_that_returns_late_keeps_the_records_that_it_truncates()
+    {
+        using var cluster = LoseMajorityBehind(shorter: 4, longer: 2, ("unclean.leader.election.enable", "true"));
+        foreach (var id in (int[])[4, 2])
+        {
+            cluster.Machine(id).Disk.DeleteDirectory(Metadata);
+            cluster.Start(id);
+            cluster.Run(() => cluster.Delay(TimeSpan.FromMinutes(1)));
+        }
+
+        Assert.Single(cluster.Log, entry => entry.EventId == EventIds.TruncatedRecordsSaved);
+        Assert.Equal(
+            ["b"], Batches.ValuesOf(new RecordData(cluster.Machine(2).Disk.ReadAllBytes("/data/t-0/00000000000000000001.log.truncated"))));
+    }
+
+    /// <summary>
+    /// Controller 1 misses that one replica leaves the ISR, and the other one takes a record. Only controller 1 runs afterwards.
+    /// </summary>
+    private static TestCluster LoseMajorityBehind(int shorter, int longer, params (string Key, string? Value)[] configs)
+    {
+        var cluster = TestCluster.Unstarted(
+            [ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BrokerRole, ClusterNodes.BrokerRole],
+            ("controller.quorum.voters", ""),
+            ("controller.quorum.bootstrap.servers", "node1:9093,node2:9093,node3:9093"));
+        cluster.Overrides = id => [("controller.quorum.auto.join.enable", id <= 3 ? "true" : "false")];
+        cluster.StartAll();
+        cluster.WaitForVoters(1, 2, 3);
+        cluster.Start(4);
+        cluster.Start(5);
+        cluster.Run(shorter, async connection =>
+        {
+            var create = CreateTopic("t", -1, configs);
+            (create.Topics[0].ReplicationFactor, create.Topics[0].Assignments) = (-1, [new() { BrokerIds = [shorter, longer] }]);
+            Assert.Equal(ErrorCode.None, (await connection.CallAsync(create, CreateTopicsVersion)).Topics[0].ErrorCode);
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Of("a"))).ErrorCode);
+        });
+        cluster.Stop(1);
+        cluster.Stop(shorter);
+        cluster.Run(longer, async connection =>
+        {
+            await cluster.UntilLedByAnotherAsync(longer, "t", shorter);
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Of("b"))).ErrorCode);
+        });
+        foreach (var id in (int[])[2, 3, 5])
+            cluster.Kill(id);
+        Recover(cluster, isExecuted: true);
+        cluster.Start(1);
+        return cluster;
     }
 
     private static (int Epoch, long ProducerId) Latest(TestCluster cluster, int asked)

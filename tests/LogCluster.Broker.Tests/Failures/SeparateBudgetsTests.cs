@@ -76,6 +76,7 @@ public sealed class SeparateBudgetsTests
     {
         using var client = await cluster.ConnectAsync(1);
         await client.CallAsync(new ApiVersionsRequest(), version: 0);
-        await client.CallAsync(new ListGroupsRequest(), version: 5);
+        // Too large for the memory that is spared for small requests.
+        await client.CallAsync(new ListGroupsRequest { StatesFilter = [.. Enumerable.Repeat("Stable", 10_000)] }, version: 5);
     }
 }

@@ -45,13 +45,16 @@ public sealed class AdvertisedListenersTests
         cluster.Run(async () =>
         {
             _ = cluster.Begin(3);
-            using var connection = await ConnectAtOnceAsync(cluster, 3);
             if (isQuorumLost)
             {
+                // Before its first heartbeat can unfence it.
+                while (cluster.Node(3).Addresses.Count == 0)
+                    await cluster.Delay(TimeSpan.FromMilliseconds(1));
                 cluster.Kill(1);
                 cluster.Kill(2);
             }
 
+            using var connection = await ConnectAtOnceAsync(cluster, 3);
             var metadata = await connection.CallAsync(new MetadataRequest { Topics = [] }, version: 12);
             Assert.Equal(brokers, metadata.Brokers.Select(broker => broker.NodeId));
             Assert.Equal(controller, metadata.ControllerId);

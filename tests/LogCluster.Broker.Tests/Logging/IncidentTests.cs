@@ -269,6 +269,7 @@ public sealed class IncidentTests
         (request.Topics[0].ReplicationFactor, request.TimeoutMs) = (replicas, 10_000);
         Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, CreateTopicsVersion)).Topics[0].ErrorCode);
         await cluster.UntilInSyncAsync(2, topic, replicas);
+        await cluster.UntilInSyncAsync((await cluster.DescribeAsync(2, topic)).LeaderId, topic, replicas);
     }
 
     private static async Task ProduceAsync(TestCluster cluster, int leader, string topic, short acks, params string[] values)

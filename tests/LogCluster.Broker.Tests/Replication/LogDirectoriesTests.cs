@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Tests.Replication;
 
@@ -26,6 +27,54 @@ public sealed class LogDirectoriesTests
         cluster.Stop(2);
         cluster.Start(2);
         cluster.Run(async () => Assert.Equal(before, PartitionsIn(await DescribeAsync(cluster, 2), "/b")));
+    }
+
+    [Theory]
+    [InlineData("no access")]
+    [InlineData("damaged identity")]
+    [InlineData("lost identity")]
+    [InlineData("a file")]
+    [InlineData("not formatted and full")]
+    public void A_node_starts_without_a_directory_that_has_any_fault(string fault)
+    {
+        using var cluster = TestCluster.Combined(3, TwoDirectories);
+        cluster.Run(() => cluster.CreateReplicatedAsync("t", Partitions));
+        cluster.Stop(2);
+        var disk = cluster.Machine(2).Disk;
+        disk.Faults.Unreadable = path => fault == "no access" && path.StartsWith("/b/", StringComparison.Ordinal);
+        disk.Faults.Full = path => fault == "not formatted and full" && path.StartsWith("/b/", StringComparison.Ordinal);
+        if (fault == "damaged identity")
+            disk.ReplaceText("/b/meta.properties", "");
+        if (fault == "lost identity")
+            disk.DeleteFile("/b/meta.properties");
+        if (fault is "a file" or "not formatted and full")
+            disk.DeleteDirectory("/b");
+        if (fault == "a file")
+            disk.ReplaceText("/b", "");
+        if (fault is "no access" or "damaged identity" or "a file")
+        {
+            var sentences = DirectoryFormatter.Format(
+                cluster.ConfigOf(2), disk, new Random(1), "/", new FormatRequest("the-cluster", IgnoresFormatted: true));
+            Assert.Contains("Skipped /b: ", sentences, StringComparison.Ordinal);
+        }
+
+        cluster.Start(2);
+        cluster.Run(async () => Assert.Equal(
+            [(ErrorCode.None, "/a"), (ErrorCode.KafkaStorageError, "/b")],
+            (await DescribeAsync(cluster, 2)).Select(one => (one.ErrorCode, one.LogDir))));
+        Assert.Single(cluster.Log, entry => entry.EventId == EventIds.DirectoryUnopened);
+    }
+
+    [Fact]
+    public void A_directory_that_loses_its_permissions_goes_offline_while_the_node_runs()
+    {
+        using var cluster = TestCluster.Combined(3, TwoDirectories);
+        cluster.Run(async () =>
+        {
+            cluster.Machine(2).Disk.Faults.Unreadable = path => path.StartsWith("/b/", StringComparison.Ordinal);
+            await cluster.CreateReplicatedAsync("t", Partitions);
+            Assert.Equal([ErrorCode.None, ErrorCode.KafkaStorageError], (await DescribeAsync(cluster, 2)).Select(one => one.ErrorCode));
+        });
     }
 
     [Fact]

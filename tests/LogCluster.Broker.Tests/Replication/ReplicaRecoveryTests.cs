@@ -34,6 +34,30 @@ public sealed class ReplicaRecoveryTests
         });
     }
 
+    [Theory]
+    [InlineData("1")]
+    [InlineData("3")]
+    public void A_replica_stays_out_of_the_ISR_while_its_disk_is_full(string minInSync)
+    {
+        using var cluster = TestCluster.Combined(3, Config);
+        cluster.Run(async () =>
+        {
+            var full = await cluster.CreateReplicatedAsync("t", 1, ("min.insync.replicas", minInSync));
+            var other = full == 1 ? 2 : 1;
+            cluster.Machine(full).Disk.Faults.IsFull = path => !IsMetadata(path);
+            Assert.Equal(ErrorCode.KafkaStorageError, await ProduceAsync(cluster, full));
+            await cluster.UntilLedByAnotherAsync(other, "t", full);
+            for (var i = 0; i < 30; i++)
+            {
+                await cluster.Delay(TimeSpan.FromSeconds(1));
+                Assert.DoesNotContain(full, (await cluster.DescribeAsync(other, "t")).IsrNodes);
+            }
+
+            cluster.Machine(full).Disk.Faults.IsFull = null;
+            await cluster.UntilInSyncAsync(other, "t", 3);
+        });
+    }
+
     [Fact]
     public void A_new_partition_goes_to_the_directory_with_free_space()
     {

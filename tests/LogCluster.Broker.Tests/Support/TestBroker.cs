@@ -1,3 +1,4 @@
+using LogCluster.Broker.Runtime;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Simulation;
@@ -40,6 +41,9 @@ internal sealed class TestBroker : IDisposable
 
     public BrokerNode Node { get; private set; }
 
+    /// <summary>Of the process, from the next <see cref="Start"/> on.</summary>
+    public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
+
     public SimulatedNode Machine => _machine;
 
     /// <summary>What parts of the node reported and recovered from. A test that causes failures clears it.</summary>
@@ -54,6 +58,7 @@ internal sealed class TestBroker : IDisposable
     {
         Node = new BrokerNode(_config, _machine.Disk, _machine.Network, _machine.Time, _machine.Random, new CollectedLog(1, Log), _meters)
         {
+            Limits = Limits,
             Probe = new NodeProbe { Failed = (domain, unit, reason) => Failures.Add($"{domain} {unit}: {reason}") },
         };
         World.RunUntil(_machine.Run(() => Node.StartAsync("/")), Limit, "The start");

@@ -48,6 +48,10 @@ internal sealed class TestCluster : IDisposable
     public static TestCluster Unstarted(int count, params (string Key, string Value)[] config) =>
         new(11, [.. Enumerable.Repeat(ClusterNodes.BothRoles, count)], config, isStarted: false);
 
+    /// <summary>The same with these process.roles of node 1, 2, ...</summary>
+    public static TestCluster Unstarted(string[] roles, params (string Key, string Value)[] config) =>
+        new(11, roles, config, isStarted: false);
+
     /// <summary>All of chance drawn from this seed.</summary>
     public static TestCluster Seeded(int seed, int count, params (string Key, string Value)[] config) =>
         new(seed, [.. Enumerable.Repeat(ClusterNodes.BothRoles, count)], config);
@@ -56,6 +60,9 @@ internal sealed class TestCluster : IDisposable
 
     /// <summary>controller.quorum.voters of the nodes that begin from now on.</summary>
     public string Voters { get; set; }
+
+    /// <summary>Replaces settings of single nodes that begin from now on.</summary>
+    public Func<int, (string Key, string Value)[]> Overrides { get; set; } = _ => [];
 
     /// <summary>The metadata that a node applied last.</summary>
     public MetadataImage Image { get; private set; } = MetadataImage.Empty;
@@ -107,7 +114,12 @@ internal sealed class TestCluster : IDisposable
     }
 
     public NodeConfig ConfigOf(int id) => ClusterNodes.Config(
-        id, _nodes[id].Roles, Voters, [("log.initial.task.delay.ms", "3600000"), .. _config.Select(setting => (setting.Key, setting.Value.Replace("{id}", $"{id}", StringComparison.Ordinal)))]);
+        id, _nodes[id].Roles, Voters,
+        [
+            ("log.initial.task.delay.ms", "3600000"),
+            .. _config.Select(setting => (setting.Key, setting.Value.Replace("{id}", $"{id}", StringComparison.Ordinal))),
+            .. Overrides(id),
+        ]);
 
     public void Stop(int id) => World.RunUntil(End(id), Limit, $"The stop of node {id}");
 

@@ -19,6 +19,7 @@ internal sealed class ThreadedCluster : IAsyncDisposable
     private readonly string _network = $"127.{Random.Shared.Next(1, 255)}.{Random.Shared.Next(255)}";
     private readonly TcpNetwork _tcp = new(new TcpNetworkOptions());
     private readonly List<BrokerNode> _nodes = [];
+    private readonly List<SimulatedDisk> _disks = [];
 
     private ThreadedCluster()
     {
@@ -41,11 +42,16 @@ internal sealed class ThreadedCluster : IAsyncDisposable
     {
         var listeners = $"PLAINTEXT://{HostOf(id)}:{BrokerPort},CONTROLLER://{HostOf(id)}:{ControllerPort}";
         var settings = ClusterNodes.Config(id, ClusterNodes.BothRoles, voters, [("listeners", listeners), .. config]);
-        _nodes.Add(new BrokerNode(settings, new SimulatedDisk(id), _tcp, TimeProvider.System, new Random(id), NullLoggerFactory.Instance)
+        _disks.Add(new SimulatedDisk(id));
+        _nodes.Add(new BrokerNode(settings, _disks[^1], _tcp, TimeProvider.System, new Random(id), NullLoggerFactory.Instance)
         {
             Probe = new NodeProbe { Failed = (domain, unit, reason) => Failures.Enqueue($"node {id}: {domain} {unit}: {reason}") },
         });
     }
+
+    public BrokerNode Node(int id) => _nodes[id - 1];
+
+    public SimulatedDisk Disk(int id) => _disks[id - 1];
 
     public string HostOf(int id) => $"{_network}.{id}";
 

@@ -28,6 +28,16 @@ public sealed class HttpTests
     }
 
     [Fact]
+    public async Task Silent_connections_do_not_fail_a_probe()
+    {
+        var port = BrokerProcess.FreePort();
+        await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}");
+        var silent = Enumerable.Range(0, 200).Select(_ => new System.Net.Sockets.TcpClient("127.0.0.1", port)).ToList();
+        Assert.Equal("{\"live\":true}\n", await Http.GetStringAsync($"http://127.0.0.1:{port}/health/live"));
+        silent.ForEach(client => client.Dispose());
+    }
+
+    [Fact]
     public async Task Metrics_count_client_requests_and_pass_promtool()
     {
         var port = BrokerProcess.FreePort();

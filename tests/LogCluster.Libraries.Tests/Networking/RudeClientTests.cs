@@ -97,6 +97,67 @@ public sealed class RudeClientTests
     }
 
     [Fact]
+    public async Task Exhausted_memory_closes_a_connection_whose_large_request_trickles()
+    {
+        var limits =
+            new ConnectionLimits { RequestBudget = new MemoryBudget("test", 1_000_000), StallMaxWhenShort = TimeSpan.FromSeconds(1.5) };
+        await using var server = new TestServer(limits);
+        using var slow = await server.ConnectSocketAsync();
+        await BeginFrameAsync(slow, LargeFrameBytes, sentBytes: 131_072);
+        await TestServer.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000);
+        var served = AssertServesAsync(server);
+        while (!served.IsCompleted)
+        {
+            slow.Send(new byte[5_000], SocketFlags.None, out _);
+            await Task.Delay(250);
+        }
+
+        await served;
+    }
+
+    [Fact]
+    public async Task A_small_request_does_not_queue_behind_large_ones()
+    {
+        var budget = new MemoryBudget("test", 1_000_000) { Spare = new MemoryBudget("spare", 100_000) };
+        await using var server = new TestServer(new ConnectionLimits { RequestBudget = budget });
+        using var large = await server.ConnectSocketAsync();
+        await BeginFrameAsync(large, LargeFrameBytes, sentBytes: 131_072);
+        await TestServer.UntilAsync(() => budget.UsedBytes > 1_000_000);
+        await AssertServesAsync(server);
+        Assert.Empty(server.LogLines);
+        Assert.Equal(0, budget.Spare.UsedBytes);
+    }
+
+    /// <summary>At its limit of running requests the server does not read, so it does not come to the end of the stream.</summary>
+    [Fact]
+    public async Task A_client_that_is_gone_keeps_no_place_while_its_requests_wait()
+    {
+        var waiting = new TaskCompletionSource<WireWriter?>();
+        await using var server =
+            new TestServer(new ConnectionLimits { ConnectionsMax = 1, InFlightMax = 1, IdleMax = TimeSpan.FromSeconds(1) });
+        server.Handler = _ => waiting.Task;
+        try
+        {
+            using (var gone = await server.ConnectSocketAsync())
+            {
+                await BeginFrameAsync(gone, size: 10, sentBytes: 10);
+                await TestServer.UntilAsync(() => server.StartedCount == 1);
+            }
+
+            await TestServer.UntilAsync(() =>
+            {
+                using var next = new TcpClient(server.Address.Host, server.Address.Port);
+                next.Client.Send(new byte[Frame.SizeFieldBytes], SocketFlags.None, out _);
+                return server.StartedCount > 1;
+            });
+        }
+        finally
+        {
+            waiting.SetResult(null);
+        }
+    }
+
+    [Fact]
     public async Task Exhausted_memory_closes_clients_that_do_not_read_their_responses()
     {
         const int responseBytes = 8 * 1024 * 1024;

@@ -116,12 +116,14 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
 
     public IReadOnlyList<string> ListFiles(string directory)
     {
+        Faults.CheckHandle(directory);
         lock (Sync)
             return [.. FindDirectory(directory).Current.Where(entry => entry.Value is SimulatedDiskFile).Select(entry => entry.Key)];
     }
 
     public IReadOnlyList<string> ListDirectories(string directory)
     {
+        Faults.CheckHandle(directory);
         lock (Sync)
             return [.. FindDirectory(directory).Current.Where(entry => entry.Value is SimulatedDiskDirectory).Select(entry => entry.Key)];
     }
@@ -199,6 +201,7 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
 
     public void FlushDirectory(string path)
     {
+        Faults.CheckHandle(path);
         lock (Sync)
         {
             Change();
@@ -209,6 +212,7 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
 
     public bool TryFlushAll(string directory)
     {
+        Faults.CheckHandle(directory);
         lock (Sync)
         {
             Change();
@@ -217,6 +221,8 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
             return true;
         }
     }
+
+    public void WaitForHandles(TimeSpan pause) => Faults.IsOutOfHandles = false;
 
     public IDisposable? TryLock(string path)
     {
@@ -233,6 +239,7 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
 
     internal void Write(SimulatedDiskFile file, string path, long offset, ReadOnlySpan<byte> source)
     {
+        Faults.Writing?.Invoke(path);
         lock (Sync)
         {
             Faults.CheckWrite(path);

@@ -42,6 +42,15 @@ public sealed class SimulatedDiskFaults
     /// <summary>Opening these files fails with EMFILE.</summary>
     public Predicate<string>? WithoutHandle { get; set; }
 
+    /// <summary>From this call on that needs a file descriptor, the process has none left, until it has waited for some.</summary>
+    public int OutOfHandlesIn { get; set; }
+
+    /// <summary>True from <see cref="OutOfHandlesIn"/> until the end of that moment.</summary>
+    public bool IsOutOfHandles { get; set; }
+
+    /// <summary>Called with the path of a file before it is written. The write takes as long as this call.</summary>
+    public Action<string>? Writing { get; set; }
+
     /// <summary>Called with the path of a file before it is flushed. The flush takes as long as this call.</summary>
     public Action<string>? Flushing { get; set; }
 
@@ -49,7 +58,13 @@ public sealed class SimulatedDiskFaults
     {
         if (Unreadable?.Invoke(path) == true)
             throw new IOException($"Could not open {path}: permission denied.", AccessDenied);
-        if (WithoutHandle?.Invoke(path) == true)
+        CheckHandle(path, WithoutHandle?.Invoke(path) == true);
+    }
+
+    internal void CheckHandle(string path, bool isStruck = false)
+    {
+        IsOutOfHandles |= OutOfHandlesIn > 0 && --OutOfHandlesIn == 0;
+        if (isStruck || IsOutOfHandles)
             throw new IOException($"Could not open {path}: too many open files.", TooManyOpenFiles);
     }
 

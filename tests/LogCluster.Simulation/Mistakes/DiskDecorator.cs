@@ -32,6 +32,8 @@ internal class DiskDecorator(IDisk disk) : IDisk
     /// <summary>The caller then flushes the files one by one, so a mistake can omit some.</summary>
     public bool TryFlushAll(string directory) => false;
 
+    public void WaitForHandles(TimeSpan pause) => Inner.WaitForHandles(pause);
+
     public IDisposable? TryLock(string path) => Inner.TryLock(path);
 
     public long GetFreeBytes(string directory) => Inner.GetFreeBytes(directory);

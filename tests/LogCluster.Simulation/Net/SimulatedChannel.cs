@@ -21,6 +21,8 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
 
     public long SentBytes => 0;
 
+    public bool HasPeerClosed => IsBroken;
+
     public bool IsBroken { get; private set; }
 
     /// <summary>The simulation does not limit memory.</summary>

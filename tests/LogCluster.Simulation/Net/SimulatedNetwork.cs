@@ -30,6 +30,9 @@ public sealed class SimulatedNetwork : INetwork
 
     internal SimulatedContext Context { get; }
 
+    /// <summary>Called for each attempt of this node to connect.</summary>
+    public Action<PeerAddress>? Connecting { get; set; }
+
     /// <summary>The simulation does not limit memory.</summary>
     public INetwork WithReceiveBudget(MemoryBudget budget) => this;
 
@@ -45,6 +48,7 @@ public sealed class SimulatedNetwork : INetwork
 
     public async ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation)
     {
+        Connecting?.Invoke(peer);
         await Task.Delay(_world.Links.NextDelay(), _node.Time, cancellation);
         while (_world.Links.IsBlocked(_node.Name, peer.Host) || _world.Links.IsBlocked(peer.Host, _node.Name))
             await Task.Delay(ConnectInterval, _node.Time, cancellation);

@@ -1,0 +1,134 @@
+using LogCluster.Broker.Logging;
+using LogCluster.Broker.Quorum;
+using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Settings;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Replication.Quorum;
+using LogCluster.Replication.Snapshots;
+using LogCluster.Replication.Voters;
+using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Directories;
+using LogCluster.Storage.Disk;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Broker;
+
+/// <summary>
+/// A step of the start, before the metadata log is opened. That log names the addresses of the cluster. So a copy of a node's disk would
+/// connect to the original cluster, with the identity of one of its nodes. A copy shows by its configuration: its own addresses and
+/// those of its controllers are all new. It refuses to start, or is restored as a cluster of its own.
+/// </summary>
+/// <param name="source"><see cref="RestoreKey"/>; <see cref="NodeId.None"/> if it is not set.</param>
+internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings settings, MetaProperties meta, NodeId source)
+{
+    public const string RestoreKey = "logcluster.restore.from.controller";
+
+    private static readonly TopicPartition MetadataPartition = new(LogDirectory.MetadataTopic, 0);
+
+    private readonly IDisk _disk = runtime.Disk;
+    private readonly ILogger _logger = runtime.Logging.Of(LogArea.Controller);
+    private readonly string _directory = Path.Combine(settings.DataDirectory, MetadataPartition.ToString());
+    private readonly KnownAddresses _configured = KnownAddresses.Of(settings);
+
+    /// <summary>Throws <see cref="InvalidDataException"/> or <see cref="IOException"/> with the reason and the way out.</summary>
+    public void RefuseOrRestore()
+    {
+        // Static voters come from the configuration alone.
+        if (settings.Quorum is not { StaticVoters: [], BootstrapServers: not [] })
+            return;
+        var former = KnownAddresses.Read(_disk, settings.DataDirectory);
+        if (former?.HasNothingInCommonWith(_configured) != false && LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
+            Examine(former);
+        try
+        {
+            _configured.Write(_disk, settings.DataDirectory);
+        }
+        catch (IOException fault) when (DiskFull.Is(fault))
+        {
+            // A node with a full disk must start. The next start compares with the voters in the log again.
+        }
+    }
+
+    private void Examine(KnownAddresses? former)
+    {
+        if (FindOriginal(former) is not { } original)
+            return;
+        if (source == NodeId.None)
+        {
+            throw new InvalidDataException(
+                $"{settings.DataDirectory} looks like a copy: it belongs to a cluster whose controllers are at " +
+                $"{string.Join(", ", AddressesOf(original))}, " +
+                "but this node has neither its former address nor any of those controllers. It would take the place of a node there. " +
+                $"To restore it as a cluster of its own, set {RestoreKey}={original.Keys.First().Id} on all copies (with the Helm chart, " +
+                "persistence.restoreBackup=true). If only this node has moved, name one of those controllers in " +
+                "controller.quorum.bootstrap.servers.");
+        }
+
+        if (original.Find(source) is null || (source == settings.Self && !settings.IsController))
+            throw new InvalidDataException(
+                $"{RestoreKey} is {source}, but that node is no controller of the cluster in {settings.DataDirectory}.");
+        if (source == settings.Self)
+            StartAgain();
+        else
+            SetLogAside();
+        LogCopyRestored(settings.DataDirectory, source);
+    }
+
+    /// <summary>The voters of the cluster that this is a copy of; null if it is none.</summary>
+    private VoterSet? FindOriginal(KnownAddresses? former)
+    {
+        try
+        {
+            using var log = OpenLog();
+            var records = new QuorumRecords();
+            var snapshots = SnapshotStore.Open(_disk, _directory, records);
+            var voters = QuorumBatches.ReadVoters(log, VoterSet.Empty, snapshots.Newest?.Voters, records).Latest;
+            // Without the file only a voter knows its former address.
+            var own = former?.Own ?? voters.Find(settings.Self)?.Endpoints.Select(one => KnownAddresses.Name(one.Host, one.Port)).ToList();
+            if (voters.KRaftVersion == 0 || own is null
+                || !new KnownAddresses(own, AddressesOf(voters)).HasNothingInCommonWith(_configured))
+                return null;
+            // A cluster of one node knows no other node.
+            var nodes = voters.Keys.Select(voter => voter.Id).Concat(StoppedMetadata.Read(log, snapshots).Brokers.Keys);
+            return nodes.All(node => node == settings.Self) ? null : voters;
+        }
+        catch (InvalidDataException) when (former is null)
+        {
+            // Nothing points to a copy, and the quorum knows what to do with a damaged log.
+            return null;
+        }
+    }
+
+    private static List<string> AddressesOf(VoterSet voters) =>
+        [.. voters.Voters.SelectMany(voter => voter.Endpoints).Select(endpoint => KnownAddresses.Name(endpoint.Host, endpoint.Port))];
+
+    /// <summary>Opened as the only copy, so that damage is refused instead of truncated.</summary>
+    private PartitionLog OpenLog() =>
+        PartitionLog.Open(
+            _disk, _directory, MetadataPartition, LogConfig.Default, new LogOpenOptions { IsOnlyCopy = true, NowMs = runtime.NowMs });
+
+    private void StartAgain()
+    {
+        using var log = OpenLog();
+        var records = new QuorumRecords();
+        var snapshots = SnapshotStore.Open(_disk, _directory, records);
+        var remains = QuorumRemains.Read(log, snapshots, _disk, records, runtime.NowMs);
+        var state = MetadataImageRecords.OfRestored(StoppedMetadata.Read(log, snapshots)).Select(MetadataRecordCodec.Write);
+        remains.StartAgain(
+            new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), [.. settings.ControllerEndpoints]), snapshots, state, runtime.NowMs);
+        log.Close(runtime.NowMs);
+    }
+
+    /// <summary>The node then copies the metadata from the restored controller, as a new one does.</summary>
+    private void SetLogAside()
+    {
+        var name = PartitionDirectoryName.Make(MetadataPartition, PartitionDirectoryKind.Stray, runtime.Random);
+        _disk.Rename(_directory, Path.Combine(settings.DataDirectory, name));
+        _disk.FlushDirectory(settings.DataDirectory);
+    }
+
+    [LoggerMessage(EventId = EventIds.CopyRestored, Level = LogLevel.Warning, Message = "{Directory} is a copy from other addresses. It is restored as part of a cluster of its own, with the metadata of controller {Leader}")]
+    private partial void LogCopyRestored(string directory, NodeId leader);
+}

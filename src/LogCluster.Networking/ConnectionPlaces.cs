@@ -1,0 +1,59 @@
+namespace LogCluster.Networking;
+
+/// <summary>
+/// Decides which connections a server holds. Clients get places up to the limits. Beyond them a connection gets one of the places that
+/// are reserved for other nodes, but only on trial: its first request must come soon, and from a node. Used under the server's lock.
+/// </summary>
+internal sealed class ConnectionPlaces
+{
+    private readonly HashSet<Connection> _ordinary = [];
+    private readonly Dictionary<string, int> _ordinaryByHost = [];
+    private readonly HashSet<Connection> _reserved = [];
+
+    /// <summary>The reserved ones without a request yet, oldest first, each with the limit that it exceeds.</summary>
+    private readonly List<(Connection Connection, string Limit)> _onTrial = [];
+
+    public IReadOnlyList<(Connection Connection, string Limit)> OnTrial => _onTrial;
+
+    /// <summary>Gives the connection an ordinary place and returns null, or returns the limit that prevents it.</summary>
+    public string? TryAdd(Connection connection, ConnectionLimits limits)
+    {
+        var host = connection.Remote.Host;
+        var ofHost = _ordinaryByHost.GetValueOrDefault(host);
+        var hasOverride = limits.ConnectionsMaxByAddress.ContainsKey(host);
+        var ofHostMax = limits.ConnectionsMaxByAddress.GetValueOrDefault(host, limits.ConnectionsPerAddressMax);
+        if (ofHost >= ofHostMax)
+            return $"max.connections.per.ip{(hasOverride ? ".overrides" : "")} is {ofHostMax}";
+        if (_ordinary.Count >= limits.ConnectionsMax)
+        {
+            // Everybody on this listener counts as a node (KIP-402).
+            var isSpared = connection.Listener == limits.NodesListener && _reserved.Count < limits.ReservedMax / 2;
+            return isSpared && _reserved.Add(connection) ? null : $"{limits.ConnectionsMaxOrigin} is {limits.ConnectionsMax}";
+        }
+
+        _ordinary.Add(connection);
+        _ordinaryByHost[host] = ofHost + 1;
+        return null;
+    }
+
+    /// <summary>False when all reserved places are taken.</summary>
+    public bool TryAddOnTrial(Connection connection, string limit, ConnectionLimits limits)
+    {
+        if (_reserved.Count >= limits.ReservedMax)
+            return false;
+        _reserved.Add(connection);
+        _onTrial.Add((connection, limit));
+        return true;
+    }
+
+    public void EndTrial(Connection connection) => _onTrial.RemoveAll(trial => trial.Connection == connection);
+
+    /// <summary>Does nothing for a connection without a place.</summary>
+    public void Remove(Connection connection)
+    {
+        if (_reserved.Remove(connection))
+            EndTrial(connection);
+        else if (_ordinary.Remove(connection) && --_ordinaryByHost[connection.Remote.Host] == 0)
+            _ordinaryByHost.Remove(connection.Remote.Host);
+    }
+}

@@ -1,0 +1,55 @@
+using Microsoft.AspNetCore.Connections;
+
+namespace LogCluster.Server.Http;
+
+/// <summary>
+/// Limits the HTTP connections. At the limit a new one replaces the one that has been silent for longest, so that silent clients cannot
+/// make the probes of Kubernetes fail. A connection with a running request goes last. Thread-safe.
+/// </summary>
+internal sealed class HttpConnections(int connectionsMax)
+{
+    /// <summary>In the order of their last activity.</summary>
+    private readonly List<(ConnectionContext Connection, bool IsBusy)> _open = [];
+
+    public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
+    {
+        ConnectionContext? replaced = null;
+        lock (_open)
+        {
+            if (_open.Count >= connectionsMax)
+                replaced = Take(_open[Math.Max(_open.FindIndex(open => !open.IsBusy), 0)].Connection.ConnectionId);
+            _open.Add((connection, false));
+        }
+
+        try
+        {
+            replaced?.Abort();
+            await next(connection);
+        }
+        finally
+        {
+            lock (_open)
+                Take(connection.ConnectionId);
+        }
+    }
+
+    /// <summary>A request of the connection begins or ends.</summary>
+    public void OnRequest(string connectionId, bool isRunning)
+    {
+        lock (_open)
+        {
+            if (Take(connectionId) is { } connection)
+                _open.Add((connection, isRunning));
+        }
+    }
+
+    private ConnectionContext? Take(string connectionId)
+    {
+        var index = _open.FindIndex(open => open.Connection.ConnectionId == connectionId);
+        if (index < 0)
+            return null;
+        var connection = _open[index].Connection;
+        _open.RemoveAt(index);
+        return connection;
+    }
+}

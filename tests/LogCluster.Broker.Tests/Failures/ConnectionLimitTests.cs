@@ -1,0 +1,118 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using static LogCluster.Broker.Tests.Support.Requests;
+
+namespace LogCluster.Broker.Tests.Failures;
+
+/// <summary>Clients cannot hold the connections or the memory that other clients and other nodes need.</summary>
+public sealed class ConnectionLimitTests
+{
+    [Theory]
+    [InlineData("max.connections")]
+    [InlineData("max.connections.per.ip")]
+    public void Idle_and_silent_clients_do_not_lock_out_a_follower(string limit)
+    {
+        using var cluster = TestCluster.Combined(3, (limit, "5"));
+        var leader = 0;
+        cluster.Run(async () => leader = await cluster.CreateReplicatedAsync("t"));
+        var follower = (leader % 3) + 1;
+        cluster.Stop(follower);
+        cluster.Run(async () =>
+        {
+            Assert.InRange(await CountServedAsync(() => cluster.ConnectAsync(leader)), 1, 5);
+            for (var i = 0; i < 20; i++)
+                await cluster.ConnectAsync(leader);
+        });
+        cluster.Start(follower);
+        cluster.Run(() => cluster.UntilInSyncAsync(follower, "t", 3));
+        Assert.DoesNotContain(cluster.Log, entry => entry.EventId == EventIds.ConnectionRefused
+            && !entry.Message.Contains("client:", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public void An_address_with_an_override_has_its_own_limit()
+    {
+        using var broker = new TestBroker(("max.connections.per.ip", "2"), ("max.connections.per.ip.overrides", "[::1]:1, client:7"));
+        broker.Run(async () => Assert.Equal(7, await CountServedAsync(broker.ConnectAsync)));
+    }
+
+    [Fact]
+    public void The_fetch_of_a_client_that_is_gone_ends()
+    {
+        using var broker = new TestBroker(("max.connections", "1"));
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t");
+            await connection.SendAsync(LongFetch(partitions: 1), version: 12);
+            await broker.Delay(TimeSpan.FromSeconds(5));
+        });
+        broker.Run(async () =>
+        {
+            await broker.Delay(TimeSpan.FromSeconds(3));
+            Assert.Equal(1, await CountServedAsync(broker.ConnectAsync));
+        });
+    }
+
+    /// <summary>The budget is a sixteenth of the memory, here enough for about 2,000 partitions.</summary>
+    [Fact]
+    public void A_fetch_that_the_budget_has_no_room_for_does_not_wait_long()
+    {
+        using var broker = new TestBroker { Limits = new(MemoryBytes: 16 << 20, OpenFilesMax: 1_024) };
+        broker.Stop();
+        broker.Start();
+        broker.Run(async holding =>
+        {
+            await holding.CreateTopicAsync("t");
+            await holding.SendAsync(LongFetch(partitions: 1_500), version: 12);
+            await broker.Delay(TimeSpan.FromSeconds(1));
+            using var late = await broker.ConnectAsync();
+            var sentAt = broker.ClientTime.GetTimestamp();
+            await late.CallAsync(LongFetch(partitions: 1_500), version: 12);
+            Assert.InRange(broker.ClientTime.GetElapsedTime(sentAt).TotalSeconds, 1, 2);
+        });
+    }
+
+    [Fact]
+    public void The_largest_fetch_session_ends_when_all_have_too_many_partitions()
+    {
+        using var broker = new TestBroker { Limits = new(MemoryBytes: 16 << 20, OpenFilesMax: 1_024) };
+        broker.Stop();
+        broker.Start();
+        broker.Run(async connection =>
+        {
+            var ids = new List<int>();
+            foreach (var count in (int[])[10, 2_000, 100])
+            {
+                var topic = Topic(12, "unknown", Uuid.Zero, [.. Enumerable.Range(0, count).Select(partition => (partition, 0L))]);
+                ids.Add((await connection.CallAsync(new FetchRequest { SessionEpoch = 0, Topics = [topic] }, version: 12)).SessionId);
+            }
+
+            var errors = new List<ErrorCode>();
+            foreach (var id in ids)
+                errors.Add((await connection.CallAsync(new FetchRequest { SessionId = id, SessionEpoch = 1 }, version: 12)).ErrorCode);
+            Assert.Equal([ErrorCode.None, ErrorCode.FetchSessionIdNotFound, ErrorCode.None], errors);
+        });
+    }
+
+    private static FetchRequest LongFetch(int partitions) => new()
+    {
+        MaxWaitMs = int.MaxValue,
+        MinBytes = 1,
+        Topics = [Topic(12, "t", Uuid.Zero, [.. Enumerable.Repeat((0, 0L), partitions)])],
+    };
+
+    /// <summary>Leaves the connections open.</summary>
+    private static async Task<int> CountServedAsync(Func<Task<TestConnection>> connect)
+    {
+        for (var served = 0; served < 100; served++)
+        {
+            var connection = await connect();
+            await connection.SendAsync(new ApiVersionsRequest(), version: 0);
+            if (await connection.ReceiveRawAsync() is null)
+                return served;
+        }
+
+        return int.MaxValue;
+    }
+}
