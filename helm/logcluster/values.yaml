@@ -38,6 +38,8 @@ persistence:
   storageClass: ""
   # Installs beside the volumes of a release that no longer exists. Its data would not be used.
   ignoreFormerRelease: false
+  # The volumes are copies from another namespace or release, and become a cluster of their own. Without this their nodes refuse to start. See "Backups" below.
+  restoreBackup: false
 
 # Requests and limits of each node. A node adapts its buffers to its memory limit.
 resources: {requests: {cpu: 250m, memory: 256Mi}, limits: {memory: 1Gi}}

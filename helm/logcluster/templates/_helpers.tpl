@@ -129,7 +129,7 @@ localhost:9093
 {{- if kindIs "map" $value -}}
 {{- fail (printf `config.%s is a map, but the dots are part of a property's name. Write --set 'config.log\.retention\.hours=72', or "log.retention.hours: 72" in a file.` $key) -}}
 {{- end -}}
-{{- if or (hasKey $own $key) (has $key (list "controller.quorum.bootstrap.servers" "controller.quorum.voters" "broker.rack" "broker.id" "log.dir" "metadata.log.dir")) -}}
+{{- if or (hasKey $own $key) (has $key (list "controller.quorum.bootstrap.servers" "controller.quorum.voters" "broker.rack" "broker.id" "log.dir" "metadata.log.dir" "logcluster.restore.from.controller")) -}}
 {{- fail (printf "config has %s, which the chart sets itself. See the values listeners, controllers, persistence and topologySpread." $key) -}}
 {{- end -}}
 {{- end -}}
@@ -144,6 +144,9 @@ localhost:9093
 {{ include "logcluster.pod" (list $ .) }}.properties: |
   {{- include "logcluster.properties" (list $ .) | trim | nindent 2 }}
   controller.quorum.bootstrap.servers={{ include "logcluster.quorum" $ }}
+  {{- if $.Values.persistence.restoreBackup }}
+  logcluster.restore.from.controller={{ if $.Values.controllers.replicas }}{{ include "logcluster.firstController" $ }}{{ else }}0{{ end }}
+  {{- end }}
 {{- end }}
 {{- end }}
 

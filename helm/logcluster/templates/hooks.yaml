@@ -1,23 +1,23 @@
 {{- $name := include "logcluster.name" . -}}
 {{- $first := int (include "logcluster.firstController" .) -}}
-{{- /* Before any change: a wrong configuration stops here, and the nodes keep the old one. */}}
+{{- /* Before any change: a wrong configuration stops here, and the nodes keep the old one. Helm keeps a refused revision, so a rollback is checked, too. */}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-next
   labels: {{- include "logcluster.labels" . | nindent 4 }}
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-weight: "-10"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 data:
   {{- include "logcluster.files" . | nindent 2 }}
 ---
-{{ include "logcluster.job" (dict "root" . "name" "check-config" "when" "pre-install,pre-upgrade" "weight" "-5" "files" (printf "%s-next" $name)
+{{ include "logcluster.job" (dict "root" . "name" "check-config" "when" "pre-install,pre-upgrade,pre-rollback" "weight" "-5" "files" (printf "%s-next" $name)
   "command" (list "logcluster" "config" (printf "/etc/logcluster/%s-0.properties" $name))) }}
 {{- if .Values.controllers.replicas }}
 ---
-{{ include "logcluster.job" (dict "root" . "name" "check-controllers" "when" "pre-install,pre-upgrade" "weight" "-4" "files" (printf "%s-next" $name)
+{{ include "logcluster.job" (dict "root" . "name" "check-controllers" "when" "pre-install,pre-upgrade,pre-rollback" "weight" "-4" "files" (printf "%s-next" $name)
   "command" (list "logcluster" "config" (printf "/etc/logcluster/%s-controller-%d.properties" $name $first))) }}
 {{- end }}
 {{- if .Values.topics }}

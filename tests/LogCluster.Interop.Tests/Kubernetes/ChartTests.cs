@@ -41,6 +41,7 @@ public sealed class ChartTests
     [HelmTheory]
     [InlineData("replicas=1")]
     [InlineData("replicas=7")]
+    [InlineData("persistence.restoreBackup=true")]
     [InlineData("controllers.replicas=3")]
     [InlineData("networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true")]
     [InlineData("listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100")]
@@ -81,6 +82,29 @@ public sealed class ChartTests
     {
         Assert.Contains(added, await Helm.TemplateAsync("--set", $"{value}=true"), StringComparison.Ordinal);
         Assert.DoesNotContain(added, await Helm.TemplateAsync("--set", $"{value}=false"), StringComparison.Ordinal);
+    }
+
+    [HelmTheory]
+    [InlineData(0, 0)]
+    [InlineData(3, 100)]
+    public async Task A_backup_is_restored_from_the_first_controller_without_a_later_restart(int controllers, int first)
+    {
+        string[] values = ["--set", $"controllers.replicas={controllers}"];
+        string[] restoring = [.. values, "--set", "persistence.restoreBackup=true"];
+        Assert.Contains($"logcluster.restore.from.controller={first}\n", await Helm.TemplateAsync(restoring), StringComparison.Ordinal);
+        Assert.DoesNotContain("logcluster.restore", await Helm.TemplateAsync(values), StringComparison.Ordinal);
+        Assert.Equal(
+            await Helm.TemplateAsync([.. values, "--show-only", "templates/nodes.yaml"]),
+            await Helm.TemplateAsync([.. restoring, "--show-only", "templates/nodes.yaml"]));
+    }
+
+    [HelmFact]
+    public async Task Every_check_of_the_configuration_also_runs_before_a_rollback()
+    {
+        var lines = (await Helm.TemplateAsync("--show-only", "templates/hooks.yaml", "--set", "controllers.replicas=3")).Split('\n');
+        Assert.Equal(
+            Enumerable.Repeat("helm.sh/hook: pre-install,pre-upgrade,pre-rollback", 3),
+            lines.Select(line => line.Trim()).Where(line => line.StartsWith("helm.sh/hook:", StringComparison.Ordinal)));
     }
 
     [HelmFact]

@@ -108,6 +108,15 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         var before = await release.PodIdsAsync();
         Assert.Contains("num.partitions", await release.FailToUpgradeAsync("--set", "config.num\\.partitions=none"), StringComparison.Ordinal);
         Assert.Equal(before, await release.PodIdsAsync());
+
+        // Helm keeps the refused revision.
+        var status = JsonDocument.Parse(await Helm.Run("status", KubernetesCluster.ReleaseName, "-o", "json").OutputAsync());
+        var refused = status.RootElement.GetProperty("version").GetInt32();
+        var (exitCode, output, errors) =
+            await Helm.Run("rollback", KubernetesCluster.ReleaseName, $"{refused}", "--wait", "--timeout", "110s").TryAsync();
+        Assert.NotEqual(0, exitCode);
+        Assert.Contains("check-config", output + errors, StringComparison.Ordinal);
+        Assert.Equal(before, await release.PodIdsAsync());
     }
 
     [KubernetesFact]
