@@ -13,6 +13,9 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
     /// <summary>Kafka's <c>min.incremental.fetch.session.eviction.ms</c>.</summary>
     public static readonly TimeSpan EvictAfter = TimeSpan.FromMinutes(2);
 
+    /// <summary>Clients that die do not end their sessions, and these keep even deleted partitions in memory.</summary>
+    private static readonly TimeSpan ExpireAfter = TimeSpan.FromHours(1);
+
     private const int FinalEpoch = -1;
     private const int InitialEpoch = 0;
 
@@ -119,6 +122,8 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
 
     private FetchSession? TryAdd(bool usesTopicIds)
     {
+        foreach (var idle in _sessions.Values.Where(other => !other.IsInUse && time.GetElapsedTime(other.LastUsed) > ExpireAfter).ToList())
+            TryRemove(idle.Id);
         if (_sessions.Count >= slots && !TryEvict())
             return null;
         int id;

@@ -36,6 +36,9 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
     /// <summary>Belongs to the loop.</summary>
     private readonly List<Task> _compactions = [];
 
+    /// <summary>What the last look at all logs found, the dirtiest first. A look before each compaction would cost the square of their number.</summary>
+    private Queue<Partition> _due = new();
+
     private Task _running = Task.CompletedTask;
 
     /// <summary>Logs whose last compaction failed.</summary>
@@ -96,18 +99,38 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
                 _failed.Remove(over);
             if (_busy.Count >= live.Current.Int("log.cleaner.threads"))
                 return null;
+            if (TakeDue(nowMs) is { } next)
+                return next;
             var due = from partition in partitions.All
-                      where partition.Log.Config.Compacts && !partition.IsClosed && !partition.IsOffline && !_busy.Contains(partition) && !_failed.ContainsKey(partition)
-                      let range = FindRange(partition, nowMs)
-                      where range is { } found && (found.IsOverdue || found.DirtyRatio > partition.Log.Config.MinCleanableRatio)
+                      let range = DueRangeOf(partition, nowMs)
+                      where range is not null
                       orderby range.Value.IsOverdue descending, range.Value.DirtyRatio descending
-                      select ((Partition, CompactionRange)?)(partition, range.Value);
-            var next = due.FirstOrDefault();
-            if (next is var (taken, _))
-                _busy.Add(taken);
-            return next;
+                      select partition;
+            _due = new(due);
+            return TakeDue(nowMs);
         }
     }
+
+    private (Partition Partition, CompactionRange Range)? TakeDue(long nowMs)
+    {
+        while (_due.TryDequeue(out var partition))
+        {
+            if (DueRangeOf(partition, nowMs) is not { } range)
+                continue;
+            _busy.Add(partition);
+            return (partition, range);
+        }
+
+        return null;
+    }
+
+    /// <summary>Null if the log needs no compaction, or cannot have one now.</summary>
+    private CompactionRange? DueRangeOf(Partition partition, long nowMs) =>
+        partition is { Log.Config.Compacts: true, IsClosed: false, IsOffline: false } && !_busy.Contains(partition)
+            && !_failed.ContainsKey(partition) && FindRange(partition, nowMs) is { } range
+            && (range.IsOverdue || range.DirtyRatio > partition.Log.Config.MinCleanableRatio)
+            ? range
+            : null;
 
     /// <summary>Null also for a log that cannot be read. The others do not wait for it.</summary>
     private CompactionRange? FindRange(Partition partition, long nowMs)

@@ -358,6 +358,7 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
     private void Remove(Partition partition) => TryChange(partition.TopicPartition, () =>
     {
+        _empty.Remove((partition.TopicId, partition.TopicPartition.Partition));
         Detach(partition);
         _copying.Remove((partition.TopicId, partition.TopicPartition.Partition));
         context.InterleaveChange?.Invoke(partition);

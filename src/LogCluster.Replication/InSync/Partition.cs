@@ -559,6 +559,7 @@ public sealed class Partition
         }
 
         HighWatermark.Interrupt();
+        SignalChange();
     }
 
     /// <summary>Ends all waits and rejects all requests. The log stays open: its owner closes it.</summary>
@@ -572,6 +573,8 @@ public sealed class Partition
         }
 
         HighWatermark.Close();
+        // Maintenance forgets the partition, which may have no deadline left.
+        SignalChange();
     }
 }
 

@@ -48,7 +48,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
         lock (_sync)
         {
             _open.Enqueue(file);
-            if (_open.Count > openFilesMax * 2)
+            if (_open.Count > _openCount * 2)
                 DropClosed();
             CloseIdleDownTo(openFilesMax);
         }
