@@ -117,12 +117,20 @@ public sealed class BrokerNode(
     {
         _ when _discovery?.WaitReason is { } reason => reason.TrimEnd('.'),
         ({ } service, _) => service.MissingForStart,
+        _ when _discovery is not null && _quorum is not null => "it waits until the new controllers have become voters",
         (_, { } recovery) => $"it has recovered {recovery.OpenCount} of {recovery.Count} logs in {recovery.Directory}",
         _ => "it opens its log directories",
     };
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence if a node with this configuration would not start.</summary>
-    public static void Check(NodeConfig config, string baseDirectory) => NodeSettings.From(config, baseDirectory);
+    /// <summary>
+    /// Returns the configuration with the defaults that a node would use. Throws <see cref="BrokerConfigurationException"/> with one plain
+    /// sentence if the node would not start.
+    /// </summary>
+    public static NodeConfig Check(NodeConfig config, string baseDirectory)
+    {
+        _ = (LogLevels.From(config), RackAwareReplicas.IsConfigured(config));
+        return NodeSettings.From(config, baseDirectory).WithOwnDefaults(config);
+    }
 
     /// <summary>Updates the metrics that are not counted as things happen. Call it before metrics are read. From any thread.</summary>
     public Task RefreshMetricsAsync() => _metrics?.RefreshAsync() ?? Task.CompletedTask;
@@ -138,6 +146,8 @@ public sealed class BrokerNode(
         var startedAt = time.GetTimestamp();
         var settings = NodeSettings.From(config, baseDirectory);
         (Self, DataDirectory) = (settings.Self, settings.DataDirectory);
+        if (config.Ignored.Count > 0)
+            Log.LogForeignSettings(string.Join(", ", config.Ignored));
         if (config.Given.Where(given => !ConfigTable.Find(ConfigScope.Broker, given.Key)!.HasEffect).Select(given => given.Key).ToList() is { Count: > 0 } keys)
             Log.LogSettingsWithoutEffect(string.Join(", ", keys));
         try
@@ -164,14 +174,15 @@ public sealed class BrokerNode(
     {
         var runtime = _runtime = CreateRuntime();
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
-        var clusterId = config.Text("logcluster.cluster.id");
+        // The default of a container image is for new directories only.
+        var clusterId = storage.IsBlank || config.IsGiven("logcluster.cluster.id") ? config.Text("logcluster.cluster.id") : null;
         // Kafka requires that somebody formats a controller that does not join the voters by itself. An id in the configuration replaces that.
         var discovers = storage.IsBlank && settings.DiscoversItsCluster && (settings.MayCreateCluster || !settings.IsController || clusterId is not null);
         _discovery = discovers ? new ClusterDiscovery(runtime, settings) : null;
         var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
         new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.Int(CopiedNode.RestoreKey))).RefuseOrRestore();
-        var replicas = _replicas = new NodeReplicas(runtime, storage, config, Probe, _metrics);
+        var replicas = _replicas = new NodeReplicas(runtime, storage, settings.WithOwnDefaults(config), Probe, _metrics);
         _ = runtime.Loops.RunAsync("failed log directories", () => storage.HandleFailuresAsync(replicas.Partitions, () => _service?.NotifyController(), Fail));
 
         var identity = Identify(settings, storage);
@@ -189,6 +200,8 @@ public sealed class BrokerNode(
             storage.Directories, config.Milliseconds("log.dir.failure.timeout.ms"), time, _logging.Of(LogArea.Storage));
         _ = runtime.Loops.RunAsync("stalled disks", () => stalls.RunAsync(OnDisksWatched));
         _stopCheck = new StopCheck(Self, metadata, replicas.Live, quorum, time, Log);
+        if (discovered is not null && settings.MayCreateCluster)
+            await quorum.WaitForVotersAsync(stop);
 
         if (settings.IsBroker)
         {
@@ -259,7 +272,7 @@ public sealed class BrokerNode(
             Markers = replicas.Markers,
             Confirmations = replicas.Confirmations,
             ProducerIds = replicas.ProducerIds,
-            Advertised = new AdvertisedListeners(Self, settings.Advertised),
+            Advertised = new AdvertisedListeners(settings),
             SelectsReplicasByRack = RackAwareReplicas.IsConfigured(config),
             Metrics = _metrics,
         };

@@ -31,18 +31,11 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
     public string? WaitReason { get; private set; }
 
     /// <summary>
-    /// Completes when this node has a cluster. Throws <see cref="InvalidDataException"/> or <see cref="BrokerConfigurationException"/> with one plain sentence
-    /// if that can never be.
+    /// Completes when this node has a cluster. Throws <see cref="InvalidDataException"/> with one plain sentence if that can never be.
     /// </summary>
     /// <param name="limits">For the connections of other blank nodes.</param>
     public async Task<DiscoveredCluster> RunAsync(ConnectionLimits limits)
     {
-        if (settings.IsController && settings.ControllerListeners.FirstOrDefault(listener => !settings.IsReachable(listener)) is { } unreachable)
-        {
-            throw new BrokerConfigurationException(
-                $"The listener {unreachable.Name} names no host by which other nodes could reach this controller. Set one in listeners or advertised.listeners, such as {unreachable.Name}://node1:{unreachable.Address.Port}.");
-        }
-
         var server = runtime.Serve(new ApiTable([new BlankControllerHandler(settings.Self)], metrics: null), limits);
         foreach (var listener in settings.ControllerListeners)
             server.Listen(listener.Name, listener.Address);

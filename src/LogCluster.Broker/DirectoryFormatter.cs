@@ -27,6 +27,7 @@ public static class DirectoryFormatter
     public static string Format(NodeConfig config, IDisk disk, Random random, string baseDirectory, FormatRequest request)
     {
         var settings = NodeSettings.From(config, baseDirectory);
+        _ = LevelsOf(settings, request);
         var locks = new List<IDisposable>();
         try
         {
@@ -80,9 +81,16 @@ public static class DirectoryFormatter
         else if (directory == settings.DataDirectory)
             WriteVoters(disk, metadata, voters, records);
         var directoryId = voters?.Find(settings.Self)?.Key.DirectoryId is { IsZero: false } known ? known : Uuid.Random(random);
-        BootstrapFile.Write(disk, directory, records);
+        BootstrapFile.Write(disk, directory, records, LevelsOf(settings, request));
         new MetaProperties(request.ClusterId, settings.Self, directoryId).Write(disk, directory);
         return $"Formatted {directory} for node {settings.Self} of cluster {request.ClusterId}, directory {directoryId}{Describe(voters)}.";
+    }
+
+    private static IReadOnlyList<(string Name, short Level)> LevelsOf(NodeSettings settings, FormatRequest request)
+    {
+        var hasVotersInLog = settings.Quorum.StaticVoters.Count == 0
+            && (!settings.Quorum.IsAlone || request.IsStandalone || request.InitialControllers is not null);
+        return FirstLevels.Of(request.ReleaseVersion, request.Features, kraftVersion: (short)(hasVotersInLog ? 1 : 0));
     }
 
     private static VoterSet VotersOf(IDisk disk, string directory, QuorumRecords records)
@@ -172,7 +180,15 @@ public static class DirectoryFormatter
 /// <param name="HasNoInitialControllers">This controller is no voter at first; it joins later.</param>
 /// <param name="IgnoresFormatted">Accepts directories that are already formatted for this node and cluster.</param>
 public sealed record FormatRequest(
-    string ClusterId, string? InitialControllers = null, bool IsStandalone = false, bool HasNoInitialControllers = false, bool IgnoresFormatted = false);
+    string ClusterId, string? InitialControllers = null, bool IsStandalone = false, bool HasNoInitialControllers = false,
+    bool IgnoresFormatted = false)
+{
+    /// <summary>The release of Kafka whose feature levels a new cluster gets; null when not given.</summary>
+    public string? ReleaseVersion { get; init; }
+
+    /// <summary>NAME=LEVEL for each feature that gets another level.</summary>
+    public IReadOnlyList<string> Features { get; init; } = [];
+}
 
 /// <summary>The first voters of a quorum whose log names its voters (KIP-853): <c>ID@HOST:PORT:DIRECTORY-ID</c>, separated by commas.</summary>
 internal static class InitialControllers

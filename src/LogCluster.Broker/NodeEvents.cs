@@ -27,4 +27,8 @@ internal static partial class NodeEvents
 
     [LoggerMessage(EventId = EventIds.SettingsWithoutEffect, Level = LogLevel.Information, Message = "These settings are accepted, but have no effect here: {Keys}")]
     public static partial void LogSettingsWithoutEffect(this ILogger logger, string keys);
+
+    [LoggerMessage(EventId = EventIds.ForeignSettings, Level = LogLevel.Warning,
+        Message = "These settings are ignored; they are for other versions of Kafka, for vendors, or for single listeners: {Keys}")]
+    public static partial void LogForeignSettings(this ILogger logger, string keys);
 }

@@ -17,6 +17,7 @@ internal sealed partial class NodeStorage : IDisposable
 {
     private readonly NodeRuntime _runtime;
     private readonly string _baseDirectory;
+    private readonly bool _isBroker;
     private readonly ILogger _logger;
     private readonly DirectorySpace _space;
     private readonly List<JournalLoops> _journals;
@@ -26,7 +27,7 @@ internal sealed partial class NodeStorage : IDisposable
 
     private NodeStorage(NodeRuntime runtime, NodeSettings settings, Action<RecoveryProgress> opening)
     {
-        (_runtime, _baseDirectory) = (runtime, settings.BaseDirectory);
+        (_runtime, _baseDirectory, _isBroker) = (runtime, settings.BaseDirectory, settings.IsBroker);
         _logger = runtime.Logging.Of(LogArea.Storage);
         _space = new DirectorySpace(runtime.Time, _logger);
         var startedAt = runtime.Time.GetTimestamp();
@@ -42,6 +43,7 @@ internal sealed partial class NodeStorage : IDisposable
             Damaged = ReportDamage,
             Unopened = ReportUnopened,
         });
+        Directories.KeepsMetadataApart = settings.KeepsMetadataApart;
         ReportRecovery(runtime.Time.GetElapsedTime(startedAt));
         _ = runtime.Loops.RunAsync("disk space", _space.RunAsync);
         _journals = [.. Directories.All.Select(directory => new JournalLoops(directory, runtime))];
@@ -88,11 +90,14 @@ internal sealed partial class NodeStorage : IDisposable
             Exclude(lost, reason);
         }
 
+        CheckPlaces(settings);
         var clusterId = Directories.All.Select(directory => directory.Meta?.ClusterId).FirstOrDefault(id => id is not null) ?? discovered?.ClusterId;
-        if (clusterId is null && discovered is null && !settings.MakesItsOwnCluster && configuredId is null)
+        var choosesId = discovered is not null || settings.MakesItsOwnCluster || settings.IsItsOwnBootstrapServer;
+        if (clusterId is null && configuredId is null && !choosesId)
         {
             throw new InvalidDataException(settings.Quorum.StaticVoters.Count > 0
-                ? $"{settings.DataDirectory} is not formatted: give the cluster's id as logcluster.cluster.id, the same on each node."
+                ? $"{settings.DataDirectory} is not formatted: give the cluster's id as logcluster.cluster.id, the same on each node. "
+                    + "Among the variables of a container image it is CLUSTER_ID."
                 : $"{settings.DataDirectory} is not formatted: set controller.quorum.auto.join.enable=true on each controller, and new ones create a cluster, or run \"logcluster format\" with this configuration.");
         }
 
@@ -121,12 +126,33 @@ internal sealed partial class NodeStorage : IDisposable
                 Exclude(directory, e.Message);
             }
         }
+
+        if (settings.IsBroker && !Directories.OnlineForPartitions.Any())
+            throw new IOException("No directory of log.dirs could be opened.");
     }
 
     private void Exclude(LogDirectory directory, string reason)
     {
         Directories.Exclude(directory, reason);
         LogDirectoryUnopened(directory.Path, reason);
+    }
+
+    /// <summary>
+    /// A change of <c>metadata.log.dir</c> or <c>log.dirs</c> must not leave logs where the node no longer looks for them.
+    /// </summary>
+    private void CheckPlaces(NodeSettings settings)
+    {
+        bool HasMetadataLog(LogDirectory directory) => LogDirectory.HasMetadataLog(_runtime.Disk, directory.Path);
+
+        if (Directories.All.Count > 1 && Directories.Online.FirstOrDefault(HasMetadataLog) is { } former && former != Directories.Metadata)
+        {
+            throw new InvalidDataException(
+                $"The metadata log is in {former.Path}, but this configuration has it in {settings.DataDirectory}. "
+                    + "Set metadata.log.dir to the former.");
+        }
+
+        if (settings.KeepsMetadataApart && Directories.Metadata.Logs is [var log, ..])
+            throw new InvalidDataException($"{settings.DataDirectory} has the log of {log.Partition}, but is not among log.dirs.");
     }
 
     /// <summary>Applies <c>cordoned.log.dirs</c>: these directories get no new partitions.</summary>
@@ -154,6 +180,12 @@ internal sealed partial class NodeStorage : IDisposable
                 if (directory == Directories.Metadata)
                 {
                     fail(new IOException($"The log directory {directory.Path}, which has the metadata log, has failed: {directory.Fault!.Message}", directory.Fault));
+                    return;
+                }
+
+                if (_isBroker && !Directories.OnlineForPartitions.Any())
+                {
+                    fail(new IOException($"{directory.Path}, the last of log.dirs, has failed: {directory.Fault!.Message}"));
                     return;
                 }
 

@@ -26,6 +26,7 @@ public static class EventIds
     public const int StopAwaited = 1016;
     public const int MetricsUnsent = 1020;
     public const int MetricsSent = 1021;
+    public const int ForeignSettings = 1030;
 
     // 2000: controller. The active controller logs what concerns the whole cluster.
     public const int ControllerElected = 2001;

@@ -30,12 +30,14 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
           --standalone                  this controller is the only voter at first; others join later
           --initial-controllers LIST    the first voters, ID@HOST:PORT:DIRECTORY-ID,... the same on every node
           --no-initial-controllers      this controller joins a quorum later
+          --release-version VERSION     the feature levels of this release of Kafka; 4.3 is the default, and the only one
+          --feature NAME=LEVEL          another level for one feature of the new cluster, such as transaction.version=1
           --ignore-formatted            accepts directories that are already formatted
 
         FILE is a server.properties, as Kafka has it; --config FILE and LOGCLUSTER_CONFIG name it, too.
         Without any configuration the node listens on port 9092 and keeps its data in ./data, which it formats itself.
         A value comes from --set, else from the environment (LOGCLUSTER_LOG_RETENTION_MS for log.retention.ms, or
-        KAFKA_LOG_RETENTION_MS as in Kafka's container image), else from the file, else it is the default.
+        KAFKA_LOG_RETENTION_MS or KAFKA_CFG_LOG_RETENTION_MS as in Kafka's container images), else from the file, else it is the default.
 
         Exit codes: 0 clean stop, 1 the node could not start or failed, 2 the command line is wrong.
         """;
@@ -74,7 +76,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
                         _ => format with { HasNoInitialControllers = true },
                     };
                     break;
-                case "--config" or "--set" or "--cluster-id" or "--initial-controllers":
+                case "--config" or "--set" or "--cluster-id" or "--initial-controllers" or "--release-version" or "--feature":
                     if ((inline ?? (i + 1 < args.Length ? args[++i] : null)) is not { } value)
                     {
                         fault = $"{name} needs a value.";
@@ -94,7 +96,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
                             break;
                         default:
                             formatOption = name;
-                            format = name == "--cluster-id" ? format with { ClusterId = value } : format with { InitialControllers = value };
+                            format = WithOption(format, name, value);
                             break;
                     }
 
@@ -125,14 +127,35 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
         return fault is null ? new CommandLine(command, file, assignments) { Format = command == "format" ? format : null, IsExecuted = isExecuted } : null;
     }
 
-    private static bool IsFile(string arg) => arg[..1] != "-" && (arg.EndsWith(".properties", StringComparison.Ordinal) || arg.Contains('/', StringComparison.Ordinal));
+    private static FormatRequest WithOption(FormatRequest format, string name, string value) => name switch
+    {
+        "--cluster-id" => format with { ClusterId = value },
+        "--release-version" => format with { ReleaseVersion = value },
+        "--feature" => format with { Features = [.. format.Features, value] },
+        _ => format with { InitialControllers = value },
+    };
+
+    private static bool IsFile(string arg) =>
+        !arg.StartsWith('-') && (arg.EndsWith(".properties", StringComparison.Ordinal) || arg.Contains('/', StringComparison.Ordinal));
 
     /// <summary>Accepts the names that Kafka's own scripts have for these options, too.</summary>
     private static (string Name, string? Inline) SplitOption(string arg)
     {
         var equals = arg.IndexOf('=', StringComparison.Ordinal);
         var (name, inline) = arg.StartsWith("--", StringComparison.Ordinal) && equals > 0 ? (arg[..equals], arg[(equals + 1)..]) : (arg, null);
-        return (name switch { "--override" => "--set", "-c" => "--config", "-t" => "--cluster-id", _ => name }, inline);
+        return (name switch
+        {
+            "--override" => "--set",
+            "-c" => "--config",
+            "-t" => "--cluster-id",
+            "-f" => "--feature",
+            "-r" => "--release-version",
+            "-g" => "--ignore-formatted",
+            "-s" => "--standalone",
+            "-I" => "--initial-controllers",
+            "-N" => "--no-initial-controllers",
+            _ => name,
+        }, inline);
     }
 }
 

@@ -94,7 +94,7 @@ internal static class NodeHost
         }
     }
 
-    private static TcpNetworkOptions NetworkOptions(NodeConfig config) => new()
+    internal static TcpNetworkOptions NetworkOptions(NodeConfig config) => new()
     {
         FrameBytesMax = config.Int("socket.request.max.bytes"),
         Backlog = config.Int("socket.listen.backlog.size"),

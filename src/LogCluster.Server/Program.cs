@@ -3,6 +3,7 @@ using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Server;
 using LogCluster.Server.Configuration;
+using LogCluster.Server.Http;
 using LogCluster.Server.Logging;
 using LogCluster.Storage.Disk;
 
@@ -45,6 +46,16 @@ if (commandLine.Format is { } format)
 if (commandLine.Command == CommandLine.RecoverQuorum)
     return OfflineCommand.Run(() => QuorumRecovery.Run(config, PosixDisk.Instance, Environment.CurrentDirectory, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), commandLine.IsExecuted));
 
+try
+{
+    config = BrokerNode.Check(config, Environment.CurrentDirectory);
+    HttpSide.Check(config);
+}
+catch (BrokerConfigurationException e)
+{
+    fault = e.Message;
+}
+
 foreach (var definition in ConfigTable.Of(ConfigScope.Broker))
 {
     var value = config.Effective(definition.Name);
@@ -52,13 +63,9 @@ foreach (var definition in ConfigTable.Of(ConfigScope.Broker))
     Console.WriteLine($"{definition.Name}={shown}  # {value.Origin}{(definition.HasEffect ? "" : ", without effect here")}");
 }
 
-try
-{
-    BrokerNode.Check(config, Environment.CurrentDirectory);
+foreach (var key in config.Ignored)
+    Console.WriteLine($"# {key} is ignored");
+if (fault is null)
     return 0;
-}
-catch (BrokerConfigurationException e)
-{
-    Console.Error.WriteLine(e.Message);
-    return 1;
-}
+Console.Error.WriteLine(fault);
+return 1;

@@ -41,7 +41,7 @@ internal sealed class LogLoader
         _options = options;
         _damaged = new DamagedData(disk, directory);
         _files = PartitionFiles.CleanUp(disk, directory);
-        _producers = new ProducerStateTable(config.ProducerIdExpirationMs);
+        _producers = new ProducerStateTable();
         _snapshots = new ProducerSnapshotFiles(disk, directory, _files.SnapshotOffsets);
         _transactionIndexChecksums = new TransactionIndexChecksums(disk, directory, _files.HasTransactionIndexChecksums);
         var epochs = LeaderEpochCheckpoint.Read(disk, directory);

@@ -298,7 +298,7 @@ public sealed partial class PartitionLog : IDisposable
     public int RemoveExpiredProducers(long nowMs)
     {
         lock (_sync)
-            return _producers.RemoveExpired(nowMs);
+            return _producers.RemoveExpired(nowMs, Config.ProducerIdExpirationMs);
     }
 
     /// <summary>Which maintenance the log needs next, and when. None while it is failed or closed.</summary>

@@ -19,6 +19,7 @@ public sealed partial class PartitionLog : IJournaledLog
             {
                 var joins = value.FlushesInGroups && !_config.FlushesInGroups;
                 _config = value;
+                Active.Configure(value.Indexes);
                 if (joins)
                     JoinJournal();
             }

@@ -58,7 +58,7 @@ public sealed partial class EventIdTests
     [GeneratedRegex(@"\[LoggerMessage\((EventId = EventIds\.(?<event>\w+))?.*?partial void Log(?<method>\w+)\(", RegexOptions.ExplicitCapture | RegexOptions.Singleline)]
     private static partial Regex LogMethod();
 
-    [GeneratedRegex(@"(?<=\[LoggerMessage\([^\n]*Message = "")([^""\\]|\\.)*", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(@"(?<=\[LoggerMessage\([^""]*Message = "")([^""\\]|\\.)*", RegexOptions.ExplicitCapture)]
     private static partial Regex Message();
 
     [GeneratedRegex(@"\{(?<name>\w+)\}", RegexOptions.ExplicitCapture)]

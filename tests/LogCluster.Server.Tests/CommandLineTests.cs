@@ -56,6 +56,8 @@ public sealed class CommandLineTests
         Assert.Equal(("c", "1@h:1:d", true), (format.ClusterId, format.InitialControllers, format.IgnoresFormatted));
         Assert.True(Parse("format --cluster-id c --standalone").Format!.IsStandalone);
         Assert.True(Parse("format --cluster-id c --no-initial-controllers").Format!.HasNoInitialControllers);
+        format = Parse("format -t c --release-version 4.3 --feature a=1 -f b=0").Format!;
+        Assert.Equal(("4.3", "a=1 b=0"), (format.ReleaseVersion, string.Join(' ', format.Features)));
         Assert.Null(Parse("serve").Format);
     }
 

@@ -31,17 +31,12 @@ public sealed class ConfigSourcesTests : IDisposable
         Assert.Equal(2, config!.Int("num.partitions"));
     }
 
-    [Fact]
-    public void A_hint_says_that_ZooKeeper_is_not_needed()
-    {
-        Assert.Null(ConfigSources.Load(null, new Hashtable(), ["zookeeper.connect=localhost:2181"], out var fault));
-        Assert.Contains("Remove it", fault, StringComparison.Ordinal);
-    }
-
     [Theory]
     [InlineData("num.partition=1", "num.partitions")]
     [InlineData("num.partitions=x", "num.partitions")]
     [InlineData("num.partitions=0", "num.partitions")]
+    [InlineData("log.retention.hours=0", "log.retention.hours")]
+    [InlineData("replica.lag.time.max.ms=100", "replica.fetch.wait.max.ms")]
     [InlineData("nothing", "name=value")]
     [InlineData("=1", "name=value")]
     public void A_fault_is_reported_in_one_sentence(string assignment, string mentioned)
@@ -49,6 +44,15 @@ public sealed class ConfigSourcesTests : IDisposable
         Assert.Null(ConfigSources.Load(null, new Hashtable(), [assignment], out var fault));
         Assert.Contains(mentioned, fault, StringComparison.Ordinal);
         Assert.EndsWith(".", fault, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_keys_for_sockets_reach_the_network()
+    {
+        string[] settings =
+            ["socket.listen.backlog.size=1", "socket.receive.buffer.bytes=2", "socket.send.buffer.bytes=3", "socket.request.max.bytes=4"];
+        var options = NodeHost.NetworkOptions(ConfigSources.Load(null, new Hashtable(), settings, out _)!);
+        Assert.Equal((1, 2, 3, 4), (options.Backlog, options.ReceiveBufferBytes, options.SendBufferBytes, options.FrameBytesMax));
     }
 
     [Fact]

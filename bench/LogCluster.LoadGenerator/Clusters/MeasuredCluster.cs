@@ -124,6 +124,7 @@ internal sealed class NodeCluster : MeasuredCluster
         "--set", $"log.dirs={Directory}/{id}",
         "--set", string.Create(CultureInfo.InvariantCulture, $"listeners=PLAINTEXT://127.0.0.1:{PortOf(id)},CONTROLLER://127.0.0.1:{ControllerPortOf(id)}"),
         "--set", "controller.listener.names=CONTROLLER",
+        "--set", "group.initial.rebalance.delay.ms=0",
         "--set", string.Create(CultureInfo.InvariantCulture, $"default.replication.factor={_processes.Length}"),
         "--set", string.Create(CultureInfo.InvariantCulture, $"offsets.topic.replication.factor={_processes.Length}"),
         "--set", string.Create(CultureInfo.InvariantCulture, $"min.insync.replicas={(_processes.Length + 1) / 2}"),

@@ -76,7 +76,8 @@ internal sealed partial class BrokerLifecycle(
     {
         try
         {
-            var response = await controller.RegisterBrokerAsync(identity.Registration(directories.Online.Select(directory => directory.Id)));
+            var response = await controller.RegisterBrokerAsync(
+                identity.Registration(directories.OnlineForPartitions.Select(directory => directory.Id)));
             switch (response.ErrorCode)
             {
                 case ErrorCode.None:
@@ -85,10 +86,9 @@ internal sealed partial class BrokerLifecycle(
                     return true;
                 case ErrorCode.InconsistentClusterId:
                     throw ClusterIdCheck.Rejection(identity.ClusterId);
-                case ErrorCode.UnsupportedVersion:
-                    throw new InvalidDataException("The controller rejects this broker: it does not support the finalized feature levels of the cluster.");
                 default:
-                    // The session of this broker's last process may not have ended yet.
+                    // The session of this broker's last process may not have ended yet. For UNSUPPORTED_VERSION the FeatureGuard
+                    // ends the node, as soon as it can name the levels.
                     if (_rejectedFor != response.ErrorCode)
                         LogRegistrationRejected(response.ErrorCode);
                     _rejectedFor = response.ErrorCode;

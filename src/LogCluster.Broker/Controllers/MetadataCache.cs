@@ -1,5 +1,7 @@
+using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.StateMachines;
 
@@ -22,10 +24,14 @@ public sealed class MetadataCache(
     private readonly MetadataImageBuilder _builder = new();
     private readonly TaskCompletionSource _registered = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile MetadataImage _current = MetadataImage.Empty;
+    private volatile ImmutableSortedDictionary<string, short> _features = MetadataImage.Empty.Features;
     private bool _isReset;
     private long _appliedOffset;
 
     public MetadataImage Current => _current;
+
+    /// <summary>The feature levels of the applied log, also before the first image is published. From any thread.</summary>
+    public ImmutableSortedDictionary<string, short> Features => _features;
 
     /// <summary>Completes when the first image is published.</summary>
     public Task Registered => _registered.Task;
@@ -47,7 +53,7 @@ public sealed class MetadataCache(
     public void Apply(AppliedRecord record)
     {
         Invariant.Check(record.Value is not null);
-        _builder.Apply(MetadataRecordCodec.Read(record.Value.Value));
+        _builder.Apply(FeatureLevels.Readable(MetadataRecordCodec.Read(record.Value.Value)));
     }
 
     public void OnApplied(long nextOffset)
@@ -58,6 +64,7 @@ public sealed class MetadataCache(
             return;
         Uuid[] touched = [.. _builder.ChangedTopics];
         var image = _builder.Build(nextOffset);
+        _features = image.Features;
         if (!_registered.Task.IsCompleted)
         {
             if (broker is { } self && (!image.Brokers.TryGetValue(self.Id, out var registration) || registration.IncarnationId != self.IncarnationId))

@@ -39,6 +39,8 @@ internal sealed partial class MetadataQuorum : IDisposable
     private readonly QuorumEvents _events;
     private ClusterEvents? _clusterEvents;
     private Task _resignation = Task.CompletedTask;
+    private VoterMembership? _membership;
+    private readonly Func<SortedDictionary<string, short>> _storedLevels;
     private readonly string _clusterId;
     private readonly List<ControllerClient> _clients = [];
 
@@ -57,6 +59,7 @@ internal sealed partial class MetadataQuorum : IDisposable
         Raft = new RaftDriver(
             log, snapshots, runtime.Disk, self, InitialVoters(settings, snapshots, self), settings.Quorum.Timers,
             MetadataLogSettings.Snapshots(config), _transport, records, runtime.Time, runtime.OwnRandom());
+        _storedLevels = () => StoppedMetadata.ReadLevels(log, snapshots);
         _peers.Voters = () => Raft.Voters;
         Endpoint = new RaftEndpoint(Raft, wire, _peers);
         _events = new QuorumEvents(Raft, _transport.IsSilent, settings.Quorum.Timers, runtime.Time, _logger);
@@ -79,7 +82,7 @@ internal sealed partial class MetadataQuorum : IDisposable
         _controllerHost = new StateMachineHost<ClusterController>(Raft, new ClusterController(defaults, runtime.OwnRandom()), runtime.Time)
         {
             Rules = rules,
-            FailureReport = reason => runtime.Failures.Report(FailureDomain.Controller, meta.NodeId.ToString(), reason),
+            FailureReport = OnControllerFailure,
         };
         LocalController = new LocalController(_controllerHost, Raft, new QuorumDescription(Raft, settings.ControllerEndpoints, runtime.Time), voters);
     }
@@ -143,9 +146,16 @@ internal sealed partial class MetadataQuorum : IDisposable
     /// </summary>
     private void OnLoaderFailure(Exception reason)
     {
-        if (!_cache.Registered.IsCompleted || reason is InvalidDataException)
+        if (!_cache.Registered.IsCompleted || reason is InvalidDataException or FeatureLevelException)
             ExceptionDispatchInfo.Throw(reason);
         _runtime.Failures.Report(FailureDomain.BackgroundLoop, LoaderName, reason);
+    }
+
+    private void OnControllerFailure(Exception reason)
+    {
+        if (reason is FeatureLevelException)
+            ExceptionDispatchInfo.Throw(reason);
+        _runtime.Failures.Report(FailureDomain.Controller, _settings.Self.ToString(), reason);
     }
 
     /// <summary>This node as a voter. Its addresses come from its listeners or, if those name no host, from the configured voters.</summary>
@@ -156,6 +166,7 @@ internal sealed partial class MetadataQuorum : IDisposable
     public void Start(Action<Exception> fail)
     {
         _transport.Answered = new ClusterIdCheck(_clusterId, _settings.OtherControllerCount, fail).OnAnswer;
+        CheckStoredLevels();
         Raft.Start();
         if (Raft.Failed.IsFaulted)
             Raft.Failed.GetAwaiter().GetResult();
@@ -169,6 +180,10 @@ internal sealed partial class MetadataQuorum : IDisposable
         _runtime.Failures.Expect(FailureDomain.BackgroundLoop, LoaderName);
         _metadataLoader.Start().OnFailure(fail);
         _ = _runtime.Loops.RunAsync("quorum events", _events.RunAsync);
+        var timeout = TimeSpan.FromMilliseconds(_settings.Quorum.Timers.RequestTimeoutMs);
+        var guard = new FeatureGuard(
+            _cache, Applied, OpenClient("features", timeout, timeout, waitsUntilApplied: false), _settings.IsBroker);
+        _ = _runtime.Loops.RunAsync("feature levels", () => guard.RunAsync(fail));
         if (_controllerHost is null)
             return;
         _controllerHost.Start().OnFailure(fail);
@@ -176,19 +191,38 @@ internal sealed partial class MetadataQuorum : IDisposable
         _ = _runtime.Loops.RunAsync("cluster events", events.RunAsync);
         _ = _runtime.Loops.RunAsync("controller takeover", new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, _settings).RunAsync);
         if (_settings.ControllerListeners.Count > 0)
-            StartAmongOthers();
+            StartAmongOthers(guard);
     }
 
+    /// <summary>
+    /// A voter appends to the log as soon as it is elected, before it has applied anything. Only a sole voter knows that its log is the
+    /// newest, so the others refuse only a level that cannot be lowered.
+    /// </summary>
+    private void CheckStoredLevels()
+    {
+        if (!_settings.IsController)
+            return;
+        var isSoleVoter = Raft.Voters.Count == 1 && Raft.Voters.Find(_settings.Self) is not null;
+        var levels = _storedLevels();
+        var isFinal = isSoleVoter || levels.GetValueOrDefault(FeatureLevels.MetadataVersionName) > FeatureLevels.MetadataVersion;
+        if (isFinal && FeatureLevels.FaultOf(levels, _settings.IsBroker) is { } fault)
+            throw fault;
+    }
+
+    /// <summary>Completes when the controllers of a new cluster are voters, so that it can lose any of them.</summary>
+    public Task WaitForVotersAsync(CancellationToken stop) =>
+        _membership!.WaitForVotersAsync(_settings.Quorum.BootstrapServers.Count, stop);
+
     /// <summary>Registers a controller that other nodes can reach, and keeps its place among the voters.</summary>
-    private void StartAmongOthers()
+    private void StartAmongOthers(FeatureGuard guard)
     {
         var timers = _settings.Quorum.Timers;
         var timeout = TimeSpan.FromMilliseconds(timers.RequestTimeoutMs);
         var client = OpenClient("registration", timeout, timeout, waitsUntilApplied: false);
         var registration = new ControllerRegistration(Raft, _cache, _metadataLoader.Applied, client, _settings.ControllerEndpoints, Uuid.Random(_runtime.OwnRandom()));
         _ = _runtime.Loops.RunAsync("controller registration", registration.RunAsync);
-        var membership = new VoterMembership(
-            Raft, client, OwnVoter(_settings, Raft.Self), _clusterId, _settings.Quorum.JoinsByItself, _settings.NamesControllerHosts, timers);
+        var membership = _membership = new VoterMembership(
+            Raft, client, OwnVoter(_settings, Raft.Self), _clusterId, _settings, guard, _runtime.Time);
         _ = _runtime.Loops.RunAsync("voter membership", membership.RunAsync);
     }
 

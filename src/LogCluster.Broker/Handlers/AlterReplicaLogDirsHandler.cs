@@ -30,7 +30,7 @@ internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker) : Api
         if (!PartitionDirectoryName.FitsFutureName(name))
             return ErrorCode.InvalidTopicException;
         var directories = broker.Partitions.Directories;
-        if (directories.All.FirstOrDefault(directory => directory.Path == path) is not { } target)
+        if (directories.ForPartitions.FirstOrDefault(directory => directory.Path == path) is not { } target)
             return directories.Unopened.Any(offline => offline.Path == path) ? ErrorCode.KafkaStorageError : ErrorCode.LogDirNotFound;
         if (target.IsOffline)
             return ErrorCode.KafkaStorageError;

@@ -24,7 +24,7 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
         {
             Results =
             [
-                .. directories.All.Select(directory => Describe(directory, places[directory], context.Version)),
+                .. directories.ForPartitions.Select(directory => Describe(directory, places[directory], context.Version)),
                 .. directories.Unopened.Select(directory => Offline(directory.Path)),
             ],
         });

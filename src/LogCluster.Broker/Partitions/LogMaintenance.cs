@@ -54,7 +54,10 @@ internal sealed partial class LogMaintenance : IDisposable
         _logger = runtime.Logging.Of(LogArea.Storage);
         _initialDelay = config.Milliseconds("log.initial.task.delay.ms");
         _retentionIntervalMs = (long)config.Milliseconds("log.retention.check.interval.ms").TotalMilliseconds;
-        _recoveryPoints = new Checkpoint(config.Milliseconds("log.flush.offset.checkpoint.interval.ms"), _directories.WriteCheckpoints);
+        // Recovery points and log start offsets are written together.
+        var intervalMs = Math.Min(
+            config.Int("log.flush.offset.checkpoint.interval.ms"), config.Int("log.flush.start.offset.checkpoint.interval.ms"));
+        _recoveryPoints = new Checkpoint(TimeSpan.FromMilliseconds(intervalMs), _directories.WriteCheckpoints);
         _highWatermarks = new Checkpoint(config.Milliseconds("replica.high.watermark.checkpoint.interval.ms"), WriteHighWatermarks);
     }
 

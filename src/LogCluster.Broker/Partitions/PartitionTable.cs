@@ -254,6 +254,7 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         var log = directories.GetOrCreate(name, topicId, settings.Log, NowMs, _preferredDirectories.Remove(name, out var preferred) ? preferred : assigned);
         _unavailable.TryRemove((topicId, name.Partition), out _);
         log.Config = settings.Log;
+        log.RemoveExpiredProducers(NowMs);
         var partition = new Partition(topicId, log, settings, LeadershipOf(placed), context, directories.HighWatermarkOf(log));
         if (directories.Of(log).IsOffline)
             partition.TakeOffline();

@@ -15,10 +15,11 @@ internal static class BootstrapFile
 {
     private const string Name = "bootstrap.checkpoint";
 
-    public static void Write(IDisk disk, string directory, QuorumRecords format)
+    /// <param name="levels">Null for the defaults.</param>
+    public static void Write(IDisk disk, string directory, QuorumRecords format, IReadOnlyList<(string Name, short Level)>? levels = null)
     {
         using var file = SnapshotStore.CreateNamed(disk, directory, Name, format);
-        foreach (var (name, level) in FeatureLevels.Finalized)
+        foreach (var (name, level) in levels ?? FeatureLevels.Finalized)
             file.Append(MetadataRecordCodec.Write(new FeatureLevelRecord { Name = name, FeatureLevel = level }));
         file.Complete();
     }

@@ -14,12 +14,36 @@ internal static class StoppedMetadata
     public static MetadataImage Read(PartitionLog log, SnapshotStore snapshots)
     {
         var builder = new MetadataImageBuilder();
+        ForEach(log, snapshots, null, builder.Apply);
+        return builder.Build(log.LogEndOffset);
+    }
+
+    /// <summary>The last level of each feature. It decodes no other record, and leaves damage to the node's regular readers.</summary>
+    public static SortedDictionary<string, short> ReadLevels(PartitionLog log, SnapshotStore snapshots)
+    {
+        var levels = new SortedDictionary<string, short>(StringComparer.Ordinal);
+        try
+        {
+            ForEach(log, snapshots, MetadataRecordType.FeatureLevelRecord, record =>
+                levels[((FeatureLevelRecord)record).Name] = ((FeatureLevelRecord)record).FeatureLevel);
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException)
+        {
+            levels.Clear();
+        }
+
+        return levels;
+    }
+
+    /// <param name="only">Null for records of all types.</param>
+    private static void ForEach(PartitionLog log, SnapshotStore snapshots, MetadataRecordType? only, Action<IMetadataRecord> apply)
+    {
         var startOffset = 0L;
         if (snapshots.Newest is { Id.Offset: > 0 } newest)
         {
             using var reader = snapshots.OpenReader(newest);
             while (reader.MoveNext())
-                Apply(reader.Batch, 0, builder);
+                Apply(reader.Batch, 0, only, apply);
             startOffset = newest.Id.Offset;
         }
 
@@ -27,21 +51,24 @@ internal static class StoppedMetadata
         while (cursor.MoveNext())
         {
             if (!cursor.Header.IsControl)
-                Apply(cursor.View, startOffset, builder);
+                Apply(cursor.View, startOffset, only, apply);
         }
 
-        Invariant.Check(cursor.Error == ErrorCode.None);
-        return builder.Build(log.LogEndOffset);
+        if (cursor.Error != ErrorCode.None)
+            throw new InvalidDataException(
+                $"The metadata log in {log.Directory} cannot be read at offset {cursor.NextOffset}: {cursor.Error}.");
     }
 
-    private static void Apply(in RecordBatchView batch, long startOffset, MetadataImageBuilder builder)
+    private static void Apply(in RecordBatchView batch, long startOffset, MetadataRecordType? only, Action<IMetadataRecord> apply)
     {
         using var records = new RecordReader(batch);
         while (records.MoveNext())
         {
             var record = records.Current;
-            if (record.Offset >= startOffset)
-                builder.Apply(MetadataRecordFrame.Read(record.Value.ToArray(), out _, out var error) ?? throw new InvalidDataException($"The metadata record at offset {record.Offset} cannot be read: {error}."));
+            if (record.Offset < startOffset || (only is { } type && !MetadataRecordFrame.HasType(record.Value.Span, type)))
+                continue;
+            apply(MetadataRecordFrame.Read(record.Value.ToArray(), out _, out var error)
+                ?? throw new InvalidDataException($"The metadata record at offset {record.Offset} cannot be read: {error}."));
         }
     }
 }

@@ -179,7 +179,8 @@ internal sealed partial class ReplicaRecovery(
         try
         {
             var present = partitions.Directories.Of(partition.Log);
-            var target = partitions.Directories.Online.OrderBy(directory => directory.IsCordoned).ThenBy(directory => directory != present)
+            var target = partitions.Directories.OnlineForPartitions.OrderBy(directory => directory.IsCordoned)
+                .ThenBy(directory => directory != present)
                 .FirstOrDefault(directory => directory.Capacity.UsableBytes > partition.Log.SizeBytes);
             if (target is null)
                 return false;

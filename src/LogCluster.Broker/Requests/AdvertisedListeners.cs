@@ -1,22 +1,24 @@
 using LogCluster.Broker.Settings;
-using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 
 namespace LogCluster.Broker.Requests;
 
 /// <summary>
-/// The address at which a client reaches a broker. For another broker that is what it registered for the client's listener. For this one it is
-/// <c>advertised.listeners</c>, or else the address by which the client reached this node: that works through port forwarding.
+/// The address at which a client reaches a broker: what the broker registered for the client's listener, so that all brokers name the same.
+/// Unless <c>advertised.listeners</c> has a host, a lone node names the address by which the client came: that works through port
+/// forwarding.
 /// </summary>
-internal sealed class AdvertisedListeners(NodeId self, IReadOnlyList<ListenerSpec> configured)
+internal sealed class AdvertisedListeners(NodeSettings settings)
 {
+    private readonly bool _isLone = settings.MakesItsOwnCluster;
+
     /// <summary>Null when the broker has no such listener.</summary>
     public PeerAddress? AddressOf(BrokerImage broker, Connection connection)
     {
-        if (broker.Id == self)
+        if (_isLone && broker.Id == settings.Self)
         {
-            var address = configured.FirstOrDefault(spec => spec.Name == connection.Listener)?.Address ?? connection.Local;
+            var address = settings.Advertised.FirstOrDefault(spec => spec.Name == connection.Listener)?.Address ?? connection.Local;
             return address.Host.Length > 0 ? address : address with { Host = connection.Local.Host };
         }
 

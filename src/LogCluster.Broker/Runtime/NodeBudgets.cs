@@ -33,7 +33,7 @@ internal sealed record NodeBudgets(
         var requestBytes = config.Long("queued.max.request.bytes");
         var responseBytes = config.IsGiven("logcluster.queued.max.response.bytes") ? config.Long("logcluster.queued.max.response.bytes") : Math.Min(ResponseBytesMax, memoryBytes / 8);
         var controllerBytes = Math.Min(ControllerBytesMax, memoryBytes / 16);
-        requestBytes = requestBytes >= 0 ? requestBytes : Math.Min(RequestBytesMax, memoryBytes / 4);
+        requestBytes = requestBytes > 0 ? requestBytes : Math.Min(RequestBytesMax, memoryBytes / 4);
         return new NodeBudgets(
             new MemoryBudget("requests in memory", requestBytes) { Spare = new("small requests in memory", requestBytes / 16) },
             new MemoryBudget("responses not yet sent", responseBytes),
@@ -51,7 +51,7 @@ internal sealed record NodeBudgets(
     private static ConnectionLimits LimitsOf(NodeConfig config, MemoryBudget requests, MemoryBudget responses) => new()
     {
         InFlightMax = config.Int("logcluster.connection.in.flight.requests.max"),
-        IdleMax = config.Milliseconds("connections.max.idle.ms"),
+        IdleMax = config.Long("connections.max.idle.ms") < 0 ? TimeSpan.MaxValue : config.Milliseconds("connections.max.idle.ms"),
         RequestBudget = requests,
         ResponseBudget = responses,
     };

@@ -11,7 +11,7 @@ internal static class CordonedDirectories
 
     private const string Every = "*";
 
-    private static IEnumerable<string> LogDirectories(NodeConfig config) => Trimmed(config.List(config.IsGiven("log.dirs") ? "log.dirs" : "log.dir"));
+    private static IEnumerable<string> LogDirectories(NodeConfig config) => Trimmed(config.LogDirectories);
 
     private static IEnumerable<string> Trimmed(string[] paths) => paths.Select(path => Path.TrimEndingDirectorySeparator(path));
 

@@ -63,8 +63,11 @@ internal sealed record QuorumSettings(
     private static PeerAddress? TryParse(string entry)
     {
         var colon = entry.LastIndexOf(':');
-        return colon > 0 && int.TryParse(entry.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port) && port is > 0 and <= ushort.MaxValue
-            ? new PeerAddress(entry[..colon].Trim('[', ']'), port)
+        var host = entry[..Math.Max(colon, 0)].Trim('[', ']');
+        return host.Length > 0 && ListenerSpec.IsHost(host)
+            && int.TryParse(entry.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
+            && port is > 0 and <= ushort.MaxValue
+            ? new PeerAddress(host, port)
             : null;
     }
 }

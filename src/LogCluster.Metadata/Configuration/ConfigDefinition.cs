@@ -70,7 +70,7 @@ public sealed record ConfigDefinition(
             case ConfigType.String when Name == ConnectionOverrides.Key:
                 return ConnectionOverrides.TryParse(value) is null ? "Expected HOST:COUNT, separated by commas" : null;
             default:
-                return Rule.FaultOfText(value);
+                return Rule.FaultOfText(value.Trim());
         }
     }
 

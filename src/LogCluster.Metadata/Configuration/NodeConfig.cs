@@ -9,25 +9,32 @@ namespace LogCluster.Metadata.Configuration;
 /// dynamic value of all brokers, the static value, the default. Immutable. All values have been validated, so the typed getters do not
 /// fail.
 /// </summary>
-public sealed class NodeConfig
+public sealed record NodeConfig
 {
     private static readonly ConfigSource[] LayerOrder =
         [ConfigSource.DynamicBroker, ConfigSource.DynamicDefaultBroker, ConfigSource.StaticBroker, ConfigSource.Default];
 
     private readonly SortedDictionary<string, ConfigValue> _given;
 
-    private readonly ImmutableSortedDictionary<string, string> _own;
-    private readonly ImmutableSortedDictionary<string, string> _ofAllBrokers;
+    private NodeConfig(SortedDictionary<string, ConfigValue> given) => _given = given;
 
-    private NodeConfig(
-        SortedDictionary<string, ConfigValue> given, ImmutableSortedDictionary<string, string> own, ImmutableSortedDictionary<string, string> ofAllBrokers)
-    {
-        _given = given;
-        _own = own;
-        _ofAllBrokers = ofAllBrokers;
-    }
+    public static NodeConfig Defaults { get; } = new([]);
 
-    public static NodeConfig Defaults { get; } = new([], TopicConfigs.NoOverrides, TopicConfigs.NoOverrides);
+    private ImmutableSortedDictionary<string, string> Own { get; init; } = TopicConfigs.NoOverrides;
+
+    private ImmutableSortedDictionary<string, string> OfAllBrokers { get; init; } = TopicConfigs.NoOverrides;
+
+    /// <summary>Defaults that replace those of the table.</summary>
+    private ImmutableSortedDictionary<string, ConfigValue> OtherDefaults { get; init; } =
+        ImmutableSortedDictionary.Create<string, ConfigValue>(StringComparer.Ordinal);
+
+    /// <summary>
+    /// The name by which other machines find this one. Only listeners without a host need it, and the look-up may be slow.
+    /// </summary>
+    public Lazy<string> HostName { get; init; } = new("localhost");
+
+    /// <summary>The <see cref="ForeignKeys"/> that the node was started with, in the order of their names. They have no effect.</summary>
+    public IReadOnlyList<string> Ignored { get; private init; } = [];
 
     /// <summary>The values that the node was started with, in the order of their names.</summary>
     public IEnumerable<ConfigValue> Given => _given.Values;
@@ -36,30 +43,29 @@ public sealed class NodeConfig
     public NodeId NodeId => new(!IsGiven("node.id") && Int("broker.id") is >= 0 and var former ? former : Int("node.id"));
 
     /// <summary>
-    /// Combines values from several sources; later ones win. For an unknown key or an invalid value it returns null and one sentence in
-    /// <paramref name="fault"/>.
+    /// Combines values from several sources; later ones win. Values are trimmed, as in Kafka. One of <see cref="ConfigSource.Default"/>
+    /// only replaces the default of the table. For unknown keys or an invalid value it returns null and one sentence in <paramref
+    /// name="fault"/>.
     /// </summary>
     public static NodeConfig? TryCreate(IEnumerable<ConfigValue> values, out string? fault)
     {
+        var bySource = values.ToLookup(value => value.Source == ConfigSource.Default);
         var given = new SortedDictionary<string, ConfigValue>(StringComparer.Ordinal);
-        foreach (var value in values)
-        {
-            var definition = ConfigTable.Find(ConfigScope.Broker, value.Key);
-            fault = definition is null
-                ? DescribeUnknown(value)
-                : definition.Validate(value.Value ?? "") is { } bad ? bad + "." : null;
-            if (fault is not null)
-                return null;
-            given[value.Key] = value;
-        }
-
-        fault = null;
-        return new NodeConfig(given, TopicConfigs.NoOverrides, TopicConfigs.NoOverrides);
+        foreach (var value in bySource[false])
+            given[value.Key] = value with { Value = value.Value?.Trim() ?? "" };
+        var unlisted = given.Values.Where(value => ConfigTable.Find(ConfigScope.Broker, value.Key) is null).ToList();
+        unlisted.ForEach(value => given.Remove(value.Key));
+        var unknown = unlisted.FindAll(value => !ForeignKeys.Contains(value.Key));
+        var invalid = given.Values.Select(value => Definition(value.Key).Validate(value.Value!)).FirstOrDefault(bad => bad is not null);
+        fault = unknown.Count > 0 ? string.Join(' ', unknown.Select(DescribeUnknown)) : invalid is null ? null : $"{invalid}.";
+        if (fault is not null)
+            return null;
+        var config = new NodeConfig(given) { Ignored = unlisted.ConvertAll(value => value.Key) };
+        return bySource[true].Aggregate(config, (sum, value) => sum.WithDefault(value.Key, value.Value!, value.Origin));
     }
 
-    private static string DescribeUnknown(ConfigValue value) => value.Key.StartsWith("zookeeper.", StringComparison.Ordinal)
-        ? $"{value.Key} ({value.Origin}) belongs to Kafka before version 4. Remove it: the nodes themselves are the controllers, and need no ZooKeeper."
-        : $"Unknown configuration key {value.Key} ({value.Origin}); the nearest known key is {ConfigTable.Nearest(ConfigScope.Broker, value.Key)}.";
+    private static string DescribeUnknown(ConfigValue value) => $"Unknown configuration key {value.Key} ({value.Origin}); "
+        + $"the nearest known key is {ConfigTable.Nearest(ConfigScope.Broker, value.Key)}.";
 
     /// <summary>For tests and embedding: <c>name=value</c> pairs.</summary>
     public static NodeConfig Of(params IEnumerable<(string Key, string Value)> values) =>
@@ -70,14 +76,21 @@ public sealed class NodeConfig
     /// The same static values with new dynamic ones: those of this node in <paramref name="own"/>, and those of all brokers.
     /// </summary>
     public NodeConfig WithDynamic(ImmutableSortedDictionary<string, string> own, ImmutableSortedDictionary<string, string> ofAllBrokers) =>
-        ReferenceEquals(own, _own) && ReferenceEquals(ofAllBrokers, _ofAllBrokers) ? this : new(_given, own, ofAllBrokers);
+        ReferenceEquals(own, Own) && ReferenceEquals(ofAllBrokers, OfAllBrokers)
+            ? this
+            : this with { Own = own, OfAllBrokers = ofAllBrokers };
+
+    /// <summary>The same values with another default for one key.</summary>
+    /// <param name="origin">Why this node has that default, for messages.</param>
+    public NodeConfig WithDefault(string key, string value, string origin) =>
+        this with { OtherDefaults = OtherDefaults.SetItem(key, new ConfigValue(key, value, ConfigSource.Default, origin)) };
 
     /// <summary>True when the node was started with a value for the key.</summary>
     public bool IsGiven(string key) => _given.ContainsKey(key);
 
     public ConfigValue Effective(string key) =>
         Of(key, ConfigSource.DynamicBroker) ?? Of(key, ConfigSource.DynamicDefaultBroker) ?? Of(key, ConfigSource.StaticBroker)
-        ?? new ConfigValue(key, Definition(key).Default, ConfigSource.Default, "default");
+        ?? OtherDefaults.GetValueOrDefault(key) ?? new ConfigValue(key, Definition(key).Default, ConfigSource.Default, "default");
 
     /// <summary>
     /// All values of a key and its synonyms, in order of precedence. Within one source they have the order of <paramref name="synonyms"/>.
@@ -93,23 +106,28 @@ public sealed class NodeConfig
 
     private ConfigValue? Of(string key, ConfigSource source) => source switch
     {
-        ConfigSource.DynamicBroker => _own.TryGetValue(key, out var own) ? new ConfigValue(key, own, source, "dynamic") : null,
-        ConfigSource.DynamicDefaultBroker => _ofAllBrokers.TryGetValue(key, out var all) ? new ConfigValue(key, all, source, "dynamic, all brokers") : null,
+        ConfigSource.DynamicBroker => Own.TryGetValue(key, out var own) ? new ConfigValue(key, own.Trim(), source, "dynamic") : null,
+        ConfigSource.DynamicDefaultBroker =>
+            OfAllBrokers.TryGetValue(key, out var all) ? new ConfigValue(key, all.Trim(), source, "dynamic, all brokers") : null,
         ConfigSource.StaticBroker => _given.GetValueOrDefault(key),
+        _ when OtherDefaults.TryGetValue(key, out var other) => other,
         _ => ConfigTable.Find(ConfigScope.Broker, key)?.Default is { } value ? new ConfigValue(key, value, ConfigSource.Default, "default") : null,
     };
 
     public string? Text(string key) => Effective(key).Value;
 
-    public bool Flag(string key) => bool.Parse(Required(key).Trim());
+    public bool Flag(string key) => bool.Parse(Required(key));
 
-    public int Int(string key) => int.Parse(Required(key).Trim(), CultureInfo.InvariantCulture);
+    public int Int(string key) => int.Parse(Required(key), CultureInfo.InvariantCulture);
 
-    public long Long(string key) => long.Parse(Required(key).Trim(), CultureInfo.InvariantCulture);
+    public long Long(string key) => long.Parse(Required(key), CultureInfo.InvariantCulture);
 
     public TimeSpan Milliseconds(string key) => TimeSpan.FromMilliseconds(Math.Min(Long(key), (long)TimeSpan.FromDays(10_000).TotalMilliseconds));
 
     public string[] List(string key) => ConfigDefinition.SplitList(Text(key) ?? "");
+
+    /// <summary><c>log.dirs</c>, or else <c>log.dir</c>, as they are written.</summary>
+    public string[] LogDirectories => List(Text("log.dirs") is null ? "log.dir" : "log.dirs");
 
     private string Required(string key)
     {

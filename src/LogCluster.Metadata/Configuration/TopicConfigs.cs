@@ -34,7 +34,7 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
     public ConfigValue Effective(string key)
     {
         if (overrides.TryGetValue(key, out var own))
-            return new ConfigValue(key, own, ConfigSource.DynamicTopic, "topic");
+            return new ConfigValue(key, own.Trim(), ConfigSource.DynamicTopic, "topic");
         var definition = Definition(key);
         var given = node.Chain(definition.Synonyms).FirstOrDefault(value => value.Source != ConfigSource.Default);
         return given is not null
@@ -99,7 +99,7 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
     {
         var value = Text(key);
         Invariant.Check(value is not null);
-        return value.Trim();
+        return value;
     }
 
     private static ConfigDefinition? Find(string key) => ConfigTable.Find(ConfigScope.Topic, key) ?? PortableTopicKeys.Find(key);

@@ -42,14 +42,17 @@ public sealed class ClusterController : IStateMachine
     public void Apply(AppliedRecord record)
     {
         Invariant.Check(record.Value is not null);
-        _state.Apply(MetadataRecordCodec.Read(record.Value.Value), record.Offset);
+        _state.Apply(FeatureLevels.Readable(MetadataRecordCodec.Read(record.Value.Value)), record.Offset);
     }
 
     public void OnApplied(long nextOffset) => _state.OnApplied(nextOffset);
 
     /// <summary>The bootstrap records come before every command, or a broker's registration could precede them in the log.</summary>
+    /// <exception cref="FeatureLevelException">This controller must not write to the log of such a cluster.</exception>
     public Decision<NoReply> OnLeading(HostTimers timers)
     {
+        if (FeatureLevels.FaultOf(Image.Features, isBroker: false) is { } fault)
+            throw fault;
         _brokers.OnLeading(timers);
         _elections.OnLeading(timers);
         return Bootstrap();
@@ -59,7 +62,7 @@ public sealed class ClusterController : IStateMachine
 
     /// <summary>
     /// The bootstrap records of a new cluster: its feature levels and whatever its directory was formatted with. Empty when the cluster
-    /// already has some. Throws <see cref="InvalidDataException"/> for a level that this node does not support.
+    /// already has some. Throws <see cref="FeatureLevelException"/> for a level that this node does not support.
     /// </summary>
     public Decision<NoReply> Bootstrap() =>
         Image.Features.IsEmpty ? new MetadataDecision<NoReply>(default, BootstrapRecords.Of(_state.Defaults)) : default(NoReply);

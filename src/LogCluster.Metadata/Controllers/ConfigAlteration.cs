@@ -123,10 +123,22 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
             : InternalTopic.Find(topic)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values);
     }
 
+    /// <summary>The controller does not know the files of the brokers, so its own stands for them.</summary>
+    private string? Contradiction(string broker, SortedDictionary<string, string> values)
+    {
+        var changed = TopicConfigs.NoOverrides.AddRange(values);
+        var after = broker.Length == 0
+            ? node.WithDynamic(TopicConfigs.NoOverrides, changed)
+            : node.WithDynamic(changed, image.ConfigsOf(ConfigResource.AllBrokers));
+        return ConfigRelations.FaultOf(after) is { } fault && fault != ConfigRelations.FaultOf(node) ? fault : null;
+    }
+
     private Fault? FaultOfBroker(string broker, SortedDictionary<string, string> values)
     {
         if (DynamicBrokerConfigs.Validate(values, forAll: broker.Length == 0) is { } badValue)
             return new Fault(ErrorCode.InvalidRequest, badValue);
+        if (Contradiction(broker, values) is { } contradiction)
+            return new Fault(ErrorCode.InvalidRequest, contradiction);
         if (EligibleLeaders.FaultOf(image, ConfigResource.Broker(broker), values) is { } forbidden)
             return new Fault(ErrorCode.InvalidConfig, forbidden);
         if (broker.Length == 0)

@@ -25,6 +25,9 @@ public static class FeatureLevels
     /// <summary>The metadata.version of Kafka 4.3, and the only format that this node writes.</summary>
     public const short MetadataVersion = 30;
 
+    /// <summary>The release of Kafka that has <see cref="MetadataVersion"/>.</summary>
+    public const string Release = "4.3";
+
     public const short KRaftVersionMax = 1;
 
     /// <summary>In the order of their names.</summary>
@@ -33,26 +36,75 @@ public static class FeatureLevels
 
     public static bool Supports(string feature, short level) => Supported.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
 
+    /// <summary>
+    /// Kafka 4.3's features for groups. They have level 1 there; a controller only keeps that, but a broker would have to serve it.
+    /// </summary>
+    public static IReadOnlyList<string> OfOtherGroups { get; } = ["group.version", "share.version", "streams.version"];
+
+    /// <summary>Null if a node can work in a cluster with these levels; otherwise the failure that ends the node.</summary>
+    public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels, bool isBroker)
+    {
+        var unsupported = levels.Where(level => !IsUsable(level.Key, level.Value, isBroker)).ToList();
+        if (unsupported.Count == 0)
+            return null;
+        var version = unsupported.Find(level => level.Key == MetadataVersionName).Value;
+        var lowered = string.Join(' ', unsupported.Select(level => $"--feature {level.Key}={HighestOf(level.Key)}"));
+        var wayOut = version switch
+        {
+            > MetadataVersion =>
+                "Kafka cannot lower that level, so run Kafka on this node, or copy the topics to a new cluster with MirrorMaker",
+            > 0 => $"Run Kafka {Release} on all nodes, and raise the level first: kafka-features upgrade --release-version {Release}",
+            _ => $"Lower them on a running Kafka first: kafka-features downgrade {lowered}",
+        };
+        var named = unsupported.Select(level => $"{level.Key} {level.Value} (this node: {HighestOf(level.Key)})");
+        return new FeatureLevelException(
+            $"The cluster has feature levels that this node does not support: {string.Join(", ", named)}. {wayOut}.");
+    }
+
+    /// <summary>
+    /// Throws <see cref="FeatureLevelException"/> at a metadata.version whose records this node may misread. Other levels count only at the
+    /// end of the log, because a later record may change them.
+    /// </summary>
+    public static IMetadataRecord Readable(IMetadataRecord record) =>
+        record is FeatureLevelRecord { Name: MetadataVersionName, FeatureLevel: > MetadataVersion } newer
+            ? throw FaultOf([new(newer.Name, newer.FeatureLevel)], isBroker: false)!
+            : record;
+
+    private static bool IsUsable(string feature, short level, bool isBroker) =>
+        level == 0 || Supports(feature, level) || (!isBroker && level == 1 && OfOtherGroups.Contains(feature, StringComparer.Ordinal));
+
+    private static short HighestOf(string feature) => Supported.FirstOrDefault(known => known.Name == feature).Max;
+
     /// <summary>The levels of a new cluster whose directory specifies none.</summary>
     public static IReadOnlyList<(string Name, short Level)> Finalized { get; } =
         [(MetadataVersionName, MetadataVersion), (ClusterView.EligibleLeaderReplicas, 1), (TransactionVersionName, TransactionVersionMax)];
 }
+
+/// <summary>This node must not take part in a cluster with such feature levels. The message names them, and the way out.</summary>
+public sealed class FeatureLevelException(string message) : IOException(message);
 
 /// <summary>
 /// The records that the first active controller of a new cluster writes: those of its bootstrap.checkpoint, or the default feature levels.
 /// </summary>
 internal static class BootstrapRecords
 {
-    /// <summary>Throws <see cref="InvalidDataException"/> for a feature level that this node does not support.</summary>
+    /// <summary>Throws <see cref="FeatureLevelException"/> for a feature level that this node does not support.</summary>
     public static IReadOnlyList<IMetadataRecord> Of(ControllerDefaults defaults)
     {
         IReadOnlyList<IMetadataRecord> given = defaults.BootstrapRecords
             ?? [.. FeatureLevels.Finalized.Select(level => new FeatureLevelRecord { Name = level.Name, FeatureLevel = level.Level })];
         var levels = given.OfType<FeatureLevelRecord>().ToList();
         if (levels.TrueForAll(level => level.Name != FeatureLevels.MetadataVersionName))
-            throw new InvalidDataException($"The bootstrap records of this cluster do not specify {FeatureLevels.MetadataVersionName}.");
-        if (levels.Find(level => !FeatureLevels.Supports(level.Name, level.FeatureLevel)) is { } unsupported)
-            throw new InvalidDataException($"The bootstrap records of this cluster specify {unsupported.Name} {unsupported.FeatureLevel}, which this node does not support.");
+            throw new FeatureLevelException($"The bootstrap records of this cluster do not specify {FeatureLevels.MetadataVersionName}.");
+        var unsupported = levels.FindAll(level => level.FeatureLevel != 0 && !FeatureLevels.Supports(level.Name, level.FeatureLevel));
+        if (unsupported.Count > 0)
+        {
+            var formatted = string.Join(", ", unsupported.Select(level => $"{level.Name} {level.FeatureLevel}"));
+            var supported = string.Join(", ", FeatureLevels.Finalized.Select(level => $"{level.Name} {level.Level}"));
+            throw new FeatureLevelException($"This node was formatted with {formatted}, but supports only {supported}. "
+                + "The cluster has no data yet: empty the directories, and run \"logcluster format\".");
+        }
+
         return [.. given, .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels)];
     }
 }

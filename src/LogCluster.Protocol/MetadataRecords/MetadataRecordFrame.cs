@@ -32,6 +32,10 @@ public static class MetadataRecordFrame
         return reader.Failed ? null : record;
     }
 
+    /// <summary>Decodes nothing. Every type is below 128, so it takes one byte.</summary>
+    public static bool HasType(ReadOnlySpan<byte> value, MetadataRecordType type) =>
+        value is [(byte)FrameVersion, var found, ..] && found == (int)type;
+
     private static short ReadShort(ref WireReader reader)
     {
         var value = reader.ReadUnsignedVarint();

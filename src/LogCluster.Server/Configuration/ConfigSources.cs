@@ -1,4 +1,6 @@
 using System.Collections;
+using System.Net;
+using System.Net.Sockets;
 using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Server.Configuration;
@@ -9,10 +11,13 @@ namespace LogCluster.Server.Configuration;
 internal static class ConfigSources
 {
     /// <summary>Null if something is wrong; <paramref name="fault"/> is then one plain sentence.</summary>
-    public static NodeConfig? Load(string? file, IDictionary environment, IEnumerable<string> assignments, out string? fault)
+    /// <param name="exists">Whether a file or directory exists; null asks the file system.</param>
+    public static NodeConfig? Load(
+        string? file, IDictionary environment, IEnumerable<string> assignments, out string? fault, Func<string, bool>? exists = null)
     {
+        var images = new ContainerImages(environment, exists ?? Path.Exists);
         var values = new List<ConfigValue>();
-        file ??= environment["LOGCLUSTER_CONFIG"] as string;
+        file ??= environment["LOGCLUSTER_CONFIG"] as string ?? images.MountedFile;
         try
         {
             if (file is not null)
@@ -24,7 +29,7 @@ internal static class ConfigSources
             return null;
         }
 
-        values.AddRange(EnvironmentSettings.Read(environment, isGiven: key => values.Exists(value => value.Key == key)));
+        values.AddRange(EnvironmentSettings.Read(environment));
         foreach (var assignment in assignments)
         {
             var equals = assignment.IndexOf('=', StringComparison.Ordinal);
@@ -37,7 +42,33 @@ internal static class ConfigSources
             values.Add(new ConfigValue(assignment[..equals].Trim(), assignment[(equals + 1)..].Trim(), ConfigSource.StaticBroker, "--set"));
         }
 
-        return ConfigProviders.Resolve(values, environment, out fault) is { } resolved ? NodeConfig.TryCreate(resolved, out fault) : null;
+        if (images.Complete(values, out fault) is not { } added
+            || ConfigProviders.Resolve([.. added, .. values], environment, out fault) is not { } resolved
+            || NodeConfig.TryCreate(resolved, out fault) is not { } config)
+        {
+            return null;
+        }
+
+        fault = ConfigRelations.FaultOf(config);
+        return fault is null ? config with { HostName = new Lazy<string>(LookUpHostName) } : null;
+    }
+
+    /// <summary>
+    /// The full name of the machine, as in Kafka. Some machines resolve their name to localhost, which helps no other machine.
+    /// </summary>
+    private static string LookUpHostName()
+    {
+        var own = Dns.GetHostName();
+        try
+        {
+            return Dns.GetHostEntry(own).HostName is var full && full.StartsWith($"{own}.", StringComparison.OrdinalIgnoreCase)
+                ? full
+                : own;
+        }
+        catch (SocketException)
+        {
+            return own;
+        }
     }
 
     private static IEnumerable<ConfigValue> FromFile(string file) =>

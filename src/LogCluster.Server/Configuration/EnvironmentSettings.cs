@@ -7,14 +7,15 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Server.Configuration;
 
 /// <summary>
-/// Settings in environment variables. <c>LOGCLUSTER_LOG_RETENTION_MS</c> stands for <c>log.retention.ms</c>, and so does <c>KAFKA_LOG_RETENTION_MS</c>, as in
-/// the container image apache/kafka. If both are set, the first one counts.
+/// Settings in environment variables. <c>LOGCLUSTER_LOG_RETENTION_MS</c> stands for <c>log.retention.ms</c>, and so do
+/// <c>KAFKA_CFG_LOG_RETENTION_MS</c>, as in Bitnami's container image, and <c>KAFKA_LOG_RETENTION_MS</c>, as in those of Apache and
+/// Confluent. The first of these counts.
 /// </summary>
 internal static partial class EnvironmentSettings
 {
     private const string Prefix = "LOGCLUSTER_";
     private const string KafkaPrefix = "KAFKA_";
-    private const string ClusterId = "CLUSTER_ID";
+    private const string BitnamiPrefix = "KAFKA_CFG_";
 
     /// <summary>Variables with our prefix that are not configuration: the file to read, two of logctl, and two of the tests.</summary>
     private static readonly string[] NotKeys = ["LOGCLUSTER_CONFIG", "LOGCLUSTER_BOOTSTRAP", "LOGCLUSTER_CONTEXT", "LOGCLUSTER_GOLDEN", "LOGCLUSTER_UPDATE_SNAPSHOTS"];
@@ -26,26 +27,25 @@ internal static partial class EnvironmentSettings
         "KAFKA_JMX_HOSTNAME", "KAFKA_JMX_PORT", "KAFKA_LOG4J_OPTS", "KAFKA_LOG4J_ROOT_LOGLEVEL", "KAFKA_LOG4J_LOGGERS", "KAFKA_TOOLS_LOG4J_LOGLEVEL",
     ];
 
-    /// <param name="isGiven">Whether a file sets a key.</param>
-    public static List<ConfigValue> Read(IDictionary environment, Func<string, bool> isGiven)
-    {
-        var values = Of(environment, KafkaPrefix, KafkaNotKeys).Where(IsKnown).ToList();
-        if (values.Count > 0 && environment[ClusterId] is string clusterId)
-            values.Add(new ConfigValue("logcluster.cluster.id", clusterId, ConfigSource.StaticBroker, ClusterId));
-        // Kafka's image derives the listeners from the advertised ones.
-        if (values.Find(value => value.Key == "advertised.listeners") is { Value.Length: > 0 } advertised &&
-            !isGiven("listeners") && !values.Exists(value => value.Key == "listeners"))
-        {
-            values.Add(advertised with { Key = "listeners", Value = OnAllAddresses(advertised.Value) });
-        }
+    /// <summary>The images take these for not set when they are empty.</summary>
+    private static readonly string[] NeverEmpty = ["listeners", "advertised.listeners", "log.dirs"];
 
-        values.AddRange(Of(environment, Prefix, NotKeys));
-        return values;
-    }
+    /// <summary>
+    /// Later values override earlier ones. With the prefix of Bitnami or our own, an unknown name is a typo, so it stays in.
+    /// </summary>
+    public static List<ConfigValue> Read(IDictionary environment) =>
+    [
+        .. OfKafka(environment).Where(IsKnown).Concat(Of(environment, BitnamiPrefix, []))
+            .Where(value => value.Value is not "" || !NeverEmpty.Contains(value.Key)),
+        .. Of(environment, Prefix, NotKeys),
+    ];
 
     /// <summary>The <c>KAFKA_</c> variables that name no setting. They are ignored as in Kafka: some come from Kubernetes, for a service called kafka.</summary>
     public static IReadOnlyList<string> Ignored(IDictionary environment) =>
-        [.. Of(environment, KafkaPrefix, KafkaNotKeys).Where(value => !IsKnown(value)).Select(value => value.Origin)];
+        [.. OfKafka(environment).Where(value => !IsKnown(value)).Select(value => value.Origin)];
+
+    private static IEnumerable<ConfigValue> OfKafka(IDictionary environment) => Of(environment, KafkaPrefix, KafkaNotKeys)
+        .Where(value => !value.Origin.StartsWith(BitnamiPrefix, StringComparison.Ordinal) && !ContainerImages.Reads(value.Origin));
 
     public static void LogIgnored(IDictionary environment, ILoggerFactory logging)
     {
@@ -63,17 +63,14 @@ internal static partial class EnvironmentSettings
     private static string KeyOf(string name) => name.ToLowerInvariant()
         .Replace('_', '.').Replace("...", "-", StringComparison.Ordinal).Replace("..", "_", StringComparison.Ordinal);
 
-    private static bool IsKnown(ConfigValue value) => ConfigTable.Find(ConfigScope.Broker, value.Key) is not null;
+    private static bool IsKnown(ConfigValue value) =>
+        ConfigTable.Find(ConfigScope.Broker, value.Key) is not null || ForeignKeys.Contains(value.Key);
 
     /// <summary>Kubernetes tells every container the address of a service by such variables: <c>LOGCLUSTER_PORT_9092_TCP</c> for one called logcluster.</summary>
     private static bool IsServiceLink(ReadOnlySpan<char> name) =>
         name is "PORT" or "SERVICE_HOST" || name.StartsWith("SERVICE_PORT") || (name.StartsWith("PORT_") && name.Length > 5 && char.IsAsciiDigit(name[5]));
 
-    private static string OnAllAddresses(string listeners) => string.Join(',', ConfigDefinition.SplitList(listeners).Select(listener =>
-        listener.IndexOf("://", StringComparison.Ordinal) is var scheme and > 0 && listener.LastIndexOf(':') is var port && port > scheme
-            ? $"{listener[..scheme]}://{listener[port..]}"
-            : listener));
-
-    [LoggerMessage(EventId = EventIds.VariablesIgnored, Level = LogLevel.Information, Message = "No setting has the name of these environment variables, which are ignored: {Names}")]
+    [LoggerMessage(EventId = EventIds.VariablesIgnored, Level = LogLevel.Warning,
+        Message = "No setting has the name of these environment variables, which are ignored: {Names}")]
     private static partial void LogVariablesIgnored(ILogger logger, string names);
 }

@@ -1,5 +1,6 @@
 using LogCluster.Broker;
 using LogCluster.Broker.Logging;
+using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Server.Logging;
 using LogCluster.Server.Metrics;
@@ -30,6 +31,15 @@ internal sealed class HttpSide : IAsyncDisposable
     /// <summary>Null if HTTP is off.</summary>
     public static HttpSide? Create(NodeConfig config, ConsoleLog log) =>
         IsSet(config, HttpListenerAddress.Key) || IsSet(config, OtlpExporter.EndpointKey) ? new HttpSide(config, log) : null;
+
+    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence if <see cref="StartAsync"/> would.</summary>
+    public static void Check(NodeConfig config)
+    {
+        if (IsSet(config, OtlpExporter.EndpointKey))
+            _ = OtlpExporter.EndpointOf(config.Text(OtlpExporter.EndpointKey)!);
+        if (IsSet(config, HttpListenerAddress.Key))
+            _ = HttpListenerAddress.Parse(config.Text(HttpListenerAddress.Key)!);
+    }
 
     private static bool IsSet(NodeConfig config, string key) => config.Text(key) is { Length: > 0 };
 

@@ -23,6 +23,14 @@ public sealed class LogDirectorySet : IDisposable
     /// <summary>The directory with the metadata log; the node cannot run without it.</summary>
     public LogDirectory Metadata => All[0];
 
+    /// <summary>True if <see cref="Metadata"/> is not among <c>log.dirs</c>. The owner sets it before it uses any log.</summary>
+    public bool KeepsMetadataApart { get; set; }
+
+    /// <summary>The opened directories that may hold partitions, including those that are offline by now.</summary>
+    public IEnumerable<LogDirectory> ForPartitions => All.Skip(KeepsMetadataApart ? 1 : 0);
+
+    public IEnumerable<LogDirectory> OnlineForPartitions => ForPartitions.Where(directory => !directory.IsOffline);
+
     public IEnumerable<LogDirectory> Online => All.Where(directory => !directory.IsOffline);
 
     /// <summary>Whether there may be logs that this set does not show.</summary>
@@ -30,7 +38,9 @@ public sealed class LogDirectorySet : IDisposable
 
     /// <summary>The broker epoch of the last clean stop; null unless every directory has the same one.</summary>
     public long? PreviousBrokerEpoch =>
-        Unopened.Count == 0 && All.All(directory => directory.PreviousBrokerEpoch == Metadata.PreviousBrokerEpoch) ? Metadata.PreviousBrokerEpoch : null;
+        Unopened.Count == 0 && ForPartitions.Select(directory => directory.PreviousBrokerEpoch).Distinct().ToList() is [var epoch]
+            ? epoch
+            : null;
 
     /// <summary>
     /// Opens the directories and creates those that are missing. Skips a directory with any fault, except the first. Throws for that
@@ -156,9 +166,9 @@ public sealed class LogDirectorySet : IDisposable
     private PartitionLog Create(TopicPartition partition, Uuid topicId, LogConfig config, long nowMs, Uuid preferred)
     {
         IOException? fault = null;
-        var open = Online.Where(directory => !directory.IsCordoned || directory.Id == preferred).ToList();
+        var open = OnlineForPartitions.Where(directory => !directory.IsCordoned || directory.Id == preferred).ToList();
         // The controller gives new partitions to a broker without such a directory only if somebody asks for it.
-        var candidates = open.Count > 0 ? open : [.. Online];
+        var candidates = open.Count > 0 ? open : [.. OnlineForPartitions];
         foreach (var directory in candidates.OrderBy(directory => !directory.HasFreeSpace).ThenBy(directory => directory.Id != preferred).ThenBy(directory => directory.Count))
         {
             try

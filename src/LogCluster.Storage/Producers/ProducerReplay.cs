@@ -22,8 +22,8 @@ internal static class ProducerReplay
                 state.TransactionFirstOffset = null;
             }
 
-            if (!table.IsExpired(state, nowMs))
-                table.Restore(state);
+            // None expires here: a log is opened before the metadata says how long producers stay.
+            table.Restore(state);
         }
 
         for (var i = 0; from < endOffset && i < segments.Count && segments[i].BaseOffset < endOffset; i++)

@@ -7,7 +7,7 @@ namespace LogCluster.Storage.Producers;
 /// <see cref="Stage"/> checks the batches of one append without changing the table. Then <see cref="Commit"/> applies all of them, or
 /// <see cref="Discard"/> none. Under the log's lock.
 /// </summary>
-internal sealed class ProducerStateTable(int expirationMs)
+internal sealed class ProducerStateTable
 {
     private readonly Dictionary<long, ProducerState> _staged = [];
     private readonly List<(long Offset, CompletedTransaction? Completed)> _stagedTransactions = [];
@@ -114,13 +114,13 @@ internal sealed class ProducerStateTable(int expirationMs)
     /// <summary>Ended transactions below the offset no longer count for <see cref="FirstUnstableOffset"/>. False if there are none.</summary>
     public bool RemoveTransactionsEndedBelow(long offset) => _transactions?.RemoveEndedBelow(offset) == true;
 
-    public bool IsExpired(ProducerState state, long nowMs) =>
-        state.TransactionFirstOffset is null && nowMs - Math.Max(state.LastSeenMs, state.LastTimestampMs) >= expirationMs;
-
     /// <summary>Removes producers that were idle for <c>producer.id.expiration.ms</c> and have no open transaction.</summary>
-    public int RemoveExpired(long nowMs)
+    public int RemoveExpired(long nowMs, int expirationMs)
     {
-        var expired = _producers is null ? [] : _producers.Values.Where(state => IsExpired(state, nowMs)).ToList();
+        bool IsExpired(ProducerState state) =>
+            state.TransactionFirstOffset is null && nowMs - Math.Max(state.LastSeenMs, state.LastTimestampMs) >= expirationMs;
+
+        var expired = _producers is null ? [] : _producers.Values.Where(IsExpired).ToList();
         foreach (var state in expired)
             _producers!.Remove(state.ProducerId);
         return expired.Count;

@@ -19,7 +19,10 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     /// <summary>Follows from the file's length at first use; 0 for a missing file.</summary>
     public int Count => Volatile.Read(ref _count) is var count and >= 0 ? count : LoadCount();
 
-    public bool IsFull(int spare) => Count >= countMax - spare;
+    /// <summary>The segment should roll at this many entries. Under the log's lock.</summary>
+    public int CountMax { get; set; } = countMax;
+
+    public bool IsFull(int spare) => Count >= CountMax - spare;
 
     /// <summary>Starts without entries, in memory. Sealing replaces the file.</summary>
     public void StartEmpty()

@@ -20,7 +20,7 @@ internal sealed class LogSegment
     private readonly IDisk _disk;
     private readonly string _directory;
     private readonly string _suffix;
-    private readonly int _indexIntervalBytes;
+    private int _indexIntervalBytes;
     private IDiskFile? _file;
     private int _leases;
     private volatile bool _losesNames;
@@ -206,6 +206,14 @@ internal sealed class LogSegment
     {
         Volatile.Write(ref _writtenFrom, int.MaxValue);
         Volatile.Write(ref _checked, 0);
+    }
+
+    /// <summary>Applies to later appends. A log is opened before its topic's settings are known.</summary>
+    public void Configure(IndexSettings indexes)
+    {
+        _indexIntervalBytes = indexes.IntervalBytes;
+        Offsets.File.CountMax = indexes.BytesMax / OffsetIndex.EntryBytes;
+        Times.File.CountMax = indexes.BytesMax / TimeIndex.EntryBytes;
     }
 
     /// <summary>Reads the indexes before an append, so that a failure happens before anything is written.</summary>

@@ -1,4 +1,3 @@
-using LogCluster.Broker.Settings;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Networking;
@@ -70,12 +69,40 @@ public sealed class ClusterDiscoveryTests
     }
 
     [Fact]
-    public void A_controller_that_others_cannot_reach_does_not_start()
+    public void Nodes_whose_listeners_name_no_host_find_each_other_by_the_names_of_their_machines()
     {
-        using var cluster = TestCluster.Unstarted(
-            2, ("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093"), ("controller.quorum.voters", ""), ("controller.quorum.bootstrap.servers", "node1:9093,node2:9093"),
-            ("controller.quorum.auto.join.enable", "true"));
-        Assert.Contains("names no host", Assert.Throws<BrokerConfigurationException>(() => cluster.Start(1)).Message, StringComparison.Ordinal);
+        using var cluster = BlankNodes.Create(3, ("listeners", "PLAINTEXT://:9092,CONTROLLER://0.0.0.0:9093"));
+        cluster.StartAll();
+        cluster.WaitForVoters(1, 2, 3);
+        cluster.Run(async () =>
+        {
+            using var leader = await cluster.ConnectAsync(await cluster.CreateReplicatedAsync("t", 1, ("min.insync.replicas", "3")));
+            Assert.Equal(ErrorCode.None, (await leader.ProduceAsync("t", Batches.Of("a"))).ErrorCode);
+            var brokers = (await leader.CallAsync(new MetadataRequest { Topics = [] }, 12)).Brokers;
+            Assert.Equal(["node1", "node2", "node3"], brokers.Select(broker => broker.Host));
+        });
+    }
+
+    [Fact]
+    public void A_new_cluster_can_lose_its_first_node_as_soon_as_any_node_is_ready()
+    {
+        using var cluster = BlankNodes.Create(3);
+        Task[] starts = [cluster.Begin(1), cluster.Begin(2), cluster.Begin(3)];
+        cluster.World.RunUntil(Task.WhenAny(starts), TimeSpan.FromSeconds(2), "The first start");
+        cluster.Kill(1);
+        cluster.Run(() => Task.WhenAll(starts[1..]));
+        cluster.Run(2, connection => connection.CreateTopicAsync("t"));
+    }
+
+    [Theory]
+    [InlineData("broker,controller", "PLAINTEXT://:9092,CONTROLLER://localhost:9093")]
+    [InlineData("controller", "CONTROLLER://localhost:9093")]
+    public void A_node_that_names_only_itself_as_localhost_creates_a_cluster_that_others_could_join(string roles, string listeners)
+    {
+        using var cluster = BlankNodes.Create(
+            1, ("process.roles", roles), ("listeners", listeners), ("controller.quorum.bootstrap.servers", "localhost:9093"));
+        cluster.Start(1);
+        Assert.True(cluster.Node(1).IsActiveController);
     }
 
     [Fact]

@@ -2,6 +2,7 @@ using LogCluster.Broker.Quorum;
 using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Replication.Snapshots;
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Checkpoints;
@@ -41,6 +42,31 @@ public sealed class DirectoryFormatterTests
         var voter = Assert.Single(Voters()!.Voters!.Voters);
         Assert.Equal((new NodeId(1), meta.DirectoryId, "CONTROLLER://h:24093"), (voter.Key.Id, voter.Key.DirectoryId, voter.Endpoints[0].ToString()));
         Assert.Equal([".lock", "bootstrap.checkpoint", "meta.properties"], _disk.ListFiles("/d"));
+    }
+
+    [Fact]
+    public void Features_and_a_release_choose_the_first_levels()
+    {
+        string[] features = ["transaction.version=1", "eligible.leader.replicas.version=0", "group.version=0", "kraft.version=1"];
+        Format(new FormatRequest(Cluster, IsStandalone: true) { ReleaseVersion = "4.3-IV0", Features = features });
+        var levels = BootstrapFile.Read(_disk, "/d", new QuorumRecords())!.Cast<FeatureLevelRecord>();
+        Assert.Equal(["metadata.version=30", "transaction.version=1"], levels.Select(level => $"{level.Name}={level.FeatureLevel}"));
+    }
+
+    [Theory]
+    [InlineData("4.4", "transaction.version=2", "only the metadata of 4.3")]
+    [InlineData("4.30", "transaction.version=2", "only the metadata of 4.3")]
+    [InlineData("4.3.1", "transaction.version=3", "levels 0 to 2")]
+    [InlineData(null, "metadata.version=29", "only level 30")]
+    [InlineData(null, "group.version=1", "only level 0")]
+    [InlineData(null, "kraft.version=0", "controller.quorum.voters")]
+    [InlineData(null, "transactions.version=1", "the features are")]
+    [InlineData(null, "transaction.version", "NAME=LEVEL")]
+    public void A_level_that_the_node_does_not_support_formats_nothing(string? release, string feature, string mentioned)
+    {
+        var request = new FormatRequest(Cluster, IsStandalone: true) { ReleaseVersion = release, Features = [feature] };
+        Assert.Contains(mentioned, Refused(request), StringComparison.Ordinal);
+        Assert.False(_disk.DirectoryExists("/d"));
     }
 
     [Fact]

@@ -2,6 +2,7 @@ using LogCluster.Broker.Settings;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol;
+using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
 
@@ -15,6 +16,20 @@ public sealed class AdvertisedListenersTests
     {
         var rejected = Assert.Throws<BrokerConfigurationException>(() => BrokerNode.Check(NodeConfig.Of([("advertised.listeners", advertised)]), "/"));
         Assert.Contains("Name its host, such as PLAINTEXT://node1:9092, or remove the setting.", rejected.Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("listeners", "PLAINTEXT://0.0.0.0:9092,CONTROLLER://:9093", "is on 0.0.0.0")]
+    [InlineData("listeners", "PLAINTEXT://:0,CONTROLLER://:9093", "has port 0")]
+    [InlineData("listeners", "INSIDE://:9092,CONTROLLER://:9093", "Brokers reach each other on the listener PLAINTEXT")]
+    [InlineData("advertised.listeners", "PLAINTEXT://${HOST}:9092", "expected NAME://host:port")]
+    [InlineData("controller.quorum.voters", "", "but no controllers")]
+    public void A_node_that_the_others_could_not_find_does_not_start(string key, string value, string mentioned)
+    {
+        var protocols = ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT");
+        var config = ClusterNodes.Config(1, ClusterNodes.BothRoles, "1@node1:9093,2@node2:9093", [protocols, (key, value)]);
+        Assert.Contains(
+            mentioned, Assert.Throws<BrokerConfigurationException>(() => BrokerNode.Check(config, "/")).Message, StringComparison.Ordinal);
     }
 
     [Fact]

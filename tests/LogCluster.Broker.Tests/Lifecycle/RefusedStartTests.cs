@@ -65,6 +65,14 @@ public sealed class RefusedStartTests
         Run(node.StopAsync);
     }
 
+    [Fact]
+    public void A_broker_that_no_controller_registers_stops_in_time()
+    {
+        using var cluster = TestCluster.Unstarted(3, ("initial.broker.registration.timeout.ms", "5000"));
+        var failure = Assert.Throws<InvalidDataException>(() => cluster.World.RunUntil(cluster.Begin(1), AtOnce, "The start"));
+        Assert.StartsWith("No controller registered this broker within 5000 ms", failure.Message, StringComparison.Ordinal);
+    }
+
     private void Run(Func<Task> step) => _world.RunUntil(_machine.Run(step), TimeSpan.FromMinutes(1), "The step");
 
     /// <summary>A node that never heard of a leader learns it from the quorum, any other from its registration.</summary>

@@ -1,6 +1,8 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Storage.Checkpoints;
+using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
 
@@ -49,6 +51,34 @@ public sealed class StockConfigurationTests
         broker.Start();
         Assert.Equal(meta, MetaProperties.Read(broker.Machine.Disk, "/tmp/kraft-combined-logs"));
         broker.Run(async connection => await connection.CreateTopicAsync("u"));
+    }
+
+    [Fact]
+    public void One_warning_names_the_keys_of_older_versions_and_of_vendors()
+    {
+        using var broker = new TestBroker(("log.message.format.version", "3.0"), ("confluent.support.metrics.enable", "false"));
+        var warning = Assert.Single(broker.Log, entry => entry.Level == LogLevel.Warning).Message;
+        Assert.EndsWith(": confluent.support.metrics.enable, log.message.format.version", warning, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("PLAINTEXT://localhost:9092", "", 0)]
+    [InlineData("PLAINTEXT://[::1]:9092,CONTROLLER://:9093", "1@localhost:9093", 0)]
+    [InlineData("PLAINTEXT://:9092", "", 3000)]
+    [InlineData("PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093", "1@localhost:9093,2@localhost:9193", 3000)]
+    public void Only_a_lone_node_on_loopback_does_not_wait_for_more_members_of_a_group(string listeners, string voters, int delayMs)
+    {
+        var config = voters.Length == 0
+            ? NodeConfig.Of(("listeners", listeners))
+            : NodeConfig.Of(("listeners", listeners), ("controller.listener.names", "CONTROLLER"), ("controller.quorum.voters", voters));
+        Assert.Equal(delayMs, BrokerNode.Check(config, "/").Int("group.initial.rebalance.delay.ms"));
+    }
+
+    [Fact]
+    public void A_node_takes_the_directory_of_an_older_file()
+    {
+        using var broker = new TestBroker(("log.dir", "/one"));
+        Assert.True(broker.Machine.Disk.FileExists("/one/meta.properties"));
     }
 
     [Fact]

@@ -171,6 +171,7 @@ public sealed class IncidentTests
         {
             await CreateAsync(cluster, "risky", 3, ("unclean.leader.election.enable", "true"));
             last = (await cluster.DescribeAsync(2, "risky")).LeaderId;
+            await cluster.UntilInSyncAsync(last, "risky", 3);
             await ProduceAsync(cluster, last, "risky", acks: -1, "a");
         });
         int[] behind = [.. new[] { 2, 3, 4 }.Where(id => id != last)];

@@ -30,7 +30,7 @@ internal sealed class TestBroker : IDisposable
     public TestBroker(NodeMeters? meters, params (string Key, string Value)[] config)
     {
         _meters = meters;
-        _config = NodeConfig.Of([("log.initial.task.delay.ms", "3600000"), .. config]);
+        _config = NodeConfig.Of([("log.initial.task.delay.ms", "3600000"), ("group.initial.rebalance.delay.ms", "0"), .. config]);
         _machine = World.AddNode("broker");
         _client = World.AddNode("client");
         Node = null!;

@@ -96,6 +96,7 @@ public sealed class ConfigVersionsTests
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Topic, "t", ("retention.ms", 0, null))));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Topic, "t", ("retention.ms", 9, "1"))));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Topic, "t", ("retention.ms", 0, "1"), ("retention.ms", 0, "2"))));
+            Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Broker, "", ("log.retention.ms", 0, "0"))));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Broker, "2", ("log.retention.ms", 0, "1"))));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Broker, Long, ("log.retention.ms", 0, "1"))));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Broker, "1", ("log.dirs", 0, "/x"))));

@@ -114,6 +114,7 @@ internal sealed class BrokerCluster : IBrokers
             "default.replication.factor=3",
             "offsets.topic.replication.factor=3",
             "min.insync.replicas=2",
+            "group.initial.rebalance.delay.ms=0",
             .. _settings.Select(setting => setting.Replace("{id}", $"{id}", StringComparison.Ordinal)),
             .. _settingsOf(id),
             .. settings,

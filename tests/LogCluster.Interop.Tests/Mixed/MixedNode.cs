@@ -49,6 +49,7 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
             "transaction.state.log.num.partitions=3",
             "default.replication.factor=3",
             "min.insync.replicas=2",
+            "group.initial.rebalance.delay.ms=0",
         ]);
         // The cluster must not finalize features that a node does not support: see the compatibility page.
         string[] features = ["group", "share", "streams"];

@@ -20,7 +20,8 @@ public sealed class SignalTests
         // The other two controllers do not exist, so the start never completes.
         await using var node = BrokerProcess.Create(
             "node.id=1", $"controller.quorum.voters=1@127.0.0.1:{port},2@127.0.0.1:1,3@127.0.0.1:2", "logcluster.cluster.id=bG9nY2x1c3Rlci10ZXN0cw",
-            "controller.listener.names=CONTROLLER", $"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{port}");
+            "controller.listener.names=CONTROLLER",
+                $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{port}");
         _ = node.Launch();
         await Task.Delay(afterMs);
         var (exitCode, took) = await node.TerminateAsync();

@@ -53,6 +53,6 @@ internal static class KafkaTools
         return File.Exists(distributed) ? (distributed, []) : null;
     }
 
-    private static bool OnPath(string program) =>
+    public static bool OnPath(string program) =>
         (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':').Any(directory => File.Exists(Path.Combine(directory, program)));
 }

@@ -57,6 +57,39 @@ public sealed class ConfigTests
     }
 
     [Fact]
+    public void Keys_of_other_versions_vendors_and_listeners_are_ignored_by_name()
+    {
+        string[] foreign =
+        [
+            "confluent.support.metrics.enable", "inter.broker.protocol.version", "listener.name.in.max.connections",
+            "listener.name.in.scram-sha-256.sasl.jaas.config", "log.remote.copy.lag.ms", "super.users",
+        ];
+        var config = NodeConfig.Of(foreign.Select(key => (key, "x")));
+        Assert.Equal(foreign, config.Ignored);
+        Assert.Empty(config.Given);
+    }
+
+    [Fact]
+    public void One_fault_names_all_mistyped_keys()
+    {
+        string[] mistyped = ["num.partition", "listener.name.in.max.connection", "listener.name.max.connections"];
+        Assert.Null(NodeConfig.TryCreate(mistyped.Select(key => new ConfigValue(key, "1", ConfigSource.StaticBroker, "here")),
+            out var fault));
+        Assert.All(mistyped, key => Assert.Contains($"key {key} ", fault, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public void Space_around_a_value_does_not_count()
+    {
+        var node = NodeConfig.Of(("inter.broker.listener.name", "PLAINTEXT "), ("compression.type", "zstd "))
+            .WithDynamic(TopicConfigs.NoOverrides, TopicConfigs.NoOverrides.Add("log.message.timestamp.type", " LogAppendTime"));
+        var topic = new TopicConfigs(node, TopicConfigs.NoOverrides.Add("unclean.leader.election.enable", " true"));
+        Assert.Equal("PLAINTEXT", node.Text("inter.broker.listener.name"));
+        Assert.Equal(["zstd", "LogAppendTime", "true"],
+            ((string[])["compression.type", "message.timestamp.type", "unclean.leader.election.enable"]).Select(topic.Text));
+    }
+
+    [Fact]
     public void Messages_do_not_show_passwords()
     {
         var password = ConfigTable.All.First(definition => definition.IsSensitive);

@@ -7,10 +7,20 @@ namespace LogCluster.Metadata.Tests.Configuration;
 /// <summary>Compares the table of keys with Kafka 4.3.1's.</summary>
 public sealed class KafkaTablesTests
 {
-    /// <summary>
-    /// These defaults differ, because a node without configuration is a complete cluster that stores its data in its working directory.
-    /// </summary>
-    private static readonly string[] OwnDefaults = ["controller.listener.names", "group.initial.rebalance.delay.ms", "log.dir", "node.id", "process.roles"];
+    /// <summary>The keys in the table "Defaults that differ" of the compatibility page, which gives a reason for each.</summary>
+    private static readonly string[] OwnDefaults =
+    [
+        .. File.ReadLines(Path.Combine(GoldenFiles.RepositoryRoot(), "src", "compatibility.md"))
+            .SkipWhile(line => line != "## Defaults that differ").Skip(1).TakeWhile(line => !line.StartsWith('#'))
+            .Where(line => line.StartsWith("| `", StringComparison.Ordinal)).Select(line => line.Split('`')[1]),
+    ];
+
+    [Fact]
+    public void Every_default_that_is_listed_as_different_belongs_to_a_key()
+    {
+        Assert.NotEmpty(OwnDefaults);
+        Assert.All(OwnDefaults, key => Assert.NotNull(ConfigTable.Find(ConfigScope.Broker, key)));
+    }
 
     [KafkaTablesFact]
     public void Every_key_has_the_type_rule_default_and_synonyms_of_kafka()

@@ -62,10 +62,32 @@ public sealed class FeatureTests
     public void A_new_cluster_rejects_unsupported_feature_levels(string feature, short level)
     {
         var defaults = Defaults() with { BootstrapRecords = [Level("metadata.version", 30), Level(feature, level)] };
-        Assert.Contains($"{feature} {level}", Assert.Throws<InvalidDataException>(() => new ControllerFixture(defaults)).Message, StringComparison.Ordinal);
+        Assert.Contains($"{feature} {level}", Assert.Throws<FeatureLevelException>(() => new ControllerFixture(defaults)).Message,
+            StringComparison.Ordinal);
         defaults = Defaults() with { BootstrapRecords = [] };
-        Assert.Contains("metadata.version", Assert.Throws<InvalidDataException>(() => new ControllerFixture(defaults)).Message, StringComparison.Ordinal);
+        Assert.Contains("metadata.version", Assert.Throws<FeatureLevelException>(() => new ControllerFixture(defaults)).Message,
+            StringComparison.Ordinal);
     }
+
+    [Theory]
+    [InlineData("metadata.version", 21, "metadata.version 21 (this node: 30)", "upgrade --release-version 4.3")]
+    [InlineData("share.version", 2, "share.version 2 (this node: 0)", "downgrade --feature share.version=0")]
+    [InlineData("transaction.version", 3, "transaction.version 3 (this node: 2)", "downgrade --feature transaction.version=2")]
+    [InlineData("later.version", 1, "later.version 1 (this node: 0)", "downgrade --feature later.version=0")]
+    public void A_controller_does_not_lead_at_a_level_that_it_does_not_know(string feature, short level, string named, string wayOut)
+    {
+        var fixture = new ControllerFixture();
+        fixture.Apply(Level("metadata.version", 30));
+        fixture.Apply(Level("group.version", 1));
+        fixture.Lead();
+        fixture.Apply(Level(feature, level));
+        var message = Assert.Throws<FeatureLevelException>(fixture.Lead).Message;
+        Assert.All([named, wayOut], part => Assert.Contains(part, message, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public void A_controller_reads_no_record_after_a_newer_metadata_version() =>
+        Assert.Throws<FeatureLevelException>(() => new ControllerFixture().Apply(Level("metadata.version", 31)));
 
     [Fact]
     public void Enabling_eligible_leaders_replaces_broker_values_with_a_cluster_value()

@@ -34,8 +34,9 @@ public static class ClusterNodes
             ("listeners", string.Join(',', listeners)),
             ("controller.listener.names", "CONTROLLER"),
             ("controller.quorum.voters", voters),
+            ("group.initial.rebalance.delay.ms", "0"),
             .. settings,
-        ]);
+        ]) with { HostName = new Lazy<string>(NameOf(id)) };
     }
 
     private static bool IsController(string roles) => roles.Contains("controller", StringComparison.Ordinal);

@@ -36,6 +36,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     /// <summary>Background work that normally runs once a minute, or once in a quarter of a gigabyte, must run within the few seconds of a scenario.</summary>
     public static IReadOnlyList<(string Key, string Value)> ShortIntervals { get; } =
     [
+        ("group.initial.rebalance.delay.ms", "0"),
         ("log.initial.task.delay.ms", "300"),
         ("log.retention.check.interval.ms", "1500"),
         ("log.flush.offset.checkpoint.interval.ms", "700"),

@@ -1,0 +1,72 @@
+namespace LogCluster.Metadata.Configuration;
+
+/// <summary>
+/// Kafka's checks across the values of a node, other than those of roles and listeners. They include keys without effect here: a file that
+/// starts a node must also start Kafka, or there is no way back.
+/// </summary>
+public static class ConfigRelations
+{
+    private const long DedupeBytesPerThreadMin = 1 << 20;
+    private const int CodecIdMax = 4;
+
+    private static readonly string[] NeverEmpty = ["advertised.listeners", "group.consumer.assignors", "group.share.assignors"];
+    private static readonly string[] Codecs = ["offsets.topic.compression.codec", "share.coordinator.state.topic.compression.codec"];
+    private static readonly string[] GroupKinds = ["consumer", "share", "streams"];
+
+    /// <summary>The value of the first key must not exceed that of the second.</summary>
+    private static readonly (string Lower, string Upper)[] Orders =
+    [
+        ("replica.fetch.wait.max.ms", "replica.socket.timeout.ms"),
+        ("replica.fetch.wait.max.ms", "replica.lag.time.max.ms"),
+        ("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"),
+        ("group.streams.num.standby.replicas", "group.streams.max.standby.replicas"),
+        ("group.share.max.size", "group.share.max.share.sessions"),
+        .. GroupKinds.SelectMany(kind => Ranges(kind, "heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms")),
+        .. Ranges("share", "delivery.count.limit", "partition.max.record.locks", "record.lock.duration.ms"),
+    ];
+
+    private static IEnumerable<(string Lower, string Upper)> Ranges(string kind, params string[] names) => names.SelectMany(name =>
+        new[] { ($"group.{kind}.min.{name}", $"group.{kind}.{name}"), ($"group.{kind}.{name}", $"group.{kind}.max.{name}") });
+
+    /// <summary>Null if the values fit together; otherwise one plain sentence.</summary>
+    public static string? FaultOf(NodeConfig config) => Faults(config).FirstOrDefault();
+
+    private static IEnumerable<string> Faults(NodeConfig config)
+    {
+        string Shown(string key) => $"{key} ({config.Text(key)})";
+
+        if (config.IsGiven("node.id") && config.IsGiven("broker.id") && config.Int("node.id") != config.Int("broker.id"))
+            yield return $"{Shown("node.id")} and {Shown("broker.id")} must be equal. Remove broker.id.";
+        foreach (var (lower, upper) in Orders.Where(order => config.Long(order.Lower) > config.Long(order.Upper)))
+            yield return $"{Shown(lower)} must not exceed {Shown(upper)}.";
+        foreach (var kind in GroupKinds)
+        {
+            var (interval, timeout) = ($"group.{kind}.heartbeat.interval.ms", $"group.{kind}.session.timeout.ms");
+            if (config.Int(interval) >= config.Int(timeout))
+                yield return $"{Shown(interval)} must be less than {Shown(timeout)}.";
+        }
+
+        var topic = new TopicConfigs(config, TopicConfigs.NoOverrides);
+        if (topic.Long("retention.ms") == 0)
+            yield return $"{topic.Effective("retention.ms").Key} is 0, which deletes all records at once. -1 means no limit.";
+        if (topic.Long("segment.ms") < 1)
+            yield return $"{Shown("log.roll.ms")} must be at least 1.";
+        if (topic.Long("segment.jitter.ms") < 0)
+            yield return $"{Shown("log.roll.jitter.ms")} must not be negative.";
+        if (config.Long("log.cleaner.dedupe.buffer.size") / Math.Max(1, config.Int("log.cleaner.threads")) <= DedupeBytesPerThreadMin)
+            yield return $"{Shown("log.cleaner.dedupe.buffer.size")} must have more than 1 MiB for each of {Shown("log.cleaner.threads")}.";
+        if (config.Long("queued.max.request.bytes") is > 0 and var queuedBytes && queuedBytes < config.Int("socket.request.max.bytes"))
+            yield return $"{Shown("socket.request.max.bytes")} must not exceed {Shown("queued.max.request.bytes")}.";
+        if (config.Int("max.connections.per.ip") == 0 && config.List("max.connections.per.ip.overrides").Length == 0)
+            yield return "max.connections.per.ip is 0, so no client could connect. Name exceptions in max.connections.per.ip.overrides.";
+        var idleMs = config.Long("connections.max.idle.ms");
+        if (idleMs >= 0 && idleMs <= config.Int("connection.failed.authentication.delay.ms"))
+            yield return $"{Shown("connection.failed.authentication.delay.ms")} must be less than {Shown("connections.max.idle.ms")}.";
+        if (!config.List("group.coordinator.rebalance.protocols").Contains("classic", StringComparer.Ordinal))
+            yield return $"{Shown("group.coordinator.rebalance.protocols")} must include classic.";
+        foreach (var key in NeverEmpty.Where(key => config.IsGiven(key) && config.List(key).Length == 0))
+            yield return $"{key} must not be empty. Remove it to get the default.";
+        foreach (var key in Codecs.Where(key => config.Int(key) is < 0 or > CodecIdMax))
+            yield return $"{Shown(key)} must be the number of a codec, from 0 to {CodecIdMax}.";
+    }
+}

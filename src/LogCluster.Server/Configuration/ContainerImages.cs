@@ -1,0 +1,111 @@
+using System.Collections;
+using LogCluster.Metadata.Configuration;
+
+namespace LogCluster.Server.Configuration;
+
+/// <summary>
+/// The start scripts of the container images of Apache, Confluent and Bitnami do more than turn variables into keys. A node that replaces
+/// such an image does the same, or refuses to start: it must never start as another system than was asked for.
+/// </summary>
+/// <param name="exists">Whether a file or directory exists.</param>
+internal sealed class ContainerImages(IDictionary environment, Func<string, bool> exists)
+{
+    /// <summary>Apache's image formats with this id where CLUSTER_ID is not set.</summary>
+    private const string ApacheClusterId = "5L6g3nShT-eMCtK--X86sw";
+
+    private const string OwnData = "data/meta.properties";
+
+    /// <summary>In the order of their precedence.</summary>
+    private static readonly string[] ClusterIdVariables = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "CLUSTER_ID"];
+
+    /// <summary>Where Apache's and Bitnami's images look for a mounted file.</summary>
+    private static readonly string[] MountedFiles = ["/mnt/shared/config/server.properties", "/bitnami/kafka/config/server.properties"];
+
+    /// <summary>
+    /// Where users mount their volume, and the log directory of the image in it: Confluent's, and the two that Apache's has had.
+    /// </summary>
+    private static readonly (string Mount, string Directory)[] Volumes =
+    [
+        ("/var/lib/kafka", "/var/lib/kafka/data"),
+        ("/tmp/kafka-logs", "/tmp/kafka-logs"),
+        ("/tmp/kraft-combined-logs", "/tmp/kraft-combined-logs"),
+    ];
+
+    private static readonly (string Mount, string Directory)[] BitnamiVolumes = [("/bitnami", "/bitnami/kafka/data")];
+
+    /// <summary>Bitnami's image sets these to 1, so that groups and transactions work with any number of brokers.</summary>
+    private static readonly string[] BitnamiSingleCopies =
+        ["offsets.topic.replication.factor", "transaction.state.log.replication.factor", "transaction.state.log.min.isr"];
+
+    private static readonly string[] Passwords =
+        ["KAFKA_CLIENT_PASSWORDS", "KAFKA_INTER_BROKER_PASSWORD", "KAFKA_CONTROLLER_PASSWORD", "KAFKA_CERTIFICATE_PASSWORD"];
+
+    /// <summary>The configuration file that a user has mounted for such an image; null without one.</summary>
+    public string? MountedFile => Array.Find(MountedFiles, path => exists(path));
+
+    private bool IsBitnami => Text("KAFKA_CFG_PROCESS_ROLES") is not null;
+
+    /// <summary>
+    /// The images need the roles as soon as any variable is set. Without them this is no container, and its paths mean nothing.
+    /// </summary>
+    private bool IsImage => IsBitnami || Text("KAFKA_PROCESS_ROLES") is not null;
+
+    /// <summary>True for a variable that <see cref="Complete"/> reads although it names no key.</summary>
+    public static bool Reads(string variable) => ClusterIdVariables.Contains(variable, StringComparer.Ordinal);
+
+    /// <summary>
+    /// Returns the values that the image would add to <paramref name="given"/>, which override them. Null if the node cannot do what the
+    /// variables ask for; <paramref name="fault"/> is then one plain sentence.
+    /// </summary>
+    public List<ConfigValue>? Complete(List<ConfigValue> given, out string? fault)
+    {
+        bool IsGiven(string key) => given.Exists(value => value.Key == key);
+
+        var added = new List<ConfigValue>();
+        var ofKafka = given.FindAll(value => value.Origin.StartsWith("KAFKA_", StringComparison.Ordinal));
+        // CLUSTER_ID alone may belong to any other program.
+        if (Array.Find(ClusterIdVariables, name => Text(name) is not null && (name != "CLUSTER_ID" || ofKafka.Count > 0)) is { } variable)
+            added.Add(new ConfigValue("logcluster.cluster.id", Text(variable), ConfigSource.StaticBroker, variable));
+        else if (Text("KAFKA_CONTROLLER_QUORUM_VOTERS") is not null)
+            added.Add(Default("logcluster.cluster.id", ApacheClusterId));
+        if (!IsGiven("listeners") && ofKafka.FindLast(value => value.Key == "advertised.listeners") is { } advertised)
+            added.Add(advertised with { Key = "listeners", Value = OnAllAddresses(advertised.Value!) });
+        if (IsBitnami)
+            added.AddRange(BitnamiSingleCopies.Select(key => Default(key, "1")));
+        var volume = IsGiven("log.dirs") || IsGiven("log.dir") ? null : Volume;
+        if (volume is not null)
+            added.Add(Default("log.dirs", volume));
+        fault = volume is not null && exists(OwnData)
+            ? $"This node has data in ./data, but the image keeps it in {volume}. Set log.dirs to the one that you mean."
+            : environment.Keys.OfType<string>().Order(StringComparer.Ordinal).Select(RefusalOf)
+                .FirstOrDefault(refusal => refusal is not null);
+        return fault is null ? added : null;
+    }
+
+    private string? Volume => IsImage ? Array.Find(IsBitnami ? BitnamiVolumes : Volumes, volume => exists(volume.Mount)).Directory : null;
+
+    private string? RefusalOf(string name) => name switch
+    {
+        _ when Text(name) is null => null,
+        _ when Passwords.Any(password => name == password || name == $"{password}_FILE") =>
+            $"{name} is set, but passwords and TLS are not supported: every client may do everything. "
+                + "Remove it to run without this protection.",
+        "KAFKA_INITIAL_CONTROLLERS" or "KAFKA_INITIAL_CONTROLLERS_FILE" or "KAFKA_INITIAL_CONTROLLERS_COMMAND" =>
+            $"{name} is not supported. Set KAFKA_CFG_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE=true: new controllers then create a cluster.",
+        "KAFKA_NODE_ID_COMMAND" or "KAFKA_BROKER_ID_COMMAND" or "BROKER_ID_COMMAND" or "KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND"
+            or "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS_COMMAND" =>
+            $"{name} is set, but the node runs no commands. Set the value itself.",
+        "KAFKA_CLUSTER_ID_FILE" or "KAFKA_KRAFT_CLUSTER_ID_FILE" => $"{name} is not supported. Set KAFKA_CLUSTER_ID instead.",
+        _ => null,
+    };
+
+    /// <summary>The scripts take an empty variable for one that is not set.</summary>
+    private string? Text(string variable) => environment[variable] is string { Length: > 0 } value ? value : null;
+
+    private static ConfigValue Default(string key, string value) => new(key, value, ConfigSource.Default, "default of the container image");
+
+    private static string OnAllAddresses(string listeners) => string.Join(',', ConfigDefinition.SplitList(listeners).Select(listener =>
+        listener.IndexOf("://", StringComparison.Ordinal) is var scheme and > 0 && listener.LastIndexOf(':') is var port && port > scheme
+            ? $"{listener[..scheme]}://{listener[port..]}"
+            : listener));
+}

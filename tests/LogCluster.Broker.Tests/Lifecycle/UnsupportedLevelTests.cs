@@ -1,0 +1,89 @@
+using LogCluster.Broker.Quorum;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Records;
+using LogCluster.Simulation;
+using LogCluster.Storage;
+using LogCluster.Storage.Disk;
+
+namespace LogCluster.Broker.Tests.Lifecycle;
+
+/// <summary>A node in a cluster whose feature levels another program has set.</summary>
+public sealed class UnsupportedLevelTests
+{
+    private const string Directory = "/data/__cluster_metadata-0";
+    private const string Segment = $"{Directory}/00000000000000000000.log";
+
+    [Theory]
+    [InlineData(1, "metadata.version", 33, "metadata.version 33 (this node: 30)")]
+    [InlineData(3, "metadata.version", 33, "metadata.version 33 (this node: 30)")]
+    [InlineData(1, "metadata.version", 21, "metadata.version 21 (this node: 30)")]
+    [InlineData(1, "share.version", 2, "share.version 2 (this node: 0)")]
+    public void A_voter_stops_before_it_writes(int count, string feature, short level, string named)
+    {
+        using var cluster = StoppedCluster(count, (feature, level));
+        var before = cluster.Machine(1).Disk.ReadAllBytes(Segment);
+        Assert.Contains(named, Assert.Throws<FeatureLevelException>(() => cluster.Start(1)).Message, StringComparison.Ordinal);
+        Assert.Equal(before, cluster.Machine(1).Disk.ReadAllBytes(Segment));
+    }
+
+    /// <summary>Their logs may be outdated, so they must hear from a leader first.</summary>
+    [Theory]
+    [InlineData("group.version", 1)]
+    [InlineData("later.version", 1)]
+    public void The_nodes_of_a_cluster_name_a_level_that_could_be_lowered(string feature, short level)
+    {
+        using var cluster = StoppedCluster(3, (feature, level));
+        var first = Task.WhenAny(cluster.Begin(1), cluster.Begin(2), cluster.Begin(3)).Unwrap();
+        var failure = Assert.Throws<FeatureLevelException>(() => cluster.World.RunUntil(first, TimeSpan.FromSeconds(20), "The start"));
+        Assert.Contains($"downgrade --feature {feature}=0", failure.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_level_that_was_lowered_while_the_node_was_away_does_not_stop_it()
+    {
+        using var cluster = StoppedCluster(3, ("group.version", 1));
+        Append(cluster.Machine(1), ("group.version", 0));
+        Append(cluster.Machine(2), ("group.version", 0));
+        cluster.StartAll();
+        cluster.Run(3, connection => connection.CreateTopicAsync("t"));
+    }
+
+    [Fact]
+    public void A_new_cluster_that_was_formatted_with_other_levels_says_so()
+    {
+        using var cluster = TestCluster.Unstarted(1);
+        cluster.Machine(1).Disk.CreateDirectory("/data");
+        BootstrapFile.Write(cluster.Machine(1).Disk, "/data", new QuorumRecords(), [("metadata.version", 33)]);
+        var failure = Assert.Throws<FeatureLevelException>(() => cluster.Start(1));
+        Assert.Contains(
+            "formatted with metadata.version 33, but supports only metadata.version 30", failure.Message, StringComparison.Ordinal);
+    }
+
+    private static TestCluster StoppedCluster(int count, (string Feature, short Level) level)
+    {
+        var cluster = TestCluster.Combined(count);
+        cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(5)));
+        for (var id = 1; id <= count; id++)
+        {
+            cluster.Kill(id);
+            Append(cluster.Machine(id), level);
+        }
+
+        return cluster;
+    }
+
+    private static void Append(SimulatedNode machine, (string Feature, short Level) level)
+    {
+        var partition = new TopicPartition("__cluster_metadata", 0);
+        using var log = PartitionLog.Open(machine.Disk, Directory, partition, LogConfig.Default, new LogOpenOptions());
+        using var batch = new RecordBatchBuilder();
+        var record = new FeatureLevelRecord { Name = level.Feature, FeatureLevel = level.Level };
+        batch.Append(Batches.FirstTimestampMs, default, MetadataRecordCodec.Write(record));
+        Assert.True(log.AppendAsLeader(batch.Build(), log.LeaderEpochs.Latest, AppendOrigin.Coordinator, Batches.FirstTimestampMs)
+            .Succeeded);
+    }
+}
