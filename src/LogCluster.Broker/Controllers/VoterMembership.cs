@@ -77,7 +77,7 @@ internal sealed class VoterMembership(
                 await JoinAsync();
             else if (known.Key != self.Key)
                 await LeaveAsync(known.Key);
-            else if (settings.NamesControllerHosts && !known.Equals(self))
+            else if ((settings.NamesControllerHosts || !settings.Quorum.IsAlone) && !known.Equals(self))
                 await UpdateAsync();
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException)

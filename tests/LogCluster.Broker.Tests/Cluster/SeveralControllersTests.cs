@@ -104,6 +104,8 @@ public sealed class SeveralControllersTests
         using var cluster = new TestCluster(["controller", "controller", "controller", "broker", "broker"]);
         cluster.Run(4, async connection =>
         {
+            // Node 4 may hear a moment later that node 5 has started.
+            await cluster.Delay(TimeSpan.FromSeconds(1));
             Assert.Equal([4, 5], (await MetadataAsync(connection)).Brokers.Select(broker => broker.NodeId));
             Assert.Equal(ErrorCode.None, await CreateAsync(connection, "apart"));
         });

@@ -36,7 +36,7 @@ public sealed class FileFaultTests
         var text = table.ToString();
         if (Environment.GetEnvironmentVariable("LOGCLUSTER_UPDATE_SNAPSHOTS") == "1")
             File.WriteAllText(TablePath(), text);
-        Assert.Empty(table.Surprises);
+        Assert.True(!table.Surprises.Any(), string.Join('\n', table.Surprises));
         Assert.Equal(File.ReadAllText(TablePath()), text);
     }
 

@@ -29,7 +29,6 @@ public sealed class KafkaValidationTests : IDisposable
         "cannot be found",
         // Kafka divides by log.cleaner.threads=0, which its table allows.
         "/ by zero",
-        "max.connections.per.ip.overrides",
     ];
 
     private readonly string _file = Path.GetTempFileName();

@@ -36,7 +36,8 @@ public static class ClusterNodes
             ("controller.quorum.voters", voters),
             ("group.initial.rebalance.delay.ms", "0"),
             .. settings,
-        ]) with { HostName = new Lazy<string>(NameOf(id)) };
+        ]) with
+        { HostName = new Lazy<string>(NameOf(id)) };
     }
 
     private static bool IsController(string roles) => roles.Contains("controller", StringComparison.Ordinal);

@@ -20,6 +20,7 @@ public sealed class DiskJobsTests
         Assert.Same(fault, Assert.Throws<IOException>(() => PosixDisk.Instance.RunInParallel([() => { }, () => throw fault, () => { }], 2)));
     }
 
+    /// <summary><c>num.recovery.threads.per.data.dir</c></summary>
     [Fact]
     public void A_directory_opens_as_many_logs_side_by_side_as_it_has_recovery_threads()
     {

@@ -1,0 +1,124 @@
+using LogCluster.Golden;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Broker.Tests.Effects;
+
+/// <summary>Each served key has its effect after a first start, after a restart and, if it is dynamic, after a change.</summary>
+public sealed class KeyEffectTests
+{
+    private static readonly KeyEffect[] Effects = [.. LogEffects.All, .. BrokerEffects.All, .. CoordinatorEffects.All];
+
+    /// <summary>
+    /// Keys that decide whether a node starts at all, or that need a real process or real sockets, and the tests that have them.
+    /// </summary>
+    private static readonly (string Test, string[] Keys)[] TestedElsewhere =
+    [
+        ("LogCluster.Server.Tests/Validation/GeneratedFiles.cs",
+        [
+            "process.roles", "node.id", "listeners", "listener.security.protocol.map", "inter.broker.listener.name",
+            "security.inter.broker.protocol", "controller.listener.names", "controller.quorum.voters",
+        ]),
+        ("LogCluster.Broker.Tests/Support/BlankNodes.cs", ["controller.quorum.bootstrap.servers", "controller.quorum.auto.join.enable"]),
+        ("LogCluster.Broker.Tests/Lifecycle/StockConfigurationTests.cs", ["broker.id", "log.dir"]),
+        ("LogCluster.Broker.Tests/Lifecycle/RefusedStartTests.cs", ["logcluster.cluster.id", "initial.broker.registration.timeout.ms"]),
+        ("LogCluster.Broker.Tests/Lifecycle/CompactionTests.cs", ["log.cleaner.dedupe.buffer.size"]),
+        ("LogCluster.Broker.Tests/Failures/SeparateBudgetsTests.cs", ["queued.max.request.bytes"]),
+        ("LogCluster.Broker.Tests/Logging/BrokerLoggerTests.cs", ["logcluster.log.level", "logcluster.log.levels"]),
+        ("LogCluster.Broker.Tests/Replication/FollowerFetchTests.cs", ["replica.selector.class"]),
+        ("LogCluster.Interop.Tests/Replication/ReplicaPlacesTests.cs",
+            ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"]),
+        ("LogCluster.Storage.Tests/Disk/DiskJobsTests.cs", ["num.recovery.threads.per.data.dir"]),
+        ("LogCluster.Broker.Tests/Cluster/RestoredBackupTests.cs", ["logcluster.restore.from.controller"]),
+        ("LogCluster.Broker.Tests/Failures/StalledDiskTests.cs", ["log.dir.failure.timeout.ms"]),
+        ("LogCluster.Interop.Tests/Nodes/HttpTests.cs",
+            ["logcluster.http.listener", "logcluster.metrics.topics.max", "logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]),
+        ("LogCluster.Server.Tests/ConfigSourcesTests.cs",
+        [
+            "config.providers", "socket.listen.backlog.size", "socket.receive.buffer.bytes", "socket.request.max.bytes",
+            "socket.send.buffer.bytes",
+        ]),
+    ];
+
+    /// <summary>No test sets these yet. The list may only get shorter.</summary>
+    private static readonly string[] Untested =
+        ["logcluster.log.format", "logcluster.metrics.groups.max", "logcluster.queued.max.response.bytes"];
+
+    public static TheoryData<string, string> BrokerKeys => Rows(effect => ConfigTable.Find(ConfigScope.Broker, effect.Key) is not null);
+
+    public static TheoryData<string, string> DynamicKeys =>
+        Rows(effect => ConfigTable.Find(ConfigScope.Broker, effect.Key) is { } key && !DynamicBrokerConfigs.IsReadOnly(key));
+
+    public static TheoryData<string, string> TopicKeys => Rows(effect => TopicKeyOf(effect) is not null);
+
+    [Theory]
+    [MemberData(nameof(BrokerKeys))]
+    public void A_value_of_the_start_has_its_effect_also_after_a_restart(string key, string value)
+    {
+        var effect = Find(key, value);
+        using var without = new Trial(effect.Replicas, effect.Others);
+        using var trial = new Trial(effect.Replicas, [.. effect.Others, (key, value)]);
+        AssertEffect(effect, without.Observe(effect.Probe), trial);
+    }
+
+    [Theory]
+    [MemberData(nameof(DynamicKeys))]
+    public void A_change_has_its_effect_also_after_a_restart(string key, string value)
+    {
+        var effect = Find(key, value);
+        using var trial = new Trial(effect.Replicas, effect.Others);
+        var before = trial.Observe(effect.Probe);
+        trial.Change(ConfigResource.BrokerType, ConfigTable.Find(ConfigScope.Broker, key)!.Dynamic == "per-broker" ? "1" : "", key, value);
+        AssertEffect(effect, before, trial);
+    }
+
+    [Theory]
+    [MemberData(nameof(TopicKeys))]
+    public void A_value_of_a_topic_has_its_effect_from_the_creation_or_a_change_and_after_a_restart(string key, string value)
+    {
+        var effect = Find(key, value);
+        using var changed = new Trial(effect.Replicas, effect.Others);
+        var before = changed.Observe(effect.Probe);
+        changed.Change(ConfigResource.TopicType, Trial.Topic, TopicKeyOf(effect)!, value);
+        AssertEffect(effect, before, changed);
+        using var created = new Trial(effect.Replicas, effect.Others, (TopicKeyOf(effect)!, value));
+        AssertEffect(effect, before, created);
+    }
+
+    [Fact]
+    public void Every_key_that_claims_an_effect_has_a_test()
+    {
+        foreach (var (test, keys) in TestedElsewhere)
+        {
+            var text = File.ReadAllText(Path.Combine(GoldenFiles.RepositoryRoot(), "tests", test));
+            Assert.All(keys, key => Assert.Contains(key, text, StringComparison.Ordinal));
+        }
+
+        var tested = Effects.SelectMany(effect => new[] { effect.Key, TopicKeyOf(effect) })
+            .Concat(TuningKeyTests.Keys).Concat(TestedElsewhere.SelectMany(entry => entry.Keys)).Concat(Untested);
+        var missing = ConfigTable.All.Where(key => key.HasEffect).Select(key => key.Name).Except(tested, StringComparer.Ordinal).ToList();
+        Assert.True(missing.Count == 0, $"Add a row for {string.Join(", ", missing)}.");
+    }
+
+    private static void AssertEffect(KeyEffect effect, object without, Trial trial)
+    {
+        var seen = trial.Observe(effect.Probe);
+        Assert.Equal(effect.Seen ?? seen, seen);
+        Assert.NotEqual(without, seen);
+        trial.Restart();
+        Assert.Equal(("after a restart", seen), ("after a restart", trial.Observe(effect.Probe)));
+    }
+
+    private static KeyEffect Find(string key, string value) => Effects.Single(effect => effect.Key == key && effect.Value == value);
+
+    private static string? TopicKeyOf(KeyEffect effect) =>
+        ConfigTable.Of(ConfigScope.Topic).FirstOrDefault(key => (key.Synonyms is [var first, ..] ? first : key.Name) == effect.Key)?.Name;
+
+    private static TheoryData<string, string> Rows(Func<KeyEffect, bool> isWanted)
+    {
+        var rows = new TheoryData<string, string>();
+        foreach (var effect in Effects.Where(isWanted))
+            rows.Add(effect.Key, effect.Value);
+        return rows;
+    }
+}
