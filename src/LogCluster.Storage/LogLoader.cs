@@ -137,6 +137,7 @@ internal sealed class LogLoader
         if (_producersOffset == endOffset)
             return;
         var isStartCompacted = _options.CompactedOffset > Math.Max(_options.LogStartOffset, segments[0].BaseOffset);
+        _producersOffset = -1;
         ProducerReplay.Rebuild(_producers, _snapshots, segments, endOffset, isStartCompacted, _options.NowMs);
         _producersOffset = endOffset;
     }
@@ -144,16 +145,16 @@ internal sealed class LogLoader
     /// <summary>Each segment needs one at its start: when retention has deleted the segments before, only it knows their producers.</summary>
     private void RebuildSnapshot(List<LogSegment> segments, long baseOffset)
     {
-        ReplayProducers(segments, baseOffset);
         _snapshots.Delete(baseOffset);
         try
         {
+            ReplayProducers(segments, baseOffset);
             _snapshots.Write(_producers);
             _report.SnapshotsRebuilt++;
         }
         catch (IOException fault) when (!DeviceFault.Is(fault))
         {
-            // The log must open on a full disk, so that retention can make room. The next start tries again.
+            // The log must open on a full disk, and with an old segment that cannot be read. The next start tries again.
         }
     }
 
@@ -221,6 +222,9 @@ internal sealed class LogLoader
         if (mayTruncate && !_options.WasCleanlyClosed)
             _recoveredFrom ??= segment.BaseOffset;
         ReplayProducers(segments, segment.BaseOffset);
+        // The replay deletes a snapshot that is damaged.
+        if (index > 0 && !_snapshots.Has(segment.BaseOffset))
+            RebuildSnapshot(segments, segment.BaseOffset);
         segment.StartIndexes();
         var scan = new SegmentScan(segment, fileBytes, nextBase, Math.Max(_options.RecoveryPoint, _options.HighWatermark), mayTruncate);
         scan.Run(_epochs.Entries, reader =>

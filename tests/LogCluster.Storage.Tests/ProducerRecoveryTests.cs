@@ -27,16 +27,56 @@ public sealed class ProducerRecoveryTests
             _test.NowMs += 1000;
             _test.Log.RemoveExpiredProducers(_test.NowMs);
             _test.Append(TestBatch.Keyed([("k", "later")], _test.NowMs));
-            _test.Log.Roll(_test.NowMs);
-            _test.Log.Flush(_test.NowMs);
-            _test.Log.OnHighWatermarkAdvanced(_test.Log.LogEndOffset);
-            var range = CompactionRange.Find(_test.Log, _test.Log.LogEndOffset, _test.NowMs)!.Value;
-            Assert.True(new LogCompaction(_test.Log, range, (1, 2), 1 << 20, _test.NowMs).Run().Sum() > 0);
+            Assert.True(Compact(_test) > 0);
         }
 
         Assert.DoesNotContain(_test.ReadAll(), batch => batch.HasProducerId);
         _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill, recoveryPoint: 4);
         Assert.Equal(LogView.NoOffset, _test.Log.View.FirstUnstableOffset);
+    }
+
+    /// <summary>Producers come and go, so that compaction removes whole transactions. Any older recovery point is valid.</summary>
+    [Fact]
+    public void Open_transactions_are_the_same_after_a_crash_at_any_moment()
+    {
+        for (var seed = 0; seed < 40; seed++)
+        {
+            var (random, test, nextId) = (new Random(seed), new TestLog(_test.Config, new SimulatedDisk(seed)), 0);
+            TestProducer[] producers = [NewProducer(), NewProducer()];
+            for (var step = 0; step < 200; step++)
+            {
+                var index = random.Next(producers.Length);
+                var batch = producers[index].Next(random, test.NowMs += 200);
+                Assert.True(test.Append(batch, producers[index].OriginOf(batch)).Succeeded);
+                if (producers[index].OriginOf(batch) == AppendOrigin.Coordinator)
+                    producers[index] = NewProducer();
+                test.Append(TestBatch.Keyed([($"stays {step}", "v")], test.NowMs));
+                test.Log.RemoveExpiredProducers(test.NowMs);
+                if (random.Next(5) == 0)
+                    Compact(test);
+                if (random.Next(20) != 0)
+                    continue;
+                var open = OpenTransactions(test.Log);
+                test.CrashAndReopen(SimulatedDiskCrash.ProcessKill, random.NextInt64(test.Log.RecoveryPoint + 1));
+                Assert.Equal(open, OpenTransactions(test.Log));
+            }
+
+            TestProducer NewProducer() => new(nextId++, transactional: true, keyCount: 3);
+        }
+    }
+
+    private static List<(long ProducerId, long? FirstOffset)> OpenTransactions(PartitionLog log) =>
+        [.. log.GetProducers().Where(state => state.TransactionFirstOffset is not null).Select(state => (state.ProducerId, state.TransactionFirstOffset))];
+
+    /// <summary>Returns the number of bytes that compaction read.</summary>
+    private static int Compact(TestLog test)
+    {
+        test.Log.Roll(test.NowMs);
+        test.Log.Flush(test.NowMs);
+        test.Log.OnHighWatermarkAdvanced(test.Log.LogEndOffset);
+        return CompactionRange.Find(test.Log, test.Log.LogEndOffset, test.NowMs) is { } range
+            ? new LogCompaction(test.Log, range, (1, 2), 1 << 20, test.NowMs).Run().Sum()
+            : 0;
     }
 
     [Theory]
@@ -86,7 +126,8 @@ public sealed class ProducerRecoveryTests
         Assert.Equal(4, before.Count);
         if (crashes)
         {
-            _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+            _test.Disk.CorruptByte(new SegmentFile(TestLog.Directory, 2, SegmentFile.Snapshot).Path, offset: 18);
+            _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill, recoveryPoint: 3);
         }
         else
         {

@@ -25,7 +25,12 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
         foreach (var name in PosixDisk.Instance.ListDirectories(directory))
         {
             cancellation.ThrowIfCancellationRequested();
-            if (PartitionDirectoryName.TryParse(name, out var parsed) && parsed.Kind != PartitionDirectoryKind.Deleting)
+            if (!PartitionDirectoryName.TryParse(name, out var parsed) || parsed.Kind == PartitionDirectoryKind.Deleting)
+                continue;
+            // The node did not close such a log, and may have set it aside because it is damaged.
+            if (parsed.Kind == PartitionDirectoryKind.Stray)
+                report.AddRemark(Path.Combine(directory, name), "was set aside, and no node reads it; name this directory to check it");
+            else
                 CheckPartition(Path.Combine(directory, name), parsed, cancellation);
         }
     }

@@ -100,4 +100,16 @@ public sealed class LogVerifyTests(GoldenDirectories golden) : IClassFixture<Gol
 
         int SizeAt(int position) => OverheadBytes + BinaryPrimitives.ReadInt32BigEndian(log.AsSpan(position + LengthAt));
     }
+
+    [Fact]
+    public async Task A_log_that_was_set_aside_is_checked_only_on_request()
+    {
+        using var copy = new TemporaryDirectory();
+        File.Copy(Path.Combine(golden.DataOf("single/single", 1), "meta.properties"), Path.Combine(copy.Path, "meta.properties"));
+        var stray = Directory.CreateDirectory(Path.Combine(copy.Path, $"t-0.{new string('a', 32)}-stray")).FullName;
+        await File.WriteAllTextAsync(Path.Combine(stray, "00000000000000000000.log"), "no batch");
+        var found = Assert.Single((await new Logctl().RunAsync($"log verify {copy.Path} -o jsonl")).Succeeded().Objects);
+        Assert.Equal(("remark", stray), (found.GetProperty("kind").GetString(), found.GetProperty("file").GetString()));
+        (await new Logctl().RunAsync($"log verify {stray}")).Failed(1, "the first: ");
+    }
 }
