@@ -1,7 +1,7 @@
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// The codecs that this process can use. Gzip, lz4 and zstd need a native library, which published programs contain; without it, batches of that codec get
+/// The codecs that this process can use. Gzip and lz4 need a native library, which published programs contain; without it, batches of that codec get
 /// UNSUPPORTED_COMPRESSION_TYPE. Immutable.
 /// </summary>
 public sealed class CodecSupport
@@ -19,7 +19,7 @@ public sealed class CodecSupport
         ZlibNative.Library.Problem,
         null,
         Lz4Native.Library.Problem,
-        ZstdNative.Library.Problem,
+        null,
     ]);
 
     /// <summary>Null when the codec can be used; otherwise the reason, as a sentence for the client and the log.</summary>

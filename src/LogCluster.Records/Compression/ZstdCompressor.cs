@@ -1,6 +1,8 @@
+using ZstdSharp.Unsafe;
+
 namespace LogCluster.Records.Compression;
 
-/// <summary>Zstd by libzstd: one frame.</summary>
+/// <summary>Zstd by ZstdSharp: one frame.</summary>
 internal sealed unsafe class ZstdCompressor : Compressor
 {
     private static int OutputStepBytes => Knob.Of(16 * 1024);
@@ -11,34 +13,37 @@ internal sealed unsafe class ZstdCompressor : Compressor
 
     public override void Begin(int? level)
     {
-        ZstdNative.Reset(_handle, ZstdNative.ResetSessionOnly);
-        var result = ZstdNative.SetParameter(_handle, ZstdNative.ParameterCompressionLevel, level ?? CompressionLevels.ZstdDefault);
-        Invariant.Check(!ZstdNative.IsError(result));
+        Methods.ZSTD_CCtx_reset(_handle.Context, ZSTD_ResetDirective.ZSTD_reset_session_only);
+        var result = Methods.ZSTD_CCtx_setParameter(
+            _handle.Context, ZSTD_cParameter.ZSTD_c_compressionLevel, level ?? CompressionLevels.ZstdDefault);
+        Invariant.Check(!Methods.ZSTD_isError(result));
     }
 
-    public override void Write(ReadOnlySpan<byte> input, ByteBuffer output) => Run(input, output, ZstdNative.Continue);
+    public override void Write(ReadOnlySpan<byte> input, ByteBuffer output) => Run(input, output, ZSTD_EndDirective.ZSTD_e_continue);
 
-    public override void End(ByteBuffer output) => Run([], output, ZstdNative.End);
+    public override void End(ByteBuffer output) => Run([], output, ZSTD_EndDirective.ZSTD_e_end);
 
-    private void Run(ReadOnlySpan<byte> input, ByteBuffer output, int operation)
+    private void Run(ReadOnlySpan<byte> input, ByteBuffer output, ZSTD_EndDirective operation)
     {
         fixed (byte* from = input)
         {
-            var source = new ZstdBuffer(from, input.Length);
+            var source = new ZSTD_inBuffer_s { src = from, size = (nuint)input.Length };
             nuint left;
             do
             {
                 var room = output.GetSpan(OutputStepBytes);
                 fixed (byte* to = room)
                 {
-                    var destination = new ZstdBuffer(to, room.Length);
-                    left = ZstdNative.Compress(_handle, ref destination, ref source, operation);
-                    Invariant.Check(!ZstdNative.IsError(left));
-                    output.Advance((int)destination.Position);
+                    var destination = new ZSTD_outBuffer_s { dst = to, size = (nuint)room.Length };
+                    left = Methods.ZSTD_compressStream2(_handle.Context, &destination, &source, operation);
+                    Invariant.Check(!Methods.ZSTD_isError(left));
+                    output.Advance((int)destination.pos);
                 }
             }
-            while (operation == ZstdNative.End ? left != 0 : source.Position < source.Size);
+            while (operation == ZSTD_EndDirective.ZSTD_e_end ? left != 0 : source.pos < source.size);
         }
+
+        GC.KeepAlive(_handle);
     }
 
     protected override void Dispose(bool disposing)

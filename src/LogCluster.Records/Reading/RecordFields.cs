@@ -19,6 +19,9 @@ internal struct RecordFields
     public int HeadersAt;
     public int HeaderCount;
 
+    /// <summary>Some length is below -1. Java reads that as null, and librdkafka stops at it.</summary>
+    public bool HasOddNull;
+
     /// <summary>Parses a whole body. Record attributes have no assigned bits, so any value is valid.</summary>
     public static RecordFault TryParse(ReadOnlySpan<byte> body, out RecordFields fields)
     {
@@ -27,8 +30,8 @@ internal struct RecordFields
         if (body.IsEmpty
             || !Varint.TryRead(body, ref at, out fields.TimestampDelta)
             || !Varint.TryRead(body, ref at, out fields.OffsetDelta)
-            || !TrySkipBytes(body, ref at, out fields.KeyAt, out fields.KeyLength)
-            || !TrySkipBytes(body, ref at, out fields.ValueAt, out fields.ValueLength)
+            || !TrySkipBytes(body, ref at, out fields.KeyAt, out fields.KeyLength, ref fields.HasOddNull)
+            || !TrySkipBytes(body, ref at, out fields.ValueAt, out fields.ValueLength, ref fields.HasOddNull)
             || !Varint.TryRead(body, ref at, out fields.HeaderCount))
         {
             return RecordFault.InvalidField;
@@ -38,7 +41,7 @@ internal struct RecordFields
         fields.HeadersAt = at;
         if (fields.HeaderCount != 0)
         {
-            var fault = SkipHeaders(body, ref at, fields.HeaderCount);
+            var fault = SkipHeaders(body, ref at, fields.HeaderCount, ref fields.HasOddNull);
             if (fault != RecordFault.None)
                 return fault;
         }
@@ -46,24 +49,24 @@ internal struct RecordFields
         return at == body.Length ? RecordFault.None : RecordFault.LengthMismatch;
     }
 
-    private static RecordFault SkipHeaders(ReadOnlySpan<byte> body, ref int at, int count)
+    private static RecordFault SkipHeaders(ReadOnlySpan<byte> body, ref int at, int count, ref bool hasOddNull)
     {
         if ((uint)count > (uint)(body.Length - at))
             return RecordFault.InvalidHeaderCount;
         for (var i = 0; i < count; i++)
         {
-            if (!TrySkipBytes(body, ref at, out _, out var keyLength))
+            if (!TrySkipBytes(body, ref at, out _, out var keyLength, ref hasOddNull))
                 return RecordFault.InvalidField;
             if (keyLength < 0)
                 return RecordFault.NullHeaderKey;
-            if (!TrySkipBytes(body, ref at, out _, out _))
+            if (!TrySkipBytes(body, ref at, out _, out _, ref hasOddNull))
                 return RecordFault.InvalidField;
         }
 
         return RecordFault.None;
     }
 
-    private static bool TrySkipBytes(ReadOnlySpan<byte> body, ref int at, out int start, out int length)
+    private static bool TrySkipBytes(ReadOnlySpan<byte> body, ref int at, out int start, out int length, ref bool hasOddNull)
     {
         start = 0;
         if (!Varint.TryRead(body, ref at, out length))
@@ -73,6 +76,8 @@ internal struct RecordFields
             return false;
         if (length > 0)
             at += length;
+        else if (length < -1)
+            hasOddNull = true;
         return true;
     }
 }

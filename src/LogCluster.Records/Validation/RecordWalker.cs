@@ -97,7 +97,11 @@ internal ref struct RecordWalker
         }
 
         walk.HasOffsetGaps |= fields.OffsetDelta != index;
-        if (fields.KeyLength < 0 && _options.RequiresKeys)
+        if (fields.HasOddNull)
+        {
+            AddError(ref walk, index, "The length of a null key or value must be -1.");
+        }
+        else if (fields.KeyLength < 0 && _options.RequiresKeys)
         {
             AddError(ref walk, index, "A compacted topic does not accept a record without a key.");
         }
@@ -162,6 +166,7 @@ internal static class LargeRecord
             return Fault(window);
         }
 
+        fields.HasOddNull = Math.Min(fields.KeyLength, fields.ValueLength) < -1;
         if ((uint)fields.HeaderCount > (uint)left)
             return RecordFault.InvalidHeaderCount;
         for (var i = 0; i < fields.HeaderCount; i++)
@@ -170,8 +175,9 @@ internal static class LargeRecord
                 return Fault(window);
             if (keyLength < 0)
                 return RecordFault.NullHeaderKey;
-            if (!TrySkipField(ref window, ref left, out _))
+            if (!TrySkipField(ref window, ref left, out var valueLength))
                 return Fault(window);
+            fields.HasOddNull |= valueLength < -1;
         }
 
         return left == 0 ? RecordFault.None : RecordFault.LengthMismatch;

@@ -66,11 +66,10 @@ internal sealed class MergeCheck(IDisk disk, BatchCompactor rules, CompactedTran
         var hasKept = kept.MoveNext();
         while (all.MoveNext())
         {
-            var isKept = hasKept && kept.Current.Offset == all.Current.Offset;
-            if (isKept ? !AreEqual(all.Current, kept.Current) : rules.MustKeep(original.Header, all.Current, isObsolete))
-                return false;
-            if (isKept)
+            if (hasKept && AreEqual(all.Current, kept.Current))
                 hasKept = kept.MoveNext();
+            else if (rules.MustKeep(original.Header, all.Current, isObsolete))
+                return false;
         }
 
         return !hasKept && all.Fault == RecordFault.None && kept.Fault == RecordFault.None;
@@ -80,8 +79,8 @@ internal sealed class MergeCheck(IDisk disk, BatchCompactor rules, CompactedTran
         (batch.LastOffset, batch.LeaderEpoch, batch.ProducerId, batch.ProducerEpoch, batch.BaseSequence, batch.IsTransactional, batch.IsControl);
 
     private static bool AreEqual(in RecordView first, in RecordView second) =>
-        first.TimestampMs == second.TimestampMs && AreEqual(first.Key, second.Key) && AreEqual(first.Value, second.Value) &&
-        first.Headers.Encoded.SequenceEqual(second.Headers.Encoded);
+        first.Offset == second.Offset && first.TimestampMs == second.TimestampMs && AreEqual(first.Key, second.Key) &&
+        AreEqual(first.Value, second.Value) && first.Headers.Encoded.SequenceEqual(second.Headers.Encoded);
 
     private static bool AreEqual(NullableBytes first, NullableBytes second) =>
         first.IsNull == second.IsNull && first.Span.SequenceEqual(second.Span);

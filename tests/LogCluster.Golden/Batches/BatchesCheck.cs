@@ -28,7 +28,7 @@ public sealed class BatchesCheck : IGoldenCheck
         {
             var name = line.Text("name");
             var kafka = (ErrorCode)line.GetProperty("produceErrorCode").GetInt16();
-            var expected = kafka == ErrorCode.UnknownServerError ? SpecificVerdicts.Find(name) : kafka;
+            var expected = SpecificVerdicts.Find(name) ?? (kafka == ErrorCode.UnknownServerError ? (ErrorCode?)null : kafka);
             var options = OptionsOf(line.GetProperty("topicConfig"));
             using var validated = RecordBatchValidator.Validate(line.Hex("hex"), options, AppendOrigin.Client, ProduceVersion, BrokerTimeMs);
             Judge(report, name, validated.Error == expected ? null : $"expected {expected?.ToString() ?? "an entry"}, got {validated.Error}: {validated.Message}");
@@ -94,7 +94,7 @@ public sealed class BatchesCheck : IGoldenCheck
     }
 }
 
-/// <summary>Our error codes for cases in which Kafka returns UNKNOWN_SERVER_ERROR. Each such case needs an entry.</summary>
+/// <summary>Our error codes where they are not Kafka's. Each case in which Kafka returns UNKNOWN_SERVER_ERROR needs an entry.</summary>
 public static class SpecificVerdicts
 {
     private static readonly Dictionary<string, ErrorCode> Verdicts = new(StringComparer.Ordinal)
@@ -122,6 +122,11 @@ public static class SpecificVerdicts
         ["zstd-garbage"] = ErrorCode.InvalidRecord,
         ["zstd-truncated"] = ErrorCode.InvalidRecord,
         ["none-labelled-zstd"] = ErrorCode.InvalidRecord,
+
+        // Kafka accepts these, and librdkafka's consumers then stop at them.
+        ["key-length-minus-two"] = ErrorCode.InvalidRecord,
+        ["value-length-minus-two"] = ErrorCode.InvalidRecord,
+        ["header-value-minus-two"] = ErrorCode.InvalidRecord,
     };
 
     public static ErrorCode? Find(string name) => Verdicts.TryGetValue(name, out var verdict) ? verdict : null;
