@@ -501,8 +501,8 @@ public sealed class Partition
         PublishHighWatermark();
         // The log has read its transactions again, and does not know which of their markers are committed.
         Log.OnHighWatermarkAdvanced(HighWatermark.Current);
-        return new(Log.LogEndOffset == end
-            && Log.LeaderEpochs.Latest == latest ? ErrorCode.OffsetOutOfRange : ErrorCode.None, end, lost, isSaved);
+        var isUnchanged = Log.LogEndOffset == end && Log.LeaderEpochs.Latest == latest;
+        return new(isUnchanged ? ErrorCode.OffsetOutOfRange : ErrorCode.None, end, lost, isSaved);
     }
 
     /// <summary>Repairs a log whose end is outside of its leader's log, after the leader answered OFFSET_OUT_OF_RANGE.</summary>
