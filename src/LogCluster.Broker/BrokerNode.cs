@@ -266,7 +266,7 @@ public sealed class BrokerNode(
             Quotas = replicas.Replication.Quotas,
             Moves = replicas.Replication.Moves,
             InterBrokerBudget = runtime.Budgets.InterBroker,
-            WaitingFetchesBudget = runtime.Budgets.WaitingFetches,
+            WaitingBudget = runtime.Budgets.Waiting,
             Groups = replicas.Groups,
             Transactions = replicas.Transactions,
             Markers = replicas.Markers,

@@ -11,12 +11,6 @@ namespace LogCluster.Broker.Fetching;
 /// </summary>
 internal sealed class FetchTargets(TimeProvider time) : IDisposable
 {
-    /// <summary>About the memory of one target, with its part of the request, its watch and its last read.</summary>
-    public const int TargetBytes = 512;
-
-    /// <summary>About the memory of a fetch without targets.</summary>
-    private const int FetchBytes = 2_048;
-
     /// <summary>
     /// After this time a fetch reads the resting partitions, too. That shows the leader that a follower is alive, and finds what wakes no target, such as a new log start offset.
     /// </summary>
@@ -35,9 +29,6 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
     private bool _hasNews;
 
     public int Count => _all.Count;
-
-    /// <summary>An estimate of the memory that a fetch of these targets holds.</summary>
-    public long SizeBytes => FetchBytes + ((long)Count * TargetBytes);
 
     public FetchTarget Add(FetchKey key, FetchRequest.FetchPartition wanted)
     {

@@ -30,9 +30,6 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
     /// </summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
 
-    /// <summary>A client whose machine is gone closes nothing. Only a response shows that, and an early one does no harm.</summary>
-    private static readonly TimeSpan WaitMax = TimeSpan.FromMinutes(10);
-
     private readonly BrokerEnvironment _broker;
     private readonly FetchSessionCache _sessions;
     private readonly int _bytesMax;
@@ -42,7 +39,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         _broker = broker;
         _sessions = new FetchSessionCache(broker.Config.Int("max.incremental.fetch.session.cache.slots"), broker.Time, random)
         {
-            TargetsMax = broker.WaitingFetchesBudget.LimitBytes / FetchTargets.TargetBytes,
+            TargetsMax = broker.WaitingBudget.LimitBytes / BudgetedWait.PartitionBytes,
         };
         _bytesMax = broker.Config.Int("fetch.max.bytes");
     }
@@ -58,16 +55,14 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
             return new FetchResponse { ErrorCode = error };
         using var targets = session is null ? TargetsOf(request) : null;
         context.ReleaseRequest();
-        var maxWait = TimeSpan.FromMilliseconds(Math.Clamp(request.MaxWaitMs, 0, (long)WaitMax.TotalMilliseconds));
-        var heldBytes = maxWait > ShortWaitMax ? context.RequestBytes + (session?.Targets ?? targets!).SizeBytes : 0;
-        if (heldBytes > 0 && !_broker.WaitingFetchesBudget.TryAcquire(heldBytes))
-            (maxWait, heldBytes) = (ShortWaitMax, 0);
+        using var wait = BudgetedWait.Begin(
+            _broker.WaitingBudget, request.MaxWaitMs, ShortWaitMax, (session?.Targets ?? targets!).Count, context.RequestBytes);
         try
         {
             var reader = FetchReader.Of(_broker, request, context.Version >= ReplicaStateVersion, context.Version >= FollowerReadVersion, usesTopicIds, _bytesMax);
             if (reader.IsReplica)
                 context.Connection.UseBudget(_broker.InterBrokerBudget);
-            using var round = await ReadEnoughAsync(request, reader, session, session?.Targets ?? targets!, maxWait, context.Connection);
+            using var round = await ReadEnoughAsync(request, reader, session, session?.Targets ?? targets!, wait.Time, context.Connection);
             if (_broker.Metrics is { } metrics)
             {
                 foreach (var (target, partition, read) in round.Reads)
@@ -84,8 +79,6 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         }
         finally
         {
-            if (heldBytes > 0)
-                _broker.WaitingFetchesBudget.Release(heldBytes);
             if (session is not null)
                 _sessions.Release(session);
         }

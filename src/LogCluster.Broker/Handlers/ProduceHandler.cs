@@ -20,6 +20,9 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
     /// <summary>The first version that names topics by id (KIP-516).</summary>
     private const short TopicIdVersion = 13;
 
+    /// <summary>The default timeout of clients. A longer wait needs memory from the budget.</summary>
+    private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(30);
+
     public override bool IsPipelined => true;
 
     protected override async ValueTask<ProduceResponse?> HandleAsync(ProduceRequest request, RequestContext context)
@@ -30,7 +33,11 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         if (request.Acks == 0)
             return EndWithoutResponse(response);
         if (pending is not null)
-            await WaitAsync(pending, request.Acks, TimeSpan.FromMilliseconds(Math.Max(request.TimeoutMs, 0)));
+        {
+            using var wait = BudgetedWait.Begin(broker.WaitingBudget, request.TimeoutMs, ShortWaitMax, pending.Count);
+            await WaitAsync(pending, request.Acks, wait.Time);
+        }
+
         if (context.Version >= LeaderHintVersion)
             HintAtLeaders(request, response, context.Connection);
         return response;

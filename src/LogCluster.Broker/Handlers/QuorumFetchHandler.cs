@@ -19,6 +19,9 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
     private const short ReplicaStateVersion = 15;
     private const short NodeEndpointsVersion = 16;
 
+    /// <summary>Replicas ask for far less. A longer wait would let fetches pile up whose clients are gone.</summary>
+    private const int WaitMsMax = 10_000;
+
     public override bool IsPipelined => true;
 
     protected override async ValueTask<FetchResponse?> HandleAsync(FetchRequest request, RequestContext context)
@@ -29,7 +32,7 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
             return new FetchResponse { ErrorCode = ErrorCode.InvalidRequest };
         var replica = new NodeId(context.Version >= ReplicaStateVersion ? request.ReplicaState?.ReplicaId ?? NodeId.None.Value : request.ReplicaId);
         var bytesMax = Math.Min(request.MaxBytes, Math.Max(asked.PartitionMaxBytes, 1));
-        var wait = TimeSpan.FromMilliseconds(Math.Max(request.MaxWaitMs, 0));
+        var wait = TimeSpan.FromMilliseconds(Math.Clamp(request.MaxWaitMs, 0, WaitMsMax));
         if (await quorum.Raft.HandleAsync(quorum.Wire.FromWire(asked, replica), wait, bytesMax) is not { } answer)
             return new FetchResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var raft = (RaftFetchResponse)answer.Response;

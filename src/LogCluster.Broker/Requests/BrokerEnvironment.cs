@@ -57,7 +57,8 @@ internal sealed record BrokerEnvironment
     /// <summary>The memory of the connections on which other brokers fetch, or take part in transactions.</summary>
     public required MemoryBudget InterBrokerBudget { get; init; }
 
-    public required MemoryBudget WaitingFetchesBudget { get; init; }
+    /// <summary>See <see cref="BudgetedWait"/>.</summary>
+    public required MemoryBudget WaitingBudget { get; init; }
 
     public required GroupCoordinator Groups { get; init; }
 

@@ -10,11 +10,11 @@ namespace LogCluster.Broker.Runtime;
 /// </summary>
 /// <param name="FromLeaders">For the records that this node fetches.</param>
 /// <param name="InterBroker">For those that others fetch here, and for their requests about transactions. Together with the former, two nodes could each wait until the other one reads.</param>
-/// <param name="WaitingFetches">For what fetches hold while they wait for long, and once more for the partitions of fetch sessions.</param>
+/// <param name="Waiting">For what requests hold while they wait for long, and once more for the partitions of fetch sessions.</param>
 internal sealed record NodeBudgets(
     MemoryBudget ClientRequests, MemoryBudget ClientResponses, MemoryBudget ControllerRequests, MemoryBudget ControllerResponses,
     MemoryBudget FromLeaders, MemoryBudget InterBroker,
-    MemoryBudget WaitingFetches)
+    MemoryBudget Waiting)
 {
     private const long RequestBytesMax = 512L << 20;
     private const long ResponseBytesMax = 256L << 20;
@@ -25,7 +25,7 @@ internal sealed record NodeBudgets(
     public IReadOnlyList<MemoryBudget> All =>
     [
         ClientRequests, ClientRequests.Spare!, ClientResponses, ControllerRequests, ControllerResponses, FromLeaders, InterBroker,
-        WaitingFetches,
+        Waiting,
     ];
 
     public static NodeBudgets From(NodeConfig config, long memoryBytes)
@@ -41,7 +41,7 @@ internal sealed record NodeBudgets(
             new MemoryBudget("responses of the controller", controllerBytes),
             new MemoryBudget("responses of leaders", Math.Min(ResponseBytesMax, memoryBytes / 8)),
             new MemoryBudget("responses to followers", Math.Min(ResponseBytesMax, memoryBytes / 16)),
-            new MemoryBudget("waiting fetches", memoryBytes / 16));
+            new MemoryBudget("waiting requests", memoryBytes / 16));
     }
 
     public ConnectionLimits ClientLimits(NodeConfig config) => LimitsOf(config, ClientRequests, ClientResponses);

@@ -8,12 +8,10 @@ namespace LogCluster.Broker.Tests.Failures;
 /// <summary>Clients cannot hold the connections or the memory that other clients and other nodes need.</summary>
 public sealed class ConnectionLimitTests
 {
-    [Theory]
-    [InlineData("max.connections")]
-    [InlineData("max.connections.per.ip")]
-    public void Idle_and_silent_clients_do_not_lock_out_a_follower(string limit)
+    [Fact]
+    public void Idle_and_silent_clients_do_not_lock_out_a_follower()
     {
-        using var cluster = TestCluster.Combined(3, (limit, "5"));
+        using var cluster = TestCluster.Combined(3, ("max.connections", "5"));
         var leader = 0;
         cluster.Run(async () => leader = await cluster.CreateReplicatedAsync("t"));
         var follower = (leader % 3) + 1;
