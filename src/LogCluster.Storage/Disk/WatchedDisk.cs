@@ -30,8 +30,8 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
 
     /// <summary>Whether changes or flushes have not returned for <paramref name="limit"/>. One watcher calls it at intervals.</summary>
     public bool IsStalled(TimeSpan interval, TimeSpan limit) =>
-        (_changes.StalledFor(interval) >= limit) | (_flushes.StalledFor(interval) >= limit)
-        | (_wholeFlushes.StalledFor(interval) / WholeFlushFactor >= limit);
+        _changes.IsStalled(interval, limit) | _flushes.IsStalled(interval, limit)
+        | _wholeFlushes.IsStalled(interval / WholeFlushFactor, limit);
 
     /// <summary>The first fault of the device; null if there was none.</summary>
     public IOException? Fault => Volatile.Read(ref _fault);
