@@ -90,12 +90,11 @@ localhost:9093
 {{- $isBroker := lt $id (int (include "logcluster.firstController" $root)) -}}
 {{- $listeners := list -}}
 {{- $advertised := list -}}
-{{- $protocols := list "CONTROLLER:PLAINTEXT" -}}
+{{- $protocols := list "CONTROLLER:PLAINTEXT" "REPLICATION:PLAINTEXT" -}}
 {{- if $isBroker -}}
 {{- /* Nodes replicate through a listener of their own, so those of the clients can change. */ -}}
 {{- $listeners = append $listeners "REPLICATION://:9091" -}}
 {{- $advertised = append $advertised (printf "REPLICATION://%s:9091" (include "logcluster.host" .)) -}}
-{{- $protocols = append $protocols "REPLICATION:PLAINTEXT" -}}
 {{- range $root.Values.listeners -}}
 {{- $name := upper .name -}}
 {{- $listeners = append $listeners (printf "%s://:%v" $name .port) -}}
