@@ -37,6 +37,7 @@ public sealed class ConfigSourcesTests : IDisposable
     [InlineData("num.partitions=0", "num.partitions")]
     [InlineData("log.retention.hours=0", "log.retention.hours")]
     [InlineData("replica.lag.time.max.ms=100", "replica.fetch.wait.max.ms")]
+    [InlineData("broker.heartbeat.interval.ms=0", "broker.heartbeat.interval.ms")]
     [InlineData("nothing", "name=value")]
     [InlineData("=1", "name=value")]
     public void A_fault_is_reported_in_one_sentence(string assignment, string mentioned)

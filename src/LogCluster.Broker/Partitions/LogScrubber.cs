@@ -43,7 +43,7 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
     {
         try
         {
-            await Task.Delay(live.Current.Milliseconds("log.initial.task.delay.ms"), runtime.Time, _stop.Token);
+            await Task.Delay(live.Current.Delay("log.initial.task.delay.ms"), runtime.Time, _stop.Token);
             while (true)
             {
                 var startedAt = runtime.Time.GetTimestamp();

@@ -3,17 +3,20 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Records;
 using LogCluster.Replication.Snapshots;
+using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Quorum;
 
 /// <summary>
 /// <c>bootstrap.checkpoint</c> beside meta.properties: the first records of a new cluster, in the format of a snapshot (KIP-778). The first active controller
-/// writes those of its own directory to the log. After that the file is not used.
+/// writes those of its own directory to the log. After that the file is not used. Kafka 4.4 puts these records into the first snapshot
+/// of the metadata log instead (KIP-1170).
 /// </summary>
 internal static class BootstrapFile
 {
     private const string Name = "bootstrap.checkpoint";
+    private const string FirstSnapshot = $"{LogDirectory.MetadataTopic}-0/00000000000000000000-0000000000.checkpoint";
 
     /// <param name="levels">Null for the defaults.</param>
     public static void Write(IDisk disk, string directory, QuorumRecords format, IReadOnlyList<(string Name, short Level)>? levels = null)
@@ -37,10 +40,13 @@ internal static class BootstrapFile
         }
     }
 
-    /// <summary>Null if there is no file. Throws <see cref="InvalidDataException"/> with one plain sentence if it is damaged.</summary>
-    public static IReadOnlyList<IMetadataRecord>? Read(IDisk disk, string directory, QuorumRecords format)
+    /// <summary>Null if there are none. Throws <see cref="InvalidDataException"/> with one plain sentence if it is damaged.</summary>
+    public static IReadOnlyList<IMetadataRecord>? Read(IDisk disk, string directory, QuorumRecords format) =>
+        ReadFile(disk, Path.Combine(directory, Name), format)
+        ?? (ReadFile(disk, Path.Combine(directory, FirstSnapshot), format) is [_, ..] records ? records : null);
+
+    private static List<IMetadataRecord>? ReadFile(IDisk disk, string path, QuorumRecords format)
     {
-        var path = Path.Combine(directory, Name);
         if (!disk.FileExists(path))
             return null;
         var found = new List<IMetadataRecord>();

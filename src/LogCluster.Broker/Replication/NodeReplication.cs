@@ -44,7 +44,7 @@ internal sealed class NodeReplication : IDisposable
         _time = runtime.Time;
         _loops = runtime.Loops;
         _logger = runtime.Logging.Of(LogArea.Replication);
-        _lagMax = config.Milliseconds("replica.lag.time.max.ms");
+        _lagMax = config.Delay("replica.lag.time.max.ms");
         _brokers = new ImageBrokers(self);
         _assignments = new DirectoryAssignments(self, _brokers, _time);
         _isrEvents = new IsrEvents(_brokers, _time, _logger);

@@ -9,6 +9,13 @@ public static class ConfigRelations
     private const long DedupeBytesPerThreadMin = 1 << 20;
     private const int CodecIdMax = 4;
 
+    /// <summary>Kafka accepts 0 for these, but a node would then use a whole core and never become ready.</summary>
+    private static readonly string[] Timers =
+    [
+        "broker.heartbeat.interval.ms", "broker.session.timeout.ms", "controller.quorum.election.timeout.ms",
+        "controller.quorum.fetch.timeout.ms", "controller.quorum.request.timeout.ms",
+    ];
+
     private static readonly string[] NeverEmpty = ["advertised.listeners", "group.consumer.assignors", "group.share.assignors"];
     private static readonly string[] Codecs = ["offsets.topic.compression.codec", "share.coordinator.state.topic.compression.codec"];
     private static readonly string[] GroupKinds = ["consumer", "share", "streams"];
@@ -66,6 +73,8 @@ public static class ConfigRelations
             yield return $"{Shown("group.coordinator.rebalance.protocols")} must include classic.";
         foreach (var key in NeverEmpty.Where(key => config.IsGiven(key) && config.List(key).Length == 0))
             yield return $"{key} must not be empty. Remove it to get the default.";
+        foreach (var key in Timers.Where(key => config.Int(key) < 1))
+            yield return $"{Shown(key)} leaves the nodes no time to hear from each other.";
         foreach (var key in Codecs.Where(key => config.Int(key) is < 0 or > CodecIdMax))
             yield return $"{Shown(key)} must be the number of a codec, from 0 to {CodecIdMax}.";
     }

@@ -124,6 +124,9 @@ public sealed record NodeConfig
 
     public TimeSpan Milliseconds(string key) => TimeSpan.FromMilliseconds(Math.Min(Long(key), (long)TimeSpan.FromDays(10_000).TotalMilliseconds));
 
+    /// <summary>The same for a timer, which waits for 49 days at most. Operators write the largest number for "never".</summary>
+    public TimeSpan Delay(string key) => TimeSpan.FromMilliseconds(Math.Min(Long(key), uint.MaxValue - 1L));
+
     public string[] List(string key) => ConfigDefinition.SplitList(Text(key) ?? "");
 
     /// <summary><c>log.dirs</c>, or else <c>log.dir</c>, as they are written.</summary>

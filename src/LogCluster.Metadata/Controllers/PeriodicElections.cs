@@ -20,8 +20,8 @@ internal sealed class PeriodicElections(ControllerState state)
 
     public void OnLeading(HostTimers timers)
     {
-        Repeat(timers, config => config.Long("leader.imbalance.check.interval.seconds") * 1_000, TryBalance);
-        Repeat(timers, config => config.Long("unclean.leader.election.interval.ms"), TryElectLeaderless);
+        Repeat(timers, config => Math.Min(config.Long("leader.imbalance.check.interval.seconds"), int.MaxValue) * 1_000, TryBalance);
+        Repeat(timers, config => (long)config.Milliseconds("unclean.leader.election.interval.ms").TotalMilliseconds, TryElectLeaderless);
     }
 
     private void Repeat(HostTimers timers, Func<NodeConfig, long> intervalMs, Func<List<IMetadataRecord>, bool> work)

@@ -34,7 +34,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     {
         (_node, _metrics, _logger) = (node, metrics, logger);
         _endpoint = EndpointOf(config.Text(EndpointKey)!);
-        _interval = config.Milliseconds("logcluster.otlp.interval.ms");
+        _interval = config.Delay("logcluster.otlp.interval.ms");
         _running = RunAsync();
     }
 

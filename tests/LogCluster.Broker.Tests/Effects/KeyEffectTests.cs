@@ -23,7 +23,8 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Lifecycle/StockConfigurationTests.cs", ["broker.id", "log.dir"]),
         ("LogCluster.Broker.Tests/Lifecycle/RefusedStartTests.cs", ["logcluster.cluster.id", "initial.broker.registration.timeout.ms"]),
         ("LogCluster.Broker.Tests/Lifecycle/CompactionTests.cs", ["log.cleaner.dedupe.buffer.size"]),
-        ("LogCluster.Broker.Tests/Failures/SeparateBudgetsTests.cs", ["queued.max.request.bytes"]),
+        ("LogCluster.Broker.Tests/Failures/SeparateBudgetsTests.cs",
+            ["queued.max.request.bytes", "logcluster.queued.max.response.bytes"]),
         ("LogCluster.Broker.Tests/Logging/BrokerLoggerTests.cs", ["logcluster.log.level", "logcluster.log.levels"]),
         ("LogCluster.Broker.Tests/Replication/FollowerFetchTests.cs", ["replica.selector.class"]),
         ("LogCluster.Interop.Tests/Replication/ReplicaPlacesTests.cs",
@@ -31,6 +32,8 @@ public sealed class KeyEffectTests
         ("LogCluster.Storage.Tests/Disk/DiskJobsTests.cs", ["num.recovery.threads.per.data.dir"]),
         ("LogCluster.Broker.Tests/Cluster/RestoredBackupTests.cs", ["logcluster.restore.from.controller"]),
         ("LogCluster.Broker.Tests/Failures/StalledDiskTests.cs", ["log.dir.failure.timeout.ms"]),
+        ("LogCluster.Broker.Tests/Metrics/ClusterMetricsTests.cs", ["logcluster.metrics.groups.max"]),
+        ("LogCluster.Interop.Tests/Nodes/ConfigurationTests.cs", ["logcluster.log.format"]),
         ("LogCluster.Interop.Tests/Nodes/HttpTests.cs",
             ["logcluster.http.listener", "logcluster.metrics.topics.max", "logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]),
         ("LogCluster.Server.Tests/ConfigSourcesTests.cs",
@@ -39,10 +42,6 @@ public sealed class KeyEffectTests
             "socket.send.buffer.bytes",
         ]),
     ];
-
-    /// <summary>No test sets these yet. The list may only get shorter.</summary>
-    private static readonly string[] Untested =
-        ["logcluster.log.format", "logcluster.metrics.groups.max", "logcluster.queued.max.response.bytes"];
 
     public static TheoryData<string, string> BrokerKeys => Rows(effect => ConfigTable.Find(ConfigScope.Broker, effect.Key) is not null);
 
@@ -95,7 +94,7 @@ public sealed class KeyEffectTests
         }
 
         var tested = Effects.SelectMany(effect => new[] { effect.Key, TopicKeyOf(effect) })
-            .Concat(TuningKeyTests.Keys).Concat(TestedElsewhere.SelectMany(entry => entry.Keys)).Concat(Untested);
+            .Concat(TuningKeyTests.Keys).Concat(TestedElsewhere.SelectMany(entry => entry.Keys));
         var missing = ConfigTable.All.Where(key => key.HasEffect).Select(key => key.Name).Except(tested, StringComparer.Ordinal).ToList();
         Assert.True(missing.Count == 0, $"Add a row for {string.Join(", ", missing)}.");
     }

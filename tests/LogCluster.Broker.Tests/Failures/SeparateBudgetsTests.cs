@@ -1,7 +1,9 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
+using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol;
 using static LogCluster.Broker.Tests.Support.Requests;
 
@@ -14,6 +16,15 @@ public sealed class SeparateBudgetsTests
 
     /// <summary>Enough of them that the node takes many seconds to get rid of all.</summary>
     private const int GreedyClients = 12;
+
+    /// <summary>As in Kafka, 0 sets no limit for requests, so the default holds.</summary>
+    [Fact]
+    public void The_configuration_sets_the_budgets_of_clients()
+    {
+        var config = NodeConfig.Of(("queued.max.request.bytes", "0"), ("logcluster.queued.max.response.bytes", "2000000"));
+        var budgets = NodeBudgets.From(config, memoryBytes: 400_000_000);
+        Assert.Equal((100_000_000, 2_000_000), (budgets.ClientRequests.LimitBytes, budgets.ClientResponses.LimitBytes));
+    }
 
     [Fact]
     public async Task Controllers_and_other_brokers_are_served_while_clients_use_up_their_memory()

@@ -74,6 +74,18 @@ public sealed class StockConfigurationTests
         Assert.Equal(delayMs, BrokerNode.Check(config, "/").Int("group.initial.rebalance.delay.ms"));
     }
 
+    [Theory]
+    [InlineData("leader.imbalance.check.interval.seconds")]
+    [InlineData("unclean.leader.election.interval.ms")]
+    [InlineData("replica.lag.time.max.ms")]
+    [InlineData("log.initial.task.delay.ms")]
+    public void A_node_works_with_the_largest_number_for_never(string key)
+    {
+        using var broker = new TestBroker((key, $"{long.MaxValue}"));
+        broker.Run(connection => connection.CreateTopicAsync("t"));
+        Assert.Empty(broker.Failures);
+    }
+
     [Fact]
     public void A_node_takes_the_directory_of_an_older_file()
     {

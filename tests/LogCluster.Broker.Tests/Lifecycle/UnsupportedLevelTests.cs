@@ -52,12 +52,16 @@ public sealed class UnsupportedLevelTests
         cluster.Run(3, connection => connection.CreateTopicAsync("t"));
     }
 
-    [Fact]
-    public void A_new_cluster_that_was_formatted_with_other_levels_says_so()
+    [Theory]
+    [InlineData("/data/bootstrap.checkpoint")]
+    [InlineData($"{Directory}/00000000000000000000-0000000000.checkpoint")]
+    public void A_new_cluster_that_was_formatted_with_other_levels_says_so(string file)
     {
         using var cluster = TestCluster.Unstarted(1);
-        cluster.Machine(1).Disk.CreateDirectory("/data");
-        BootstrapFile.Write(cluster.Machine(1).Disk, "/data", new QuorumRecords(), [("metadata.version", 33)]);
+        var disk = cluster.Machine(1).Disk;
+        disk.CreateDirectoryDurably(Directory);
+        BootstrapFile.Write(disk, "/", new QuorumRecords(), [("metadata.version", 33)]);
+        disk.ReplaceFile(file, disk.ReadAllBytes("/bootstrap.checkpoint"));
         var failure = Assert.Throws<FeatureLevelException>(() => cluster.Start(1));
         Assert.Contains(
             "formatted with metadata.version 33, but supports only metadata.version 30", failure.Message, StringComparison.Ordinal);

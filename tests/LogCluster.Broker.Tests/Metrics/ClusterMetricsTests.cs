@@ -113,6 +113,23 @@ public sealed class ClusterMetricsTests
     }
 
     [Fact]
+    public void Only_the_first_groups_have_a_series()
+    {
+        using var meters = new NodeMeters();
+        using var broker = new TestBroker(meters, ("offsets.topic.num.partitions", "1"), ("logcluster.metrics.groups.max", "1"));
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t");
+            await connection.FindCoordinatorAsync("g");
+            await connection.CommitAsync("g", "t", (0, 5));
+            await connection.CommitAsync("h", "t", (0, 5));
+            await broker.Machine.Run(broker.Node.RefreshMetricsAsync);
+        });
+        Assert.Equal(
+            (5, 0), (meters.Read("logcluster.group.committed.offset", "g"), meters.Read("logcluster.group.committed.offset", "h")));
+    }
+
+    [Fact]
     public void A_rebalance_counts_with_its_reason()
     {
         using var cluster = Start();

@@ -65,6 +65,16 @@ public sealed class ConfigurationTests : IDisposable
     }
 
     [Fact]
+    public async Task The_log_has_the_configured_format_and_warns_of_foreign_keys()
+    {
+        await using var node = await BrokerProcess.StartAsync("logcluster.log.format=systemd", "inter.broker.protocol.version=3.7");
+        await node.TerminateAsync();
+
+        Assert.Contains(node.Lines, line => line.StartsWith("<4>WARN", StringComparison.Ordinal)
+            && line.EndsWith(": inter.broker.protocol.version", StringComparison.Ordinal));
+    }
+
+    [Fact]
     public async Task A_missing_configuration_file_stops_the_start()
     {
         var refused = await Command.RunAsync(["--config", "/nowhere/server.properties"]);

@@ -17,7 +17,7 @@ public sealed class KafkaValidationTests : IDisposable
         // Not served, and an operator would rely on it.
         "only PLAINTEXT is supported", "authorizers are not supported", "replica.selector.class is",
         // Mistakes that Kafka ignores.
-        "class is not set", "controller.quorum.voters names node 1 more than once",
+        "class is not set", "controller.quorum.voters names node 1 more than once", "leaves the nodes no time",
         // A broker registers before it listens.
         "has port 0",
     ];
