@@ -142,7 +142,9 @@ internal sealed class LogLoader
         _producersOffset = endOffset;
     }
 
-    /// <summary>Each segment needs one at its start: when retention has deleted the segments before, only it knows their producers.</summary>
+    /// <summary>
+    /// Each segment needs one at its start: when retention has deleted the segments before, only it knows their producers.
+    /// </summary>
     private void RebuildSnapshot(List<LogSegment> segments, long baseOffset)
     {
         _snapshots.Delete(baseOffset);

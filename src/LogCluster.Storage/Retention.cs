@@ -40,7 +40,9 @@ internal static class Retention
             return 0;
         if (config.DeletesByRetention && config.RetentionBytes >= 0 && SizeBytes(view) - config.RetentionBytes >= view.SizeOf(0))
             return 0;
-        return config.DeletesByRetention && config.RetentionMs >= 0 ? LogUpkeep.After(view.NewestMsOf(0) + 1, config.RetentionMs) : LogUpkeep.Never;
+        return config.DeletesByRetention && config.RetentionMs >= 0
+            ? LogUpkeep.After(view.NewestMsOf(0) + 1, config.RetentionMs)
+            : LogUpkeep.Never;
     }
 
     private static int CountWhile(LogView view, int from, long highWatermark, Predicate<int> isDeletable)
@@ -56,7 +58,8 @@ internal static class Retention
     }
 
     /// <summary>
-    /// The newest time of a segment, confirmed by the log: an index has no checksum, and a damaged one must not cause records to be deleted.
+    /// The newest time of a segment, confirmed by the log: an index has no checksum, and a damaged one must not cause records to be
+    /// deleted.
     /// </summary>
     private static long ConfirmedLastUseMs(LogView view, int index)
     {

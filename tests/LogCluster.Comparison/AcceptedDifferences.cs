@@ -23,7 +23,7 @@ internal static class AcceptedDifferences
         new(ApiKey.DescribeQuorum, "metadata quorum", "HighWatermark", "the metadata logs differ in length"),
         new(ApiKey.DescribeQuorum, "metadata quorum", "Directory", "our voter is in the log with its directory (KIP-853); the script gives Kafka static voters"),
         new(ApiKey.DescribeQuorum, "metadata quorum", "Listeners", "our quorum of one also serves the client listener"),
-        new(ApiKey.Fetch, "no replica", "CurrentLeader", "we name the leader from version 12 on, which has the field; Kafka from version 16 on"),
+        new(ApiKey.Fetch, "no replica", "CurrentLeader", "we name the leader from version 12 on, and Kafka from version 16 on"),
         new(ApiKey.FindCoordinator, "a coordinator of no known type", "ErrorMessage", OwnMessage),
         new(ApiKey.FindCoordinator, "a coordinator of a share group", "Error", NoShareGroups),
         new(ApiKey.FindCoordinator, "a coordinator of share groups", "Error", NoShareGroups),

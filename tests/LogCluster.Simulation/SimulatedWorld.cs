@@ -64,7 +64,9 @@ public sealed class SimulatedWorld
     /// <summary>Keeps the lines of the trace to print them. The hash covers them in any case.</summary>
     public bool KeepTrace { get; init; }
 
-    /// <summary>False where a planted mistake is for another checker, which <see cref="Reloads.ReloadCheck"/> would often forestall.</summary>
+    /// <summary>
+    /// False where a planted mistake is for another checker, which <see cref="Reloads.ReloadCheck"/> would often forestall.
+    /// </summary>
     public bool ChecksReloads { get; init; } = true;
 
     /// <summary>Called after an event, unless other code is in the middle of a change. It must leave the world as it is.</summary>

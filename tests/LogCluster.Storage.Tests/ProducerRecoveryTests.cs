@@ -66,7 +66,8 @@ public sealed class ProducerRecoveryTests
     }
 
     private static List<(long ProducerId, long? FirstOffset)> OpenTransactions(PartitionLog log) =>
-        [.. log.GetProducers().Where(state => state.TransactionFirstOffset is not null).Select(state => (state.ProducerId, state.TransactionFirstOffset))];
+        [.. log.GetProducers().Where(state => state.TransactionFirstOffset is not null)
+            .Select(state => (state.ProducerId, state.TransactionFirstOffset))];
 
     /// <summary>Returns the number of bytes that compaction read.</summary>
     private static int Compact(TestLog test)

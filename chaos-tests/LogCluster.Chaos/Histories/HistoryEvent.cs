@@ -107,7 +107,9 @@ internal sealed record LogEnd(string Partition, long Offset) : HistoryEvent;
 /// <summary>A checksum of a replica's segments at the end.</summary>
 internal sealed record ReplicaContent(int Node, string Partition, string Checksum) : HistoryEvent;
 
-/// <summary>What <c>logctl log verify</c> said about a log directory after the last stop of its node. Exit code 0 means that it is sound.</summary>
+/// <summary>
+/// What <c>logctl log verify</c> said about a log directory after the last stop of its node. Exit code 0 means that it is sound.
+/// </summary>
 internal sealed record DirectoryVerified(int Node, int ExitCode, string Output) : HistoryEvent;
 
 /// <summary>The process of a node ended although no fault ended it.</summary>

@@ -61,7 +61,8 @@ internal static class FinalState
     /// <summary>Stops all nodes and checks their files. Whatever the faults did, recovery and repair must have left them sound.</summary>
     public static async Task VerifyFilesAsync(Cluster cluster, HistoryWriter history)
     {
-        var logctl = Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Cli", new DirectoryInfo(AppContext.BaseDirectory).Name, "logctl");
+        var logctl = Path.Combine(
+            Repository.Root, "artifacts/bin/LogCluster.Cli", new DirectoryInfo(AppContext.BaseDirectory).Name, "logctl");
         await Task.WhenAll(cluster.Nodes.Select(async node =>
         {
             await node.TerminateAsync();

@@ -130,7 +130,8 @@ internal sealed class FetchRound(int targets) : IDisposable
     public long AvailableBytes { get; private set; }
 
     /// <summary>
-    /// The response must not wait: it has an error, a divergence, a preferred replica, a new high watermark, or a backlog in a sealed segment.
+    /// The response must not wait: it has an error, a divergence, a preferred replica, a new high watermark, or a backlog in a sealed
+    /// segment.
     /// </summary>
     public bool IsUrgent { get; private set; }
 

@@ -9,8 +9,8 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Groups;
 
 /// <summary>
-/// The log start offsets and high watermarks of any partitions: from this node where it leads, otherwise from their leaders, with two requests
-/// to each. Thread-safe.
+/// The log start offsets and high watermarks of any partitions: from this node where it leads, otherwise from their leaders, with two
+/// requests to each. Thread-safe.
 /// </summary>
 internal sealed class EndOffsets(NodeId self, PartitionTable partitions, MetadataCache metadata, BrokerConnections brokers)
 {
@@ -45,7 +45,8 @@ internal sealed class EndOffsets(NodeId self, PartitionTable partitions, Metadat
     private async Task<IEnumerable<(TopicPartition Id, ReadableOffsets Offsets)>> AskAsync(NodeId leader, List<TopicPartition> asked)
     {
         var both = await Task.WhenAll(AskAsync(leader, asked, OffsetQuery.Earliest), AskAsync(leader, asked, OffsetQuery.Latest));
-        return both[0].Join(both[1], start => start.Id, end => end.Id, (start, end) => (start.Id, new ReadableOffsets(start.Offset, end.Offset)));
+        return both[0].Join(
+            both[1], start => start.Id, end => end.Id, (start, end) => (start.Id, new ReadableOffsets(start.Offset, end.Offset)));
     }
 
     private async Task<IEnumerable<(TopicPartition Id, long Offset)>> AskAsync(NodeId leader, List<TopicPartition> asked, long query)

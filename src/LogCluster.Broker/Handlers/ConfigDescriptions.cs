@@ -18,8 +18,8 @@ internal static class ConfigDescriptions
 
     public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> OfTopic(ConfigEntries entries, TopicConfigs topic) =>
     [
-        .. entries.Wanted(topic.Described).Select(definition =>
-            entries.Entry(definition, topic.Text(definition.Name), topic.Chain(definition.Name), PortableTopicKeys.IsReadOnly(definition.Name))),
+        .. entries.Wanted(topic.Described).Select(definition => entries.Entry(
+            definition, topic.Text(definition.Name), topic.Chain(definition.Name), PortableTopicKeys.IsReadOnly(definition.Name))),
     ];
 
     public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> OfBroker(

@@ -9,9 +9,9 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// Fetch 4-18: whole batches for consumers and followers, from memory or straight from the files. With fewer than MinBytes available it waits for more. Clients may use
-/// a session (KIP-227). A follower gets the offset where its log diverges (KIP-595). Consumers may read from a follower in their rack (11+, KIP-392). Errors
-/// name the current leader (12+, KIP-951).
+/// Fetch 4-18: whole batches for consumers and followers, from memory or straight from the files. With fewer than MinBytes available it
+/// waits for more. Clients may use a session (KIP-227). A follower gets the offset where its log diverges (KIP-595). Consumers may read
+/// from a follower in their rack (11+, KIP-392). Errors name the current leader (12+, KIP-951).
 /// </summary>
 internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
 {
@@ -104,8 +104,12 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         {
             var round = reader.Read(targets.CollectDue(), isFirst);
             var left = maxWait - _broker.Time.GetElapsedTime(started);
-            if (round.AvailableBytes >= request.MinBytes || round.IsUrgent || targets.Count == 0 || left <= TimeSpan.Zero || session is { IsOvertaken: true })
+            if (round.AvailableBytes >= request.MinBytes || round.IsUrgent || targets.Count == 0 || left <= TimeSpan.Zero ||
+                session is { IsOvertaken: true })
+            {
                 return round;
+            }
+
             try
             {
                 await WaitAsync(reader, round, targets, left < ShortWaitMax ? left : ShortWaitMax);

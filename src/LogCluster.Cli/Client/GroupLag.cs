@@ -28,7 +28,8 @@ internal static class GroupLag
             committed.TryGetValue(place.Id, out var offset) ? offset.Offset : null,
             ends.TryGetValue(place.Id, out var end) ? end.Offset : null,
             next.TryGetValue(place.Id, out var unread) ? Math.Max(0, end.Offset - unread) : null,
-            !next.ContainsKey(place.Id) ? null : !behind.Contains(place.Id) ? 0 : Age.SecondsSince(times.GetValueOrDefault(place.Id, -1))))];
+            !next.ContainsKey(place.Id) ? null
+                : !behind.Contains(place.Id) ? 0 : Age.SecondsSince(times.GetValueOrDefault(place.Id, -1))))];
     }
 
     /// <summary>

@@ -113,7 +113,8 @@ internal static class HangingTransactions
 
 /// <summary>A transaction that is open in a partition.</summary>
 /// <param name="IdleSeconds">Since the timestamp of the producer's last record there; null if that has none.</param>
-internal sealed record OpenTransaction(TopicPartition Partition, long StartOffset, long ProducerId, short ProducerEpoch, int CoordinatorEpoch, double? IdleSeconds)
+internal sealed record OpenTransaction(
+    TopicPartition Partition, long StartOffset, long ProducerId, short ProducerEpoch, int CoordinatorEpoch, double? IdleSeconds)
 {
     /// <summary>Null when its coordinator does not know that it has this partition.</summary>
     public TransactionInfo? Known { get; init; }

@@ -94,7 +94,8 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
     private void CheckTransactions(string path)
     {
         // An aborted transaction without records leaves a marker but no entry.
-        var required = segment.Aborts.Where(abort => abort.Value && !isCompacted).Select(abort => abort.Key).OrderBy(abort => abort.MarkerOffset).ToList();
+        var required = segment.Aborts.Where(abort => abort.Value && !isCompacted).Select(abort => abort.Key)
+            .OrderBy(abort => abort.MarkerOffset).ToList();
         if (!File.Exists(path))
         {
             if (required.Count > 0)

@@ -224,7 +224,7 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
 /// <summary>The last batch of each producer, to compare it with producer snapshots.</summary>
 internal sealed class LastProducerBatches
 {
-    private readonly SortedDictionary<long, (short Epoch, int LastSequence, long LastOffset, bool IsMarker, bool IsTransactional)> _last = [];
+    private readonly SortedDictionary<long, (short Epoch, int LastSequence, long LastOffset, bool IsMarker, bool InTransaction)> _last = [];
 
     public void Add(in RecordBatchHeader batch)
     {
@@ -233,7 +233,7 @@ internal sealed class LastProducerBatches
             _last[batch.ProducerId] = (batch.ProducerEpoch, batch.LastSequence, batch.LastOffset, batch.IsControl, batch.IsTransactional);
     }
 
-    public bool HasOpenTransaction(long producerId) => _last.GetValueOrDefault(producerId) is { IsTransactional: true, IsMarker: false };
+    public bool HasOpenTransaction(long producerId) => _last.GetValueOrDefault(producerId) is { InTransaction: true, IsMarker: false };
 
     /// <summary>
     /// Describes a difference between a snapshot and the log before it; null if they agree. It ignores producers whose batches were deleted

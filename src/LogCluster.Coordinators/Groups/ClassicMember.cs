@@ -60,7 +60,9 @@ internal sealed class ClassicMember
         IsSyncPending = IsSyncPending,
     };
 
-    /// <summary>Takes over what a record says about this member. A record has only the chosen protocol, so a longer list may stay.</summary>
+    /// <summary>
+    /// Takes over what a record says about this member. A record has only the chosen protocol, so a longer list may stay.
+    /// </summary>
     public void UpdateFrom(ClassicMember recorded)
     {
         (SessionTimeoutMs, RebalanceTimeoutMs, Assignment) = (recorded.SessionTimeoutMs, recorded.RebalanceTimeoutMs, recorded.Assignment);

@@ -151,8 +151,11 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
             : _shards.RunAsync(groupId, machine => machine.FetchOffsets(groupId, topics, requireStable), Rejected, settings.CommitTimeout, mayWrite: false);
 
         // A consumer of librdkafka retries only COORDINATOR_LOAD_IN_PROGRESS. After the other errors it reads nothing.
-        OffsetFetchResponse.OffsetFetchResponseGroup Rejected(ErrorCode error) =>
-            new() { GroupId = groupId, ErrorCode = error == ErrorCode.CoordinatorNotAvailable ? ErrorCode.CoordinatorLoadInProgress : error };
+        OffsetFetchResponse.OffsetFetchResponseGroup Rejected(ErrorCode error) => new()
+        {
+            GroupId = groupId,
+            ErrorCode = error == ErrorCode.CoordinatorNotAvailable ? ErrorCode.CoordinatorLoadInProgress : error,
+        };
     }
 
     public async Task<OffsetDeleteResponse> DeleteOffsetsAsync(OffsetDeleteRequest request)

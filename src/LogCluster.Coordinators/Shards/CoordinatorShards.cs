@@ -12,8 +12,8 @@ public interface ICoordinator
     int PartitionCount { get; set; }
 
     /// <summary>
-    /// Whether the metadata names this node as the leader of a partition. Its clients then never get NOT_COORDINATOR, even while its shard is
-    /// replaced or its log is repaired: librdkafka would wait for another coordinator for ever.
+    /// Whether the metadata names this node as the leader of a partition. Its clients then never get NOT_COORDINATOR, even while its shard
+    /// is replaced or its log is repaired: librdkafka would stop and wait for another coordinator.
     /// </summary>
     Func<int, bool> IsAssigned { get; set; }
 

@@ -139,8 +139,9 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
             return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
         }
 
-        var running = _shards.Partitions.Select(index => _shards.RunAsync<(ErrorCode Error, List<ListTransactionsResponse.ListedTransaction> States)>(
-            index, (machine, _) => machine.List(filter), error => (error, []), settings.CommitTimeout, mayWrite: false)).ToList();
+        var running = _shards.Partitions.Select(
+            index => _shards.RunAsync<(ErrorCode Error, List<ListTransactionsResponse.ListedTransaction> States)>(
+                index, (machine, _) => machine.List(filter), error => (error, []), settings.CommitTimeout, mayWrite: false)).ToList();
         var response = new ListTransactionsResponse { UnknownStateFilters = filter.UnknownStates };
         foreach (var task in running)
         {
@@ -162,7 +163,8 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     {
         var none = TransactionFigures.Of([], 0);
         var running = _shards.Partitions.Select(index => _shards.RunAsync(
-            index, (machine, _) => machine.Count(), error => error == ErrorCode.NotCoordinator ? none : null, settings.CommitTimeout, mayWrite: false)).ToList();
+            index, (machine, _) => machine.Count(), error => error == ErrorCode.NotCoordinator ? none : null, settings.CommitTimeout,
+            mayWrite: false)).ToList();
         var sum = none;
         foreach (var task in running)
             sum = await task is { } figures ? sum?.With(figures) : null;

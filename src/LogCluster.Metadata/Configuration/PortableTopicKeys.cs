@@ -8,7 +8,9 @@ namespace LogCluster.Metadata.Configuration;
 /// </summary>
 public static class PortableTopicKeys
 {
-    /// <summary>The keys that Kafka 4.3 describes. Any other key is read-only, so a new key of LogCluster needs no entry anywhere.</summary>
+    /// <summary>
+    /// The keys that Kafka 4.3 describes. Any other key is read-only, so a new key of LogCluster needs no entry anywhere.
+    /// </summary>
     private static readonly HashSet<string> OfKafka = new(StringComparer.Ordinal)
     {
         "cleanup.policy", "compression.gzip.level", "compression.lz4.level", "compression.type", "compression.zstd.level",
@@ -20,7 +22,9 @@ public static class PortableTopicKeys
         "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
     };
 
-    /// <summary>Keys of Kafka 4.4, and those that Kafka 4.0 removed. None has an effect, so a topic shows only those that it was given.</summary>
+    /// <summary>
+    /// Keys of Kafka 4.4, and those that Kafka 4.0 removed. None has an effect, so a topic shows only those that it was given.
+    /// </summary>
     public static IReadOnlyList<ConfigDefinition> OfOtherVersions { get; } =
     [
         Define("errors.deadletterqueue.group.enable", ConfigType.Boolean),
@@ -41,7 +45,7 @@ public static class PortableTopicKeys
     internal static string? FaultOf(string key, TopicConfigs topic) => key switch
     {
         "max.decompressed.message.bytes" when topic.Long(key) < DecompressedBytesMax(topic) =>
-            $"{key} must be at least {DecompressedBytesMax(topic)}: LogCluster limits decompressed batches to that, and has no lower limit.",
+            $"{key} must be at least {DecompressedBytesMax(topic)}: LogCluster has no lower limit for decompressed data.",
         "message.format.version" when !HasBatches(topic.Text(key)!) =>
             $"{key} must be 0.11.0 or later: LogCluster stores no older format.",
         "message.timestamp.difference.max.ms"

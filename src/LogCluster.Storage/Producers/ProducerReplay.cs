@@ -8,7 +8,8 @@ internal static class ProducerReplay
     /// <summary>Records below the log start offset count too: a transaction may have begun there, and the live table keeps it.</summary>
     /// <param name="isStartCompacted">Compaction has passed the log start offset, so every transaction that began below has ended.</param>
     public static void Rebuild(
-        ProducerStateTable table, ProducerSnapshotFiles snapshots, List<LogSegment> segments, long endOffset, bool isStartCompacted, long nowMs)
+        ProducerStateTable table, ProducerSnapshotFiles snapshots, List<LogSegment> segments, long endOffset, bool isStartCompacted,
+        long nowMs)
     {
         var firstOffset = segments[0].BaseOffset;
         var (from, producers) = snapshots.Load(firstOffset, endOffset);
@@ -42,7 +43,9 @@ internal static class ProducerReplay
         table.EndOffset = endOffset;
     }
 
-    /// <summary>Whether the producer has a batch in this range of offsets, or damage may hide one. Usually the first batch answers that.</summary>
+    /// <summary>
+    /// Whether the producer has a batch in this range of offsets, or damage may hide one. Usually the first batch answers that.
+    /// </summary>
     private static bool MayHaveBatch(List<LogSegment> segments, long producerId, long from, long endOffset)
     {
         Span<byte> buffer = stackalloc byte[BatchWalker.BufferBytes];

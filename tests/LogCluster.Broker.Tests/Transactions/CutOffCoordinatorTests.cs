@@ -26,7 +26,8 @@ public sealed class CutOffCoordinatorTests
             }
 
             await cluster.Nodes.Delay(Silence);
-            Assert.Equal((ErrorCode.CoordinatorLoadInProgress, ErrorCode.None), (await FetchAsync(requireStable: true), await FetchAsync(requireStable: false)));
+            Assert.Equal(ErrorCode.CoordinatorLoadInProgress, await FetchAsync(requireStable: true));
+            Assert.Equal(ErrorCode.None, await FetchAsync(requireStable: false));
 
             async Task<ErrorCode> FetchAsync(bool requireStable) =>
                 (await client.CallAsync(new OffsetFetchRequest { RequireStable = requireStable, Groups = [new() { GroupId = cluster.Group }] }, version: 9)).Groups[0].ErrorCode;

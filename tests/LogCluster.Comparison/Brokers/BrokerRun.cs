@@ -97,7 +97,8 @@ internal abstract class BrokerRun(string name, int port) : IAsyncDisposable
 /// <summary>Combined nodes of Apache Kafka, started by the script <c>cluster</c>.</summary>
 internal sealed class KafkaRun(string scripts, int port, int nodeCount) : BrokerRun("Kafka", port)
 {
-    public override async Task StartAsync(IEnumerable<string> properties) => await ClusterAsync(["start", Directory, $"{nodeCount}", .. properties]);
+    public override async Task StartAsync(IEnumerable<string> properties) =>
+        await ClusterAsync(["start", Directory, $"{nodeCount}", .. properties]);
 
     protected override async Task StopAsync() => await ClusterAsync(["stop", Directory]);
 
@@ -134,7 +135,8 @@ internal sealed class LogClusterRun(string executable, int port, int nodeCount) 
     [
         "process.roles=broker,controller",
         $"node.id={id}",
-        $"controller.quorum.voters={string.Join(',', Enumerable.Range(1, nodeCount).Select(voter => $"{voter}@127.0.0.1:{PortOf(voter) + 1000}"))}",
+        "controller.quorum.voters=" +
+            string.Join(',', Enumerable.Range(1, nodeCount).Select(voter => $"{voter}@127.0.0.1:{PortOf(voter) + 1000}")),
         "controller.listener.names=CONTROLLER",
         "inter.broker.listener.name=PLAINTEXT",
         $"listeners=PLAINTEXT://127.0.0.1:{PortOf(id)},CONTROLLER://127.0.0.1:{PortOf(id) + 1000}",

@@ -29,7 +29,8 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
     public Dictionary<string, long> Remembered { get; } = new(StringComparer.Ordinal);
 
     /// <summary>A client of another node of the same cluster. This one asks node 1.</summary>
-    public Peer At(int node) => node == 1 ? this : _others.GetValueOrDefault(node) ?? (_others[node] = new Peer(Name, Port + node - 1, normalization));
+    public Peer At(int node) =>
+        node == 1 ? this : _others.GetValueOrDefault(node) ?? (_others[node] = new Peer(Name, Port + node - 1, normalization));
 
     public Uuid TopicId(string topic) => normalization.TopicId(topic);
 

@@ -82,7 +82,8 @@ internal sealed partial class Normalization(int port, string directory, int node
             .Replace(directory.Length > 0 ? directory : "\0", "<directory>", StringComparison.Ordinal);
         for (var i = 0; i < nodeCount; i++)
         {
-            text = text.Replace((port + 1000 + i).ToString(CultureInfo.InvariantCulture), $"<controller port {i + 1}>", StringComparison.Ordinal)
+            text = text
+                .Replace((port + 1000 + i).ToString(CultureInfo.InvariantCulture), $"<controller port {i + 1}>", StringComparison.Ordinal)
                 .Replace((port + i).ToString(CultureInfo.InvariantCulture), $"<port {i + 1}>", StringComparison.Ordinal);
         }
 

@@ -7,7 +7,9 @@ using static LogCluster.Comparison.Scenarios.Requests;
 
 namespace LogCluster.Comparison.Scenarios;
 
-/// <summary>The calls for three nodes: to the leader, a follower and a broker without a replica, and to brokers that are no coordinator.</summary>
+/// <summary>
+/// The calls for three nodes: to the leader, a follower and a broker without a replica, and to brokers that are no coordinator.
+/// </summary>
 internal static class FollowerCalls
 {
     public const int NodeCount = 3;
@@ -28,7 +30,8 @@ internal static class FollowerCalls
         {
             calls.Await(ApiKey.ListOffsets, 11, $"node {node} knows the topic", peer => UntilAsync(
                 () => peer.At(node).SendAsync(OfAnyReplica(-1), 11),
-                response => response.Topics[0].Partitions[0].ErrorCode == (node < NodeCount ? ErrorCode.None : ErrorCode.NotLeaderOrFollower)));
+                response => response.Topics[0].Partitions[0].ErrorCode ==
+                    (node < NodeCount ? ErrorCode.None : ErrorCode.NotLeaderOrFollower)));
         }
 
         calls.Add("five records of a producer", 12, Produce(Subject, 0, Batch(5, FirstMs, producerId: 7, sequence: 0)));
@@ -50,9 +53,10 @@ internal static class FollowerCalls
     {
         calls.AddVersions($"{role}: records", 4, 18, (version, peer) => Fetch(peer, version, 0));
         calls.Add($"{role}: beyond the end", 12, peer => Fetch(peer, 12, 9));
-        calls.Add($"{role}: with a newer epoch", 12, peer => Fetch(peer, 12, 0).With(fetch => fetch.Topics[0].Partitions[0].CurrentLeaderEpoch = 9));
+        calls.Add($"{role}: with a newer epoch", 12, peer =>
+            Fetch(peer, 12, 0).With(fetch => fetch.Topics[0].Partitions[0].CurrentLeaderEpoch = 9));
         calls.Add($"{role}: committed only", 12, peer => Fetch(peer, 12, 0).With(fetch => fetch.IsolationLevel = 1));
-        foreach (var (what, timestamp) in new[] { ("the end", -1L), ("the start", -2), ("the largest timestamp", -3), ("a time", FirstMs + 1) })
+        foreach (var (what, timestamp) in new[] { ("the end", -1L), ("the start", -2), ("the newest", -3), ("a time", FirstMs + 1) })
         {
             calls.Add($"{role}: {what}", 11, ListOffsets(Subject, 0, timestamp));
             calls.Add($"{role}: {what}, for a tool", 11, OfAnyReplica(timestamp));
@@ -60,7 +64,7 @@ internal static class FollowerCalls
 
         calls.Add($"{role}: with a newer epoch", 11, ListOffsets(Subject, 0, -1, epoch: 9));
         calls.Add($"{role}: the end of the epoch", 4, EpochEnd(Subject, 0, 0));
-        calls.Add($"{role}: the end of the epoch, for a tool", 4, EpochEnd(Subject, 0, 0).With(request => request.ReplicaId = DebuggingReplicaId));
+        calls.Add($"{role}: the end of the epoch, for a tool", 4, EpochEnd(Subject, 0, 0).With(ask => ask.ReplicaId = DebuggingReplicaId));
         calls.Add($"{role}: producers", 0, Producers(Subject, 0, 9));
         calls.Add($"{role}: logs", 4, Logs((Subject, [0])));
         calls.Add($"{role}: partitions", 0, new DescribeTopicPartitionsRequest { Topics = [new() { Name = Subject }] });

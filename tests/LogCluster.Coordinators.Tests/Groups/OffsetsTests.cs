@@ -119,7 +119,8 @@ public sealed class OffsetsTests
         _groups.Coordinator.Resign(0);
         _groups.Pass(0);
         var listed = _groups.Call(coordinator => coordinator.ListGroupsAsync(new ListGroupsRequest()));
-        Assert.All([Result(waiting).ErrorCode, _groups.Commit(1), listed.ErrorCode], error => Assert.Equal(ErrorCode.CoordinatorLoadInProgress, error));
+        Assert.All([Result(waiting).ErrorCode, _groups.Commit(1), listed.ErrorCode], error =>
+            Assert.Equal(ErrorCode.CoordinatorLoadInProgress, error));
         _groups.Coordinator.IsAssigned = _ => false;
         Assert.Equal(ErrorCode.NotCoordinator, _groups.Commit(1));
     }

@@ -7,7 +7,9 @@ using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.WithKafka;
 
-/// <summary>MirrorMaker 2 copies a topic in each direction between a node and Kafka 4.4. If a target refuses a key, the copy loses its settings.</summary>
+/// <summary>
+/// MirrorMaker 2 copies a topic in each direction between a node and Kafka 4.4. If a target refuses a key, the copy loses its settings.
+/// </summary>
 [Trait("Category", "Long")]
 public sealed class MirrorMakerTests : IDisposable
 {
@@ -58,16 +60,19 @@ public sealed class MirrorMakerTests : IDisposable
     private static async Task FillAsync(string bootstrap, Dictionary<string, string> settings)
     {
         using var admin = StockClient.Admin(bootstrap);
-        await admin.CreateTopicsAsync([new TopicSpecification { Name = "t", NumPartitions = 1, ReplicationFactor = 1, Configs = settings }]);
+        await admin.CreateTopicsAsync(
+            [new TopicSpecification { Name = "t", NumPartitions = 1, ReplicationFactor = 1, Configs = settings }]);
         using var producer = StockClient.Producer(bootstrap);
         for (var i = 0; i < Records; i++)
-            await producer.ProduceAsync("t", new() { Key = $"{i}", Value = $"{i} from {bootstrap}", Timestamp = new Timestamp(WrittenAt.AddDays(i)) });
+            await producer.ProduceAsync(
+                "t", new() { Key = $"{i}", Value = $"{i} from {bootstrap}", Timestamp = new Timestamp(WrittenAt.AddDays(i)) });
     }
 
     private async Task<Process> StartMirrorAsync(string own, string kafka, string defaultsFrom)
     {
         var properties = Path.Combine(_directory, "mirror.properties");
-        string[] internalTopics = ["checkpoints.topic", "heartbeats.topic", "offset-syncs.topic", "offset.storage", "status.storage", "config.storage"];
+        string[] internalTopics =
+            ["checkpoints.topic", "heartbeats.topic", "offset-syncs.topic", "offset.storage", "status.storage", "config.storage"];
         await File.WriteAllLinesAsync(properties,
         [
             "clusters=own,kafka", $"own.bootstrap.servers={own}", $"kafka.bootstrap.servers={kafka}", "own->kafka.enabled=true",
@@ -112,7 +117,9 @@ public sealed class MirrorMakerTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 }
 
-/// <summary>A test that needs Kafka 4.4 with MirrorMaker 2, and the scripts <c>cluster</c> and <c>kafka</c>. It is skipped without them.</summary>
+/// <summary>
+/// A test that needs Kafka 4.4 with MirrorMaker 2, and the scripts <c>cluster</c> and <c>kafka</c>. It is skipped without them.
+/// </summary>
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class MirrorMakerTheoryAttribute : TheoryAttribute
 {

@@ -30,7 +30,9 @@ internal sealed class GroupMember(Workload workload, string name, GroupHistory g
     private PastMembership? _past;
     private int _assignmentCount;
 
-    /// <summary>Subscription and timeout change now and then while the member keeps its id, as when its pattern matches a new topic.</summary>
+    /// <summary>
+    /// Subscription and timeout change now and then while the member keeps its id, as when its pattern matches a new topic.
+    /// </summary>
     private int Variant => _assignmentCount / 2 % 3;
 
     /// <summary>False while it must join.</summary>

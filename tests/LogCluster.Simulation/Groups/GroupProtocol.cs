@@ -11,7 +11,7 @@ internal static class GroupProtocol
     public const string Assignor = "in-turn";
     public const short FetchOffsetsVersion = 9;
 
-    /// <param name="otherTopics">They do not exist, so nobody is assigned their partitions.</param>
+    /// <param name="otherTopics">They do not exist, so no member gets their partitions.</param>
     public static byte[] Subscription(params string[] otherTopics)
     {
         using var writer = new WireWriter();

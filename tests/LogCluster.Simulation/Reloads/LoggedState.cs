@@ -11,9 +11,9 @@ internal static class LoggedState
     /// <summary>Sessions and waiting requests end with a leadership.</summary>
     private static readonly string[] DerivedOfGroups =
     [
-        "PendingMembers", nameof(ClassicGroup.PreviousState), nameof(ClassicGroup.MemberJoinedInitially), nameof(ClassicGroup.RebalanceStart),
+        nameof(ClassicGroup.PreviousState), nameof(ClassicGroup.MemberJoinedInitially), nameof(ClassicGroup.RebalanceStart),
         nameof(ClassicGroup.JoinTimer), nameof(ClassicGroup.SyncTimer), nameof(ClassicMember.IsNew), nameof(ClassicMember.IsSyncPending),
-        nameof(ClassicMember.PendingJoin), nameof(ClassicMember.PendingSync), nameof(ClassicMember.Session),
+        nameof(ClassicMember.PendingJoin), nameof(ClassicMember.PendingSync), nameof(ClassicMember.Session), "PendingMembers",
     ];
 
     /// <param name="live">Says which groups are in a rebalance, which the log gets only when it ends.</param>
@@ -23,7 +23,8 @@ internal static class LoggedState
         foreach (var entry in table.All)
         {
             fields.Add($"offsets of {entry.Id}", entry.Offsets).Add($"pending offsets of {entry.Id}", table.Pending.Of(entry.Id));
-            var isRebalancing = live.Find(entry.Id)?.Classic?.State is ClassicGroupState.PreparingRebalance or ClassicGroupState.CompletingRebalance;
+            var liveState = live.Find(entry.Id)?.Classic?.State;
+            var isRebalancing = liveState is ClassicGroupState.PreparingRebalance or ClassicGroupState.CompletingRebalance;
             if (!isRebalancing && entry.Classic is { GroupEndOffset: > 0 } recorded)
                 fields.Add($"group {entry.Id}", recorded);
         }
@@ -47,7 +48,8 @@ internal static class LoggedState
         foreach (var producer in log.GetProducers())
         {
             var known = live.FindProducer(producer.ProducerId);
-            if (producer.TransactionFirstOffset is not null || (known is not null && nowMs - known.LastSeenMs < live.Config.ProducerIdExpirationMs))
+            var isActive = known is not null && nowMs - known.LastSeenMs < live.Config.ProducerIdExpirationMs;
+            if (isActive || producer.TransactionFirstOffset is not null)
                 AddProducer(fields, producer, isCompacted: live.CompactedOffset is not null);
         }
 
@@ -55,7 +57,9 @@ internal static class LoggedState
         return fields;
     }
 
-    /// <summary>What a read_committed consumer learns about each batch. The index may also name transactions that compaction has removed.</summary>
+    /// <summary>
+    /// What a read_committed consumer learns about each batch. The index may also name transactions that compaction has removed.
+    /// </summary>
     private static void AddBatches(StateFields fields, PartitionLog log, long fromOffset)
     {
         using var cursor = new LogCursor(log, fromOffset);
@@ -67,7 +71,8 @@ internal static class LoggedState
                 continue;
             var read = log.Read(offset, maxBytes: 1, committedOnly: true);
             read.Slice?.Dispose();
-            fields.Add($"abort of the batch at offset {offset}", read.AbortedTransactions?.Any(aborted => aborted.ProducerId == batch.ProducerId));
+            var isAborted = read.AbortedTransactions?.Any(aborted => aborted.ProducerId == batch.ProducerId);
+            fields.Add($"abort of the batch at offset {offset}", isAborted);
         }
 
         fields.Add("error of a read", cursor.Error);

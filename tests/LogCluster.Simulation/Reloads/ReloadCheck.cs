@@ -19,8 +19,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Simulation.Reloads;
 
 /// <summary>
-/// At random moments it copies the disk of a node, recovers the copy as after a kill, and compares producers, groups, transactions and metadata
-/// with the live ones. It has its own source of chance and causes no event, so a seed tells the same story without it.
+/// At random moments it copies the disk of a node, recovers the copy as after a kill, and compares producers, groups, transactions and
+/// metadata with the live ones. It has its own source of chance and causes no event, so a seed tells the same story without it.
 /// </summary>
 internal sealed class ReloadCheck
 {
@@ -83,11 +83,14 @@ internal sealed class ReloadCheck
         foreach (var (live, loaded) in Load(replicas.Groups.Shards, logs, () => new GroupStateMachine(new GroupSettings(), OnUnreadable)))
             Compare("groups", LoggedState.OfGroups(live.Table, live.Table), LoggedState.OfGroups(loaded.Table, live.Table));
         // Settings matter only for commands.
-        foreach (var (live, loaded) in Load(replicas.Transactions.Shards, logs, () => new TransactionStateMachine(0, default, null!, OnUnreadable)))
+        var transactions = Load(replicas.Transactions.Shards, logs, () => new TransactionStateMachine(0, default, null!, OnUnreadable));
+        foreach (var (live, loaded) in transactions)
             Compare("transactions", LoggedState.OfTransactions(live.Table), LoggedState.OfTransactions(loaded.Table));
     }
 
-    /// <summary>Any older recovery point is valid, and DeleteRecords may end at any committed offset. Neither may change what a log knows.</summary>
+    /// <summary>
+    /// Any older recovery point is valid, and DeleteRecords may end at any committed offset. Neither may change what a log knows.
+    /// </summary>
     private void VaryCheckpoints(IDisk disk, string path, List<Partition> partitions)
     {
         Vary(OffsetCheckpoint.RecoveryPointFile, partitions, (_, offset) => _random.NextInt64(offset + 1));
@@ -141,7 +144,8 @@ internal sealed class ReloadCheck
         if (log.LogEndOffset < live.NextOffset)
             throw _world.Fail($"{_machine.Name}: the metadata is at offset {live.NextOffset}, and at {log.LogEndOffset} when it is loaded");
         log.TruncateTo(live.NextOffset, NowMs);
-        Compare("metadata", fields, new StateFields().Add("image", StoppedMetadata.Read(log, SnapshotStore.Open(disk, path, new QuorumRecords()))));
+        var loaded = StoppedMetadata.Read(log, SnapshotStore.Open(disk, path, new QuorumRecords()));
+        Compare("metadata", fields, new StateFields().Add("image", loaded));
     }
 
     private void Compare(string what, StateFields live, StateFields loaded)

@@ -79,7 +79,9 @@ public static class TransactionScenario
         void Audit(int round) => world.RunUntil(new TransactionAuditor(workload, ledger, $"auditor-{round}", plan.Ids).Start(), 2 * ProgressMax, "reading everything");
     }
 
-    /// <summary>Days pass, in which producers, transactional ids, offsets and segments expire, and compaction removes their records.</summary>
+    /// <summary>
+    /// Days pass, in which producers, transactional ids, offsets and segments expire, and compaction removes their records.
+    /// </summary>
     private static void Age(SimulatedCluster cluster)
     {
         foreach (var days in (int[])[2, 6, 2])

@@ -56,7 +56,9 @@ internal sealed class OffsetsWithoutTransactions(IDisk disk) : DiskDecorator(dis
     }
 }
 
-/// <summary>The records of a coordinator reach the disk with a timestamp in their value that is off by a millisecond. No client notices.</summary>
+/// <summary>
+/// The records of a coordinator reach the disk with a timestamp in their value that is off by a millisecond. No client notices.
+/// </summary>
 internal sealed class ChangedCoordinatorRecords(IDisk disk, string topic) : DiskDecorator(disk)
 {
     protected override void Write(string path, IDiskFile file, long offset, ReadOnlySpan<byte> source)
