@@ -1,6 +1,5 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
-using LogCluster.Protocol;
 using LogCluster.Records;
 using static LogCluster.Broker.Tests.Support.Requests;
 
