@@ -30,7 +30,8 @@ internal static class ListenerRules
 
         // A broker connects to the listeners of the controllers, so their protocol counts there, too.
         var used = node.AllListeners.Select(listener => listener.Name).Concat(node.Quorum.ListenerNames).ToList();
-        var mentioned = node.Advertised.Select(spec => spec.Name).Concat(config.IsGiven(InterBrokerKey) ? [node.InterBrokerListener] : []);
+        var mentioned = node.Advertised.Select(spec => spec.Name)
+            .Concat(node.IsBroker && config.IsGiven(InterBrokerKey) ? [node.InterBrokerListener] : []);
         foreach (var name in used.Concat(mentioned))
         {
             // Without a map the listeners of controllers need no entry, as in Kafka.

@@ -29,6 +29,8 @@ public sealed class KafkaValidationTests : IDisposable
         "cannot be found",
         // Kafka divides by log.cleaner.threads=0, which its table allows.
         "/ by zero",
+        // A controller does not use that listener, and version 0.1.0 of the chart gives it no protocol there.
+        "defined in inter.broker.listener.name not found",
     ];
 
     private readonly string _file = Path.GetTempFileName();
