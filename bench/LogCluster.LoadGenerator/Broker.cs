@@ -57,7 +57,7 @@ internal abstract class Broker : IAsyncDisposable
 
 internal sealed class LogClusterBroker(string executable, int port, string name = "LogCluster") : Broker(name, port)
 {
-    private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan StopPatience = TimeSpan.FromMinutes(5);
 
     private Process? _process;
 

@@ -49,33 +49,35 @@ public sealed class LogDirectorySet : IDisposable
     /// </summary>
     public static LogDirectorySet Open(IDisk disk, IReadOnlyList<string> paths, LogDirectoryOptions options)
     {
-        var opened = new List<LogDirectory>();
-        var unopened = new List<UnopenedDirectory>();
+        var directories = new LogDirectory?[paths.Count];
+        var faults = new UnopenedDirectory?[paths.Count];
         try
         {
-            foreach (var path in paths)
+            // Each may have a device of its own, so they recover side by side. A Random is for one thread.
+            var ownOptions = paths.Select(_ => options with { Random = new Random(options.Random.Next()) }).ToList();
+            disk.RunInParallel([.. Enumerable.Range(0, paths.Count).Select<int, Action>(index => () =>
             {
                 try
                 {
-                    Create(disk, path);
-                    opened.Add(LogDirectory.Open(disk, path, options));
+                    Create(disk, paths[index]);
+                    directories[index] = LogDirectory.Open(disk, paths[index], ownOptions[index]);
                 }
-                catch (Exception e) when (opened.Count > 0 && CostsOnlyItsDirectory(e))
+                catch (Exception e) when (index > 0 && CostsOnlyItsDirectory(e))
                 {
-                    unopened.Add(new UnopenedDirectory(path, e.Message));
+                    faults[index] = new UnopenedDirectory(paths[index], e.Message);
                 }
-            }
-
+            })], paths.Count);
+            var opened = directories.OfType<LogDirectory>().ToList();
             // The node ends with the first directory, so that one fails only with its device.
             foreach (var directory in opened.Skip(1))
                 directory.FailWhenUnwritable();
-            var set = new LogDirectorySet(opened, unopened);
+            var set = new LogDirectorySet(opened, [.. faults.OfType<UnopenedDirectory>()]);
             set.ResumeMoves(options.NowMs);
             return set;
         }
         catch
         {
-            opened.ForEach(directory => directory.Dispose());
+            Array.ForEach(directories, directory => directory?.Dispose());
             throw;
         }
     }
