@@ -4,8 +4,9 @@ namespace LogCluster.Storage;
 
 /// <summary>
 /// The start offset of each leader epoch in one log (KIP-101, KIP-279). The log changes it under its lock; entries and look-ups can be read from
-/// any thread, as each change replaces the immutable list. A change is written at once. The next flush of the log makes it durable, before the
-/// recovery point passes it.
+/// any thread, as each change replaces the immutable list. A change is written at once, except that of an epoch without records: that waits
+/// for the next append, so elections and starts write no file for idle partitions. The next flush of the log makes the file durable, before
+/// the recovery point passes it.
 /// </summary>
 public sealed class LeaderEpochHistory
 {
@@ -14,6 +15,9 @@ public sealed class LeaderEpochHistory
     private volatile EpochStart[] _entries;
     private bool _isUnflushed;
     private bool _mayStayStale;
+
+    /// <summary>The file differs in an epoch that starts at the log end offset. A start drops such an epoch anyway.</summary>
+    private bool _isEndUnwritten;
 
     internal LeaderEpochHistory(IDisk disk, string directory, IEnumerable<EpochStart> entries)
     {
@@ -34,19 +38,35 @@ public sealed class LeaderEpochHistory
     /// </summary>
     internal void Assign(LeaderEpoch epoch, long startOffset)
     {
+        if (EntriesWith(epoch, startOffset) is { } entries)
+            Replace(entries);
+    }
+
+    /// <summary>As <see cref="Assign"/>, for the epoch of a leader that has appended nothing yet.</summary>
+    internal void AssignAtEnd(LeaderEpoch epoch, long logEndOffset)
+    {
+        if (EntriesWith(epoch, logEndOffset) is { } entries)
+            (_entries, _isEndUnwritten) = (entries, true);
+    }
+
+    /// <summary>Null if nothing changes.</summary>
+    private EpochStart[]? EntriesWith(LeaderEpoch epoch, long startOffset)
+    {
         Invariant.Check(epoch.Value >= 0 && startOffset >= 0);
         var entries = _entries;
         if (entries is [.., var latest] && latest.Epoch == epoch && startOffset >= latest.StartOffset)
-            return;
+            return null;
         var kept = entries.Length;
         while (kept > 0 && (entries[kept - 1].Epoch >= epoch || entries[kept - 1].StartOffset >= startOffset))
             kept--;
-        Replace([.. entries.AsSpan(0, kept), new EpochStart(epoch, startOffset)]);
+        return [.. entries.AsSpan(0, kept), new EpochStart(epoch, startOffset)];
     }
 
-    /// <summary>Adds every epoch that starts in these batches. The last batch has <paramref name="lastEpoch"/>.</summary>
+    /// <summary>Called before batches are appended: adds every epoch that starts in them. The last has <paramref name="lastEpoch"/>.</summary>
     internal void AssignFrom(ReadOnlySpan<byte> batches, LeaderEpoch lastEpoch)
     {
+        if (_isEndUnwritten)
+            Replace(_entries);
         if (lastEpoch <= Latest)
             return;
         var walker = new RecordBatchEnumerator(batches);
@@ -97,6 +117,8 @@ public sealed class LeaderEpochHistory
     /// </summary>
     internal void TrimTo(long logStartOffset, long logEndOffset)
     {
+        if (_entries is [.. var earlier, var last] && last.StartOffset == logEndOffset)
+            (_entries, _isEndUnwritten) = (earlier, true);
         _mayStayStale = true;
         TruncateFromEnd(logEndOffset);
         _mayStayStale = false;
@@ -140,7 +162,7 @@ public sealed class LeaderEpochHistory
 
     internal void Clear()
     {
-        if (_entries.Length > 0)
+        if (_entries.Length > 0 || _isEndUnwritten)
             Replace([]);
     }
 
@@ -150,7 +172,7 @@ public sealed class LeaderEpochHistory
         try
         {
             LeaderEpochCheckpoint.Write(_disk, _directory, entries);
-            _isUnflushed = true;
+            (_isUnflushed, _isEndUnwritten) = (true, false);
         }
         catch (IOException fault) when (_mayStayStale && !DeviceFault.Is(fault))
         {

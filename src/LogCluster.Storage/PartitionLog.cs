@@ -205,7 +205,7 @@ public sealed partial class PartitionLog : IDisposable
         lock (_sync)
         {
             CheckUsable();
-            LeaderEpochs.Assign(epoch, _view.LogEndOffset);
+            LeaderEpochs.AssignAtEnd(epoch, _view.LogEndOffset);
         }
     }
 

@@ -130,4 +130,18 @@ public sealed class PartitionLogTests
         test.Reopen();
         Assert.Equal(100, test.Log.LogEndOffset);
     }
+
+    [Fact]
+    public void The_epoch_of_a_leader_is_written_with_its_first_record()
+    {
+        var test = new TestLog();
+        test.Append();
+        test.Log.AssignLeaderEpoch(new LeaderEpoch(3));
+        Assert.Equal(new LeaderEpoch(3), test.Log.LeaderEpochs.Latest);
+        Assert.Equal([new(TestLog.Epoch, 0)], Storage.Checkpoints.LeaderEpochCheckpoint.Read(test.Disk, TestLog.Directory)!);
+
+        test.Log.AppendAsLeader(TestBatch.Of(), new LeaderEpoch(3), AppendOrigin.Client, test.NowMs);
+        test.Reopen();
+        Assert.Equal([new(TestLog.Epoch, 0), new(new LeaderEpoch(3), 1)], test.Log.LeaderEpochs.Entries);
+    }
 }

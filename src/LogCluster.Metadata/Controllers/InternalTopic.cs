@@ -17,7 +17,7 @@ public sealed class InternalTopic
     private readonly Func<NodeConfig, (string Key, string Value)[]> _defaults;
 
     /// <param name="configPrefix">The prefix of the node's settings for the topic.</param>
-    /// <param name="required">The settings that nobody may change.</param>
+    /// <param name="required">The settings that must not change.</param>
     /// <param name="defaults">The other settings, besides the segment size.</param>
     private InternalTopic(string name, string configPrefix, (string, string)[] required, Func<NodeConfig, (string, string)[]> defaults) =>
         (Name, _configPrefix, _required, _defaults) = (name, configPrefix, required, defaults);

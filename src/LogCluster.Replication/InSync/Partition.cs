@@ -204,19 +204,7 @@ public sealed class Partition
         }
         catch (IOException)
         {
-            // The disk may be full. The next fetch of a replica tries again, and so does the first append of the epoch.
-        }
-    }
-
-    /// <summary>Writes down the leader's epoch if a full disk prevented that before. Without it the leader cannot tell a replica where their logs diverge.</summary>
-    internal void EnsureEpochAssigned(LeaderEpoch epoch)
-    {
-        if (Log.LeaderEpochs.Latest >= epoch)
-            return;
-        lock (_lock)
-        {
-            if (Leader?.Epoch == epoch)
-                AssignEpoch(epoch);
+            // The log has just failed, and another replica takes over.
         }
     }
 

@@ -61,7 +61,6 @@ public sealed class PartitionReads
             return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
         if (leader.Find(fetch.Replica) is null)
             return PartitionRead.Failed(fetch.CurrentEpoch == LeaderEpoch.None ? ErrorCode.NotLeaderOrFollower : ErrorCode.UnknownLeaderEpoch);
-        _partition.EnsureEpochAssigned(leader.Epoch);
         // Taken before the read, so that records appended meanwhile do not make the replica look as if it lagged.
         var (highWatermark, endOffset) = (_partition.HighWatermark.Current, Log.LogEndOffset);
         var found = new PartitionRead(ErrorCode.None, highWatermark, Log.LastStableOffset(highWatermark), Log.LogStartOffset, null) { LogEndOffset = endOffset };
