@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Records;
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Tests.Support;
 
