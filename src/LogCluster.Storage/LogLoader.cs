@@ -227,6 +227,7 @@ internal sealed class LogLoader
         // The replay deletes a snapshot that is damaged.
         if (index > 0 && !_snapshots.Has(segment.BaseOffset))
             RebuildSnapshot(segments, segment.BaseOffset);
+        var knownAborts = mayTruncate ? [] : KnownAborts(segment);
         segment.StartIndexes();
         var scan = new SegmentScan(segment, fileBytes, nextBase, Math.Max(_options.RecoveryPoint, _options.HighWatermark), mayTruncate);
         scan.Run(_epochs.Entries, reader =>
@@ -235,9 +236,12 @@ internal sealed class LogLoader
             ProducerReplay.Apply(_producers, segment, reader, _options.NowMs);
             CheckEpoch(reader.Header.LeaderEpoch, reader.Header.BaseOffset);
         });
+        var endOffset = scan.EndOffset;
+        // Their markers are in a part that cannot be read. Without these entries their records would look committed.
+        foreach (var transaction in knownAborts.Where(transaction => transaction.LastOffset >= endOffset && transaction.LastOffset < nextBase))
+            segment.Transactions.Add(transaction);
         segment.Transactions.WriteUnlessFull();
         _report.HeadersCorrected += scan.HeadersCorrected;
-        var endOffset = scan.EndOffset;
         var isShort = index < segments.Count - 1 && endOffset != nextBase && nextBase > (_options.CompactedOffset ?? 0);
         var isDamaged = segment.SizeBytes < fileBytes || (mayTruncate && isShort);
         var truncated = isDamaged && mayTruncate;
@@ -256,9 +260,24 @@ internal sealed class LogLoader
         }
 
         _producers.EndOffset = _producersOffset = endOffset;
+        // The snapshot of the next segment knows what the unread part did to the producers.
+        if (!mayTruncate && scan.EndOffset < nextBase)
+            _producersOffset = -1;
         _report.SegmentsChecked++;
         _report.IndexesRebuilt++;
         return (endOffset, truncated);
+    }
+
+    private static AbortedTransaction[] KnownAborts(LogSegment segment)
+    {
+        try
+        {
+            return segment.Transactions.Load() ?? [];
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            return [];
+        }
     }
 
     private void Truncate(LogSegment segment, int fileBytes, long endOffset)

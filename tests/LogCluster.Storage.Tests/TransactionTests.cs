@@ -60,6 +60,32 @@ public sealed class TransactionTests
         Assert.Equal([new AbortedTransaction(1, 7, 8, 9)], Aborted(7, 9));
     }
 
+    [Fact]
+    public void A_transaction_stays_aborted_when_an_old_segment_loses_its_marker()
+    {
+        var test = new TestLog();
+        test.Append(TestBatch.Of(producerId: 7, producerEpoch: 0, sequence: 0, transactional: true));
+        var markerAt = test.Log.SizeBytes;
+        test.Append(TestBatch.Marker(commit: false, 7, 0), AppendOrigin.Coordinator);
+        for (var segment = 0; segment < 2; segment++)
+        {
+            test.Log.Roll(test.NowMs);
+            test.Append();
+        }
+
+        test.Log.Flush(test.NowMs);
+        var first = test.Log.View.FileOf(0);
+        using (var file = test.Disk.Open(first, DiskOpen.Existing))
+            file.SetLength(markerAt + 10);
+        test.Disk.DeleteFile(Path.ChangeExtension(first, ".index"));
+        test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+
+        var read = test.Log.Read(0, 1, committedOnly: true);
+        read.Slice!.Dispose();
+        Assert.Equal(7, Assert.Single(read.AbortedTransactions!).ProducerId);
+        Assert.Equal(4, test.Log.LastStableOffset(test.Log.LogEndOffset));
+    }
+
     private IReadOnlyList<AbortedTransaction> Aborted(long from, long upTo)
     {
         var read = _test.Log.Read(from, 1 << 20, upTo, committedOnly: true);
