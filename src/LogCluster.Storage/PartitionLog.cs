@@ -151,8 +151,8 @@ public sealed partial class PartitionLog : IDisposable
     {
         try
         {
-            if (Config.FlushesInGroups)
-                _journal?.CheckRoom();
+            if (Config.FlushesInGroups && JournalShortage is { } shortage)
+                throw shortage;
             if (RollPolicy.ShouldRoll(Active, Config, Partition, batches.Length, result, nowMs))
                 RollAt(RollPolicy.BaseOffset(_view.LogEndOffset, result), nowMs);
             LeaderEpochs.AssignFrom(batches.Span, lastEpoch);

@@ -42,6 +42,9 @@ public sealed partial class PartitionLog : IJournaledLog
         }
     }
 
+    /// <summary>Why <see cref="AcknowledgeableOffset"/> cannot advance now, such as a full disk; null while the journal can grow.</summary>
+    public IOException? JournalShortage => _journal?.Shortage;
+
     /// <summary>Called without a lock after <see cref="AcknowledgeableOffset"/> advanced because more became durable.</summary>
     public Action? Synced { get; set; }
 

@@ -170,6 +170,7 @@ internal sealed partial class ReplicaFetcher(
             await partition.WaitUntilSyncedAsync(partition.Log.LogEndOffset, left > TimeSpan.Zero ? left : TimeSpan.Zero);
         }
 
+        _unsynced.ForEach(partition => partition.ReportJournalShortage());
         _unsynced.Clear();
     }
 

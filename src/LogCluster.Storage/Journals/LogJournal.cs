@@ -80,12 +80,9 @@ public sealed class LogJournal : IDisposable
         return frame.Number;
     }
 
-    /// <summary>Throws as the disk did while the journal cannot grow. Nothing can be acknowledged then, so appends are refused.</summary>
-    internal void CheckRoom()
-    {
-        if (_shortage is { } shortage)
-            throw new IOException($"The journal in {_directory} cannot grow: {shortage.Message}", shortage.HResult);
-    }
+    /// <summary>The disk's fault while the journal cannot grow; otherwise null. Nothing can be acknowledged then, so appends are refused.</summary>
+    internal IOException? Shortage =>
+        _shortage is { } fault ? new($"The journal in {_directory} cannot grow: {fault.Message}", fault.HResult) : null;
 
     /// <summary>
     /// Makes all entries durable that were added before. Returns false while the disk is full or no file can be opened; a later call

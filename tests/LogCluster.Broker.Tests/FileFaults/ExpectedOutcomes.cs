@@ -96,6 +96,9 @@ internal static class ExpectedOutcomes
         ("last segment", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",
         ("last segment", _) when KeepsFromOpening(fault) => $"{Some}, no appends; after a restart {All}",
         ("journal", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",
+        // The first record of an epoch writes the file.
+        ("leader-epoch-checkpoint", FileFault.NotRenamable or FileFault.DiskFull or FileFault.TooManyOpenFiles) =>
+            $"{NoAppends}; after a restart {All}",
         _ => All,
     };
 }

@@ -70,19 +70,19 @@ public sealed class InSyncChangeQueueTests
         Assert.Equal(2, Assert.Single(sent).PartitionEpoch);
     }
 
-    /// <summary>Otherwise waiting fetches would wake up at the end of the epoch, find a leader without anything to wait for, and retry at once.</summary>
+    /// <summary>A file for each partition would make a fail-over with thousands of them slow, and fetches would find no leader meanwhile.</summary>
     [Fact]
-    public void A_partition_has_no_leader_while_the_next_epoch_is_written()
+    public void A_new_leader_epoch_waits_for_no_disk()
     {
         var time = new ManualTime();
         var disk = new WatchedDisk(new SimulatedDisk(0, time));
         var partition = Open(disk, time);
-        ErrorCode? response = null;
-        disk.Renaming = () => response = Fetch(partition, noteProgress: false).Error;
+        disk.Renaming = () => Assert.Fail("a file was replaced");
 
         partition.Apply(Lead(2, 2));
 
-        Assert.Equal(ErrorCode.NotLeaderOrFollower, response);
+        Assert.Equal(ErrorCode.None, Fetch(partition, noteProgress: false).Error);
+        Assert.Equal(new LeaderEpoch(2), partition.Log.LeaderEpochs.Latest);
     }
 
     private sealed class Controller(Func<IReadOnlyList<InSyncProposal>, IReadOnlyList<AlterPartitionResult>> response) : IInSyncChanges

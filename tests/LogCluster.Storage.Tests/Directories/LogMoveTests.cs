@@ -286,7 +286,7 @@ public sealed class LogMoveTests : IDisposable
             return false;
         };
         // Its file was in the directory that the log has left meanwhile.
-        Assert.ThrowsAny<IOException>(() => log.AssignLeaderEpoch(new LeaderEpoch(2)));
+        Assert.ThrowsAny<IOException>(() => log.AppendAsLeader(TestBatch.Of(), new LeaderEpoch(2), AppendOrigin.Client, 0));
         waiting.Join();
         Assert.Equal((15, 18), (counted, log.LogEndOffset));
     }
