@@ -8,8 +8,8 @@ namespace LogCluster.Core;
 /// Lends byte arrays. Huge ones bypass the pool, which would keep several of each size for each thread and processor: six requests of 62 MB
 /// left a node at 730 MB. Thread-safe.
 /// <para>
-/// Tests set the runtime switch <c>LogCluster.PoisonsMemory</c>. Memory is then overwritten when its loan ends, so that code which still uses
-/// it fails at once, and not only when somebody else happens to write there.
+/// Tests set the runtime switch <c>LogCluster.PoisonsMemory</c>. Memory is then overwritten when its loan ends, so that code which still
+/// uses it fails at once, and not only when somebody else happens to write there.
 /// </para>
 /// </summary>
 public static class BytePool

@@ -62,7 +62,9 @@ public sealed class LeaderEpochHistory
         return [.. entries.AsSpan(0, kept), new EpochStart(epoch, startOffset)];
     }
 
-    /// <summary>Called before batches are appended: adds every epoch that starts in them. The last has <paramref name="lastEpoch"/>.</summary>
+    /// <summary>
+    /// Called before batches are appended: adds every epoch that starts in them. The last has <paramref name="lastEpoch"/>.
+    /// </summary>
     internal void AssignFrom(ReadOnlySpan<byte> batches, LeaderEpoch lastEpoch)
     {
         if (_isEndUnwritten)

@@ -10,8 +10,8 @@ internal static class Retention
     public static int SegmentsPerStepMax => Knob.Of(16);
 
     /// <summary>
-    /// How many of the oldest segments one step can delete, but none that reaches above the high watermark. If even the last batch is old enough, or
-    /// below the log start offset, the active segment counts too; the log must then roll first.
+    /// How many of the oldest segments one step can delete, but none that reaches above the high watermark. If even the last batch is old
+    /// enough, or below the log start offset, the active segment counts too; the log must then roll first.
     /// </summary>
     public static int CountDeletable(LogView view, LogConfig config, long highWatermark, long nowMs)
     {

@@ -86,7 +86,8 @@ public sealed class SegmentRepair : IDisposable
 
     /// <summary>
     /// Puts the copy into the place of the segment. False if the log has changed there meanwhile, or if the transaction index lacks an aborted transaction, whose records would look
-    /// committed: then the log has to be copied as a whole. Throws <see cref="IOException"/>, also if the file of the copy lacks what was appended.
+    /// committed: then the log has to be copied as a whole. Throws <see cref="IOException"/>, also if the file of the copy lacks what was
+    /// appended.
     /// </summary>
     public bool TryFinish(long nowMs)
     {

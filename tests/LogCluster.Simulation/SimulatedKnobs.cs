@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Simulation;
 
 /// <summary>
-/// Draws the <see cref="Knob"/>s of a seed. Of each knob a quarter of the seeds have the real value, a quarter the smallest one, and the others
-/// a value in between, on a logarithmic scale. A value depends only on seed and knob, so a new knob changes no other.
+/// Draws the <see cref="Knob"/>s of a seed. Of each knob a quarter of the seeds have the real value, a quarter the smallest one, and the
+/// others a value in between, on a logarithmic scale. A value depends only on seed and knob, so a new knob changes no other.
 /// </summary>
 public static class SimulatedKnobs
 {

@@ -8,7 +8,9 @@ using LogCluster.Storage.Tests.Support;
 
 namespace LogCluster.Storage.Tests;
 
-/// <summary>Logs with many segments, batches and transactions. Costs are counted, not timed; <c>make bench ARGS=scale</c> times them.</summary>
+/// <summary>
+/// Logs with many segments, batches and transactions. Costs are counted, not timed; <c>make bench ARGS=scale</c> times them.
+/// </summary>
 public sealed class LargeNumbersTests
 {
     private const int Segments = 1_000;

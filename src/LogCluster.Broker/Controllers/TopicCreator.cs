@@ -15,10 +15,11 @@ internal sealed class TopicCreator(ControllerClient controller, MetadataCache me
     public Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, short version) =>
         controller.CreateTopicsAsync(Completed(request), version);
 
-    public Task<CreateTopicsResponse> CreateWithDefaultsAsync(IEnumerable<string> names) => controller.CreateTopicsAsync(Completed(new()
+    public Task<CreateTopicsResponse> CreateWithDefaultsAsync(IEnumerable<string> names)
     {
-        Topics = [.. names.Select(name => new CreateTopicsRequest.CreatableTopic { Name = name, NumPartitions = -1, ReplicationFactor = -1 })],
-    }));
+        var topics = names.Select(name => new CreateTopicsRequest.CreatableTopic { Name = name, NumPartitions = -1, ReplicationFactor = -1 });
+        return controller.CreateTopicsAsync(Completed(new() { Topics = [.. topics] }));
+    }
 
     private CreateTopicsRequest Completed(CreateTopicsRequest request)
     {

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -8,9 +9,9 @@ namespace LogCluster.Broker.Handlers;
 /// <summary>The APIs of classic consumer groups, but for their offsets. The group coordinator on this node decides; handlers adapt requests and responses to their version.</summary>
 internal static class GroupApis
 {
-    public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups) =>
+    public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, MemoryBudget waiting) =>
     [
-        new JoinGroupHandler(groups),
+        new JoinGroupHandler(groups, waiting),
         new SyncGroupHandler(groups),
         new HeartbeatHandler(groups),
         new LeaveGroupHandler(groups),
@@ -24,12 +25,32 @@ internal static class GroupApis
 /// JoinGroup 0-9: adds a member to its group and answers with the next generation. From version 4 on a dynamic member first gets an id (KIP-394), from 5 on
 /// there are static members (KIP-345), from 9 on the coordinator may tell a leader to skip the assignment (KIP-814).
 /// </summary>
-internal sealed class JoinGroupHandler(GroupCoordinator groups) : ApiHandler<JoinGroupRequest, JoinGroupResponse>
+/// <param name="waiting">A large join needs its size from this budget until the rebalance ends. Without room its client retries.</param>
+internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<JoinGroupRequest, JoinGroupResponse>
 {
     /// <summary>The first version in which the protocol may be null.</summary>
     private const short NullProtocolVersion = 7;
 
+    /// <summary>Enough for a subscription to hundreds of topics, so that the large joins of one client keep no ordinary one out.</summary>
+    private const int FreeBytesMax = 16 << 10;
+
     protected override async ValueTask<JoinGroupResponse?> HandleAsync(JoinGroupRequest request, RequestContext context)
+    {
+        var heldBytes = context.RequestBytes > FreeBytesMax ? context.RequestBytes : 0;
+        if (heldBytes > 0 && !waiting.TryAcquire(heldBytes))
+            return new JoinGroupResponse { ErrorCode = ErrorCode.CoordinatorLoadInProgress, MemberId = request.MemberId, ProtocolName = "" };
+        try
+        {
+            return await JoinAsync(request, context);
+        }
+        finally
+        {
+            if (heldBytes > 0)
+                waiting.Release(heldBytes);
+        }
+    }
+
+    private async ValueTask<JoinGroupResponse> JoinAsync(JoinGroupRequest request, RequestContext context)
     {
         // Java writes an address without a name like this.
         var client = new ClientIdentity(context.ClientId ?? "", "/" + context.Connection.Remote.Host);

@@ -11,7 +11,7 @@ internal static class HandlerSet
     public static IReadOnlyList<IApiHandler> ForBroker(BrokerEnvironment node, Random random) =>
     [
         .. OfEveryNode(node),
-        .. GroupApis.Of(node.Groups),
+        .. GroupApis.Of(node.Groups, node.WaitingBudget),
         .. TransactionApis.Of(node),
         .. UnservedApis.All,
         new ProduceHandler(node),

@@ -36,7 +36,9 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
     /// <summary>Belongs to the loop.</summary>
     private readonly List<Task> _compactions = [];
 
-    /// <summary>What the last look at all logs found, the dirtiest first. A look before each compaction would cost the square of their number.</summary>
+    /// <summary>
+    /// What the last look at all logs found, the dirtiest first. A look before each compaction would cost the square of their number.
+    /// </summary>
     private Queue<Partition> _due = new();
 
     private Task _running = Task.CompletedTask;

@@ -36,7 +36,9 @@ internal sealed partial class LogMaintenance : IDisposable
     private readonly Checkpoint _highWatermarks;
     private readonly Dictionary<Partition, PartitionUpkeep> _upkeeps = [];
 
-    /// <summary>Each partition is here at most once: a deadline of next week must not stay behind when an earlier one takes its place.</summary>
+    /// <summary>
+    /// Each partition is here at most once: a deadline of next week must not stay behind when an earlier one takes its place.
+    /// </summary>
     private readonly SortedSet<PartitionUpkeep> _queue = new(Comparer<PartitionUpkeep>.Create((a, b) => a.Place.CompareTo(b.Place)));
     private readonly CancellationTokenSource _stop = new();
     private RetentionRounds _retentionRounds;

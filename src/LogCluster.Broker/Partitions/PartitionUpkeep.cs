@@ -26,7 +26,9 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
     public (long DueMs, long Order) Place { get; set; } = (LogUpkeep.Never, -1);
 
     /// <summary>Does what is due. Returns true when it deleted segments. Throws IOException.</summary>
-    /// <param name="dueMs">The next deadline, in milliseconds since 1970; <see cref="LogUpkeep.Never"/> when there is nothing to do.</param>
+    /// <param name="dueMs">
+    /// The next deadline, in milliseconds since 1970; <see cref="LogUpkeep.Never"/> when there is nothing to do.
+    /// </param>
     public bool Run(long nowMs, out long dueMs)
     {
         var log = partition.Log;

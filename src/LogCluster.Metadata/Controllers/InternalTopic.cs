@@ -67,7 +67,9 @@ public sealed class InternalTopic
         }
     }
 
-    /// <summary>INVALID_CONFIG if a required setting gets another value or none. A topic that is wrong already may keep its value.</summary>
+    /// <summary>
+    /// INVALID_CONFIG if a required setting gets another value or none. A topic that is wrong already may keep its value.
+    /// </summary>
     internal Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values)
     {
         foreach (var (key, required) in _required)

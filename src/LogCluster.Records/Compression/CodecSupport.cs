@@ -1,8 +1,8 @@
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// The codecs that this process can use. Gzip and lz4 need a native library, which published programs contain; without it, batches of that codec get
-/// UNSUPPORTED_COMPRESSION_TYPE. Immutable.
+/// The codecs that this process can use. Gzip and lz4 need a native library, which published programs contain; without it, batches of that
+/// codec get UNSUPPORTED_COMPRESSION_TYPE. Immutable.
 /// </summary>
 public sealed class CodecSupport
 {

@@ -9,8 +9,8 @@ namespace LogCluster.Records.Compression;
 internal sealed unsafe class ZstdDecompressor : Decompressor
 {
     /// <summary>
-    /// Base-2 logarithm of the largest window: 128 MiB, the limit of Kafka's reader and the window of level 22. Zstd reserves address space for it,
-    /// but only the part that a frame fills uses memory.
+    /// Base-2 logarithm of the largest window: 128 MiB, the limit of Kafka's reader and the window of level 22. Zstd reserves address space
+    /// for it, but only the part that a frame fills uses memory.
     /// </summary>
     private const int WindowLogMax = 27;
 

@@ -149,7 +149,9 @@ public sealed class Partition
     /// <summary>The log has the records of this file again.</summary>
     public void OnRepaired(LogDamage damage) => ImmutableInterlocked.Update(ref _damage, known => known.Remove(damage));
 
-    /// <summary>A follower whose journal cannot grow fetches no more. It gives up its place, or acks=all would wait until it lags.</summary>
+    /// <summary>
+    /// A follower whose journal cannot grow fetches no more. It gives up its place, or acks=all would wait until it lags.
+    /// </summary>
     public void ReportJournalShortage()
     {
         if (!IsSynced && Log.JournalShortage is { } shortage)

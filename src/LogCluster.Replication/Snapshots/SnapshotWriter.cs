@@ -123,7 +123,9 @@ internal sealed class SnapshotPart : IDisposable
         _checksum = Crc32C.Append(_checksum, bytes);
     }
 
-    /// <summary>Ends the writing, and reads the file back: it will replace records of the log. The content is durable on return, the name is not.</summary>
+    /// <summary>
+    /// Ends the writing, and reads the file back: it will replace records of the log. The content is durable on return, the name is not.
+    /// </summary>
     public void Finish()
     {
         Invariant.Check(_file is not null);

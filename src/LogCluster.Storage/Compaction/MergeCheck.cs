@@ -3,8 +3,9 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Proves the result of a <see cref="SegmentMerge"/> before it replaces its sources. It reads both sides from their files again, so it relies
-/// on no buffer of the merge. The result must have every record that has to stay, unchanged, and nothing that the sources lack. Not thread-safe.
+/// Proves the result of a <see cref="SegmentMerge"/> before it replaces its sources. It reads both sides from their files again, so it
+/// relies on no buffer of the merge. The result must have every record that has to stay, unchanged, and nothing that the sources lack. Not
+/// thread-safe.
 /// </summary>
 /// <param name="transactions">Not that of the merge: this one has seen only the sources of earlier checks.</param>
 internal sealed class MergeCheck(IDisk disk, BatchCompactor rules, CompactedTransactions transactions)

@@ -549,7 +549,9 @@ public sealed record LogDirectoryOptions
     /// <summary>The size at which the journal lets logs be flushed, so that it can delete files.</summary>
     public long JournalBytesMax { get; init; } = 256 << 20;
 
-    /// <summary>How many logs are opened side by side (<c>num.recovery.threads.per.data.dir</c>). The callbacks run on those threads.</summary>
+    /// <summary>
+    /// How many logs are opened side by side (<c>num.recovery.threads.per.data.dir</c>). The callbacks run on those threads.
+    /// </summary>
     public int RecoveryThreads { get; init; } = 1;
 
     /// <summary>Called before each log is opened.</summary>

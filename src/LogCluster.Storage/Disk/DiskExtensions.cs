@@ -89,7 +89,9 @@ public static class DiskExtensions
         return checksum;
     }
 
-    /// <summary>Reads a new file back before it replaces other data. Throws <see cref="IOException"/> unless it has this length and CRC-32C.</summary>
+    /// <summary>
+    /// Reads a new file back before it replaces other data. Throws <see cref="IOException"/> unless it has this length and CRC-32C.
+    /// </summary>
     public static void CheckContent(this IDiskFile file, string path, long lengthBytes, uint checksum)
     {
         if (file.Length != lengthBytes || file.ChecksumOf(lengthBytes) != checksum)

@@ -80,7 +80,9 @@ public sealed class LogJournal : IDisposable
         return frame.Number;
     }
 
-    /// <summary>The disk's fault while the journal cannot grow; otherwise null. Nothing can be acknowledged then, so appends are refused.</summary>
+    /// <summary>
+    /// The disk's fault while the journal cannot grow; otherwise null. Nothing can be acknowledged then, so appends are refused.
+    /// </summary>
     internal IOException? Shortage =>
         _shortage is { } fault ? new($"The journal in {_directory} cannot grow: {fault.Message}", fault.HResult) : null;
 

@@ -4,8 +4,8 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Recovery's pass over a segment file, which ends before the first batch that is torn, damaged or out of order. It reads a sound file once.
-/// Only a batch that does not fit makes it look for changed headers (<see cref="HeaderRepair"/>). Used once, by one thread.
+/// Recovery's pass over a segment file, which ends before the first batch that is torn, damaged or out of order. It reads a sound file
+/// once. Only a batch that does not fit makes it look for changed headers (<see cref="HeaderRepair"/>). Used once, by one thread.
 /// </summary>
 /// <param name="nextBase">Where the next segment starts; <see cref="long.MaxValue"/> for the last one.</param>
 /// <param name="provenOffset">The checkpoints say that the log had all offsets below this one.</param>
@@ -60,7 +60,8 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
             (reader.Header.BaseOffset > EndOffset && (IsConfirmed(reader) ?? (_hasGap || IsLastOffsetSound(reader.Header)))));
 
     /// <summary>
-    /// Compaction leaves a gap before a batch, and so does a disk that changes its offset. The next batch or segment can tell; null without one.
+    /// Compaction leaves a gap before a batch, and so does a disk that changes its offset. The next batch or segment can tell; null without
+    /// one.
     /// </summary>
     private bool? IsConfirmed(BatchReader reader)
     {
@@ -72,9 +73,9 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
     }
 
     /// <summary>
-    /// Whether the first gap of a segment, before the last batch of the log, comes from compaction. A checkpoint that has the end of the batch
-    /// proves it. Otherwise a disk may have changed the offset, but then by a single bit: more damage would reach the bytes that the checksum
-    /// covers.
+    /// Whether the first gap of a segment, before the last batch of the log, comes from compaction. A checkpoint that has the end of the
+    /// batch proves it. Otherwise a disk may have changed the offset, but then by a single bit: more damage would reach the bytes that the
+    /// checksum covers.
     /// </summary>
     private bool IsLastOffsetSound(in RecordBatchHeader last) =>
         last.NextOffset <= provenOffset || !BitOperations.IsPow2(last.BaseOffset ^ EndOffset);

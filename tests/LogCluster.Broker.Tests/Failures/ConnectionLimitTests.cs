@@ -72,6 +72,32 @@ public sealed class ConnectionLimitTests
     }
 
     [Fact]
+    public void Large_joins_that_wait_count_in_the_budget_and_keep_no_small_one_out()
+    {
+        using var broker = new TestBroker(("group.initial.rebalance.delay.ms", "3000")) { Limits = new(16 << 20, OpenFilesMax: 1_024) };
+        broker.Stop();
+        broker.Start();
+        broker.Run(async holding =>
+        {
+            await holding.FindCoordinatorAsync("g");
+            var waiting = holding.CallAsync(LargeJoin("first"), version: 3);
+            await broker.Delay(TimeSpan.FromSeconds(1));
+            using var late = await broker.ConnectAsync();
+            Assert.Equal(ErrorCode.CoordinatorLoadInProgress, (await late.CallAsync(LargeJoin("second"), version: 3)).ErrorCode);
+            Assert.Equal(ErrorCode.None, (await late.CallAsync(GroupRequests.Join("small"), version: 3)).ErrorCode);
+            Assert.Equal(ErrorCode.None, (await waiting).ErrorCode);
+            Assert.Equal(ErrorCode.None, (await late.CallAsync(LargeJoin("second"), version: 3)).ErrorCode);
+        });
+
+        static JoinGroupRequest LargeJoin(string group)
+        {
+            var request = GroupRequests.Join(group);
+            request.Protocols[0].Metadata = new byte[600_000];
+            return request;
+        }
+    }
+
+    [Fact]
     public void The_largest_fetch_session_ends_when_all_have_too_many_partitions()
     {
         using var broker = new TestBroker { Limits = new(MemoryBytes: 16 << 20, OpenFilesMax: 1_024) };

@@ -13,8 +13,8 @@ using ErrorCode = LogCluster.Core.ErrorCode;
 namespace LogCluster.Interop.Behaviour;
 
 /// <summary>
-/// A producer sends compressed data with small changes, under a correct checksum. The node may refuse a batch, but the clients' own decoders
-/// must read each one that it accepts.
+/// A producer sends compressed data with small changes, under a correct checksum. The node may refuse a batch, but the clients' own
+/// decoders must read each one that it accepts.
 /// </summary>
 public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<BrokerFixture>
 {

@@ -288,6 +288,43 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         Assert.Contains("has the data of the release kept", errors, StringComparison.Ordinal);
     }
 
+    [KubernetesFact]
+    public async Task A_backup_refuses_to_join_its_original_and_is_restored_as_a_cluster_of_its_own()
+    {
+        await using var original = await Release.InstallAsync("original", 32200, "--set-json", """topics=[{"name": "orders"}]""");
+        await ProduceAsync(original, "saved");
+        // Only for its claims, which then get the files of the original.
+        await using var copy = await Release.InstallAsync("copy", 32210);
+        await copy.UninstallAsync();
+        for (var id = 0; id < 3; id++)
+        {
+            var (from, to) = (await VolumeAsync($"data-original-{id}"), await VolumeAsync($"data-copy-{id}"));
+            await new Tool("bash", "-c", $"find {to} -mindepth 1 -delete && cp -a {from}/. {to}").RunAsync();
+        }
+
+        await copy.InstallAsync("--wait=false", "--no-hooks");
+        using var patience = new CancellationTokenSource(StockClient.Patience);
+        while (!(await Helm.Kubectl("logs", "copy-0").TryAsync()).Output.Contains("looks like a copy", StringComparison.Ordinal))
+            await Task.Delay(500, patience.Token);
+        await copy.UninstallAsync();
+
+        await copy.InstallAsync("--set", "persistence.restoreBackup=true");
+        await copy.HealthyAsync();
+        await ProduceAsync(copy, "restored");
+        await original.HealthyAsync();
+        Assert.Equal(("saved\n", "saved\nrestored\n"), (await ConsumeAsync(original), await ConsumeAsync(copy)));
+
+        static Task ProduceAsync(Release release, string value) => new Tool("kcat", "-b", release.Bootstrap, "-P", "-t", "orders")
+            .RunAsync(async input => await input.WriteAsync(Encoding.UTF8.GetBytes(value + "\n")));
+
+        static Task<string> ConsumeAsync(Release release) =>
+            new Tool("kcat", "-b", release.Bootstrap, "-C", "-t", "orders", "-o", "beginning", "-e", "-q").OutputAsync();
+    }
+
+    /// <summary>The directory of a claim on this machine.</summary>
+    private static async Task<string> VolumeAsync(string claim) => await Release.KubectlAsync(
+        "get", "pv", await Release.KubectlAsync("get", "pvc", claim, "-o", "jsonpath={.spec.volumeName}"), "-o", "jsonpath={.spec.hostPath.path}");
+
     private static async Task VotersAsync(Release release, params int[] expected)
     {
         using var patience = new CancellationTokenSource(StockClient.Patience);

@@ -70,7 +70,9 @@ public sealed class InSyncChangeQueueTests
         Assert.Equal(2, Assert.Single(sent).PartitionEpoch);
     }
 
-    /// <summary>A file for each partition would make a fail-over with thousands of them slow, and fetches would find no leader meanwhile.</summary>
+    /// <summary>
+    /// A file for each partition would make a fail-over with thousands of them slow, and fetches would find no leader meanwhile.
+    /// </summary>
     [Fact]
     public void A_new_leader_epoch_waits_for_no_disk()
     {
