@@ -38,14 +38,15 @@ internal static class ElectionByLogs
 
     private static NodeId? Choose(ClusterView view, PartitionImage partition, IEnumerable<ReplicaLogEnd> ends)
     {
-        // A replica on a new disk has nothing to offer.
-        var awaited = partition.Replicas
-            .Where(replica => view.Image.Brokers.ContainsKey(replica) && !view.HasLost(replica, partition.DirectoryOf(replica))).ToList();
-        var candidates =
-            ends.Where(end => awaited.Contains(end.Broker) && view.CanLead(end.Broker, partition.DirectoryOf(end.Broker))).ToList();
-        return candidates.Count < awaited.Count
-            ? null
-            : candidates.MaxBy(end => (end.Epoch.Value, end.Offset, -partition.Replicas.IndexOf(end.Broker)))?.Broker;
+        // A replica on a new disk reports an empty log. One whose directory is offline reports nothing, and may have the best log.
+        var awaited = partition.Replicas.Where(view.Image.Brokers.ContainsKey).ToList();
+        var candidates = ends.Where(end => awaited.Contains(end.Broker) && view.IsActive(end.Broker)).ToList();
+        if (candidates.Count < awaited.Count)
+            return null;
+        // A log whose records were all deleted has no epoch. Only committed records are deleted, so every shorter log is behind it.
+        var offsetMin = candidates.Where(end => end.Epoch == LeaderEpoch.None).Select(end => end.Offset).DefaultIfEmpty().Max();
+        return candidates.Where(end => end.Offset >= offsetMin)
+            .MaxBy(end => (end.Epoch.Value, end.Offset, -partition.Replicas.IndexOf(end.Broker)))?.Broker;
     }
 }
 

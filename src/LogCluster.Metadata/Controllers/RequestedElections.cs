@@ -67,7 +67,7 @@ internal sealed class RequestedElections(ControllerState state)
             return null;
         if (_records.Count >= PartitionSweep.RecordsMax)
             return new Fault(ErrorCode.PolicyViolation, "Excessively large number of records per request.");
-        var election = type == Preferred ? Election.Preferred : Election.Unclean;
+        var election = type == Preferred ? Election.Preferred : Election.Forced;
         if (new PartitionChangeBuilder(_view, topic, index, partition) { Election = election }.Build() is not { } change)
         {
             return type == Preferred

@@ -113,13 +113,18 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
             return (clean, false);
         if (LastKnownLeader() is { } lastKnown)
             return (lastKnown, true);
-        var active = Election == Election.Unclean ? AnyActive() : NodeId.None;
+        var active = Election switch
+        {
+            Election.Forced when Replicas.All(replica => cluster.HasLost(replica, old.DirectoryOf(replica))) => First(cluster.IsActive),
+            Election.Forced => First(CanLead),
+            // A partition in doubt waits for the election by its logs.
+            Election.Unclean when !old.IsInDoubt => First(CanLead),
+            _ => NodeId.None,
+        };
         return (active, active != NodeId.None);
     }
 
-    /// <summary>An active replica that still has records. If every disk was replaced, any active replica.</summary>
-    private NodeId AnyActive() => Replicas.FirstOrDefault(
-        Replicas.All(replica => cluster.HasLost(replica, old.DirectoryOf(replica))) ? cluster.IsActive : CanLead, NodeId.None);
+    private NodeId First(Func<NodeId, bool> isFit) => Replicas.FirstOrDefault(isFit, NodeId.None);
 
     private bool CanLead(NodeId replica) => cluster.CanLead(replica, DirectoryOf(replica));
 
@@ -233,6 +238,12 @@ internal enum Election
     /// As <see cref="Online"/>, but if no complete replica is left, the first active one leads and records may be lost (KIP-460).
     /// </summary>
     Unclean,
+
+    /// <summary>
+    /// As <see cref="Unclean"/>, but at an operator's request, so also with an empty log when the directories of all replicas are gone. The
+    /// controller cannot tell whether they are lost, or only not mounted.
+    /// </summary>
+    Forced,
 }
 
 /// <summary>The result of a reassignment that is complete (KIP-455).</summary>

@@ -1,0 +1,58 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Metadata.Tests.Controllers;
+
+/// <summary>A partition of brokers 1 and 2 is in doubt, and its topic allows unclean elections.</summary>
+public sealed class ElectionByLogsTests
+{
+    private readonly ControllerFixture _fixture = new(("unclean.leader.election.enable", "true"));
+
+    public ElectionByLogsTests()
+    {
+        _fixture.Run(_fixture.FirstDecision);
+        _fixture.Start(1);
+        _fixture.Start(2);
+        _fixture.CreateAssigned("t", [1, 2]);
+        _fixture.Fence(1);
+        _fixture.Fence(2);
+        foreach (var record in MetadataImageRecords.LeapFrom(_fixture.Image, _ => true).ToList())
+            _fixture.Apply(record);
+        _fixture.Heartbeat(1);
+    }
+
+    [Fact]
+    public void The_first_broker_that_returns_does_not_lead() => Assert.Equal(NodeId.None, _fixture.Partition("t").Leader);
+
+    [Theory]
+    [InlineData(3, 10, 3, 100, 2)]
+    [InlineData(4, 10, 3, 100, 1)]
+    [InlineData(3, 10, -1, 100, 2)] // All records of broker 2 were deleted.
+    [InlineData(3, 120, -1, 100, 1)]
+    [InlineData(3, 10, -1, 0, 1)] // Broker 2 has a new disk.
+    public void The_most_complete_log_leads(int firstEpoch, long firstEnd, int secondEpoch, long secondEnd, int leader)
+    {
+        _fixture.Heartbeat(2);
+        Assert.Equal(leader, Elect(End(1, firstEpoch, firstEnd), End(2, secondEpoch, secondEnd)));
+    }
+
+    [Fact]
+    public void A_replica_whose_directory_is_offline_is_awaited_and_leads_when_it_reports()
+    {
+        var registration = ControllerFixture.Registration(2, incarnation: 2);
+        registration.LogDirs = [ControllerFixture.DirectoryOf(2, index: 1)];
+        _fixture.Register(registration);
+        _fixture.Heartbeat(2);
+        Assert.Equal(NodeId.None.Value, Elect(End(1, 3, 10)));
+        Assert.Equal(2, Elect(End(1, 3, 10), End(2, 3, 100)));
+    }
+
+    private ReplicaLogEnd End(int broker, int epoch, long offset) => new(_fixture.IdOf("t"), 0, new(broker), new(epoch), offset);
+
+    private int Elect(params ReplicaLogEnd[] ends)
+    {
+        _fixture.Run(_fixture.Controller.ElectByLogs(ends));
+        return _fixture.Partition("t").Leader.Value;
+    }
+}
