@@ -41,6 +41,8 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         var former = KnownAddresses.Read(_disk, settings.DataDirectory);
         if (former?.HasNothingInCommonWith(_configured) != false && LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
             Examine(former);
+        else if (source != NodeId.None && former is not null && !former.HasOwnAddressOf(_configured))
+            throw StillNamesOriginal();
         try
         {
             _configured.Write(_disk, settings.DataDirectory);
@@ -50,6 +52,10 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
             // A node with a full disk must start. The next start compares with the voters in the log again.
         }
     }
+
+    private InvalidDataException StillNamesOriginal() => new(
+        $"{RestoreKey} is set and this node has a new address, but controller.quorum.bootstrap.servers still names controllers of the " +
+        $"original cluster, so it would take the place of a node there. Name the copies there. If only this node has moved, remove {RestoreKey}.");
 
     private void Examine(KnownAddresses? former)
     {

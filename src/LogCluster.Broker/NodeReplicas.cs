@@ -56,6 +56,7 @@ internal sealed partial class NodeReplicas : IDisposable
             Misplaced = Replication.OnMisplaced,
             Failed = (partition, reason) => runtime.Failures.Report(FailureDomain.Partition, partition.ToString(), reason),
             SetAside = LogOutdatedLogSetAside,
+            DirectoryMissing = LogDirectoryMissing,
         };
         var groupLogger = runtime.Logging.Of(LogArea.Groups);
         var groupSettings = probe.Groups(GroupSettings.From(config)) with
@@ -202,6 +203,11 @@ internal sealed partial class NodeReplicas : IDisposable
 
     [LoggerMessage(EventId = EventIds.OutdatedLogSetAside, Level = LogLevel.Warning, Message = "An outdated log of {Partition}, from a former topic or an earlier replica, was set aside: its directory now ends in -stray")]
     private partial void LogOutdatedLogSetAside(TopicPartition partition);
+
+    [LoggerMessage(EventId = EventIds.DirectoryMissing, Level = LogLevel.Error, Message = "The only replica of {Partition} was in a log " +
+        "directory that is missing (id {Directory}), so it stays offline. Mount its disk or correct log.dirs. If it is lost, " +
+        "\"logctl partitions elect-leader --unclean\" goes on with an empty log")]
+    private partial void LogDirectoryMissing(TopicPartition partition, Uuid directory);
 
     [LoggerMessage(EventId = EventIds.StraySetAside, Level = LogLevel.Warning, Message = "The log of {Partition} is not in the metadata and was set aside")]
     private partial void LogStraySetAside(TopicPartition partition);

@@ -72,6 +72,7 @@ public static class EventIds
     public const int HeadersCorrected = 3022;
     public const int ReplicaMoved = 3023;
     public const int ReplicaMoveFailed = 3024;
+    public const int DirectoryMissing = 3025;
 
     // 4000: replication. The leader of a partition logs the changes of its ISR.
     public const int IsrShrunk = 4001;

@@ -61,6 +61,9 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
     /// <summary>Called under the lock when an outdated log of the partition was found here, which is now kept under another name.</summary>
     public Action<TopicPartition>? SetAside { get; set; }
 
+    /// <summary>Called with a partition that stays offline, and the id of the missing directory that had its only replica.</summary>
+    public Action<TopicPartition, Uuid>? DirectoryMissing { get; init; }
+
     private long NowMs => context.Time.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>In order of topic and partition.</summary>
@@ -249,6 +252,13 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
         if (directories.Find(name) is null)
             directories.RecoverFuture(name, topicId, assigned, NowMs);
+        if (directories.Find(name) is null && IsOnlyReplicaMissing(placed))
+        {
+            if (_unavailable.TryAdd((topicId, name.Partition), true))
+                DirectoryMissing?.Invoke(name, assigned);
+            return null;
+        }
+
         if (directories.Find(name) is null)
             _empty.Add((topicId, name.Partition));
         var log = directories.GetOrCreate(name, topicId, settings.Log, NowMs, _preferredDirectories.Remove(name, out var preferred) ? preferred : assigned);
@@ -267,6 +277,15 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         _byName[name] = partition;
         return partition;
     }
+
+    /// <summary>
+    /// True if the only replica was in a directory that this node no longer has. Its disk may just not be mounted, and an empty log would
+    /// reuse its offsets. An unclean election gives it another directory. A node that has lost all its data starts again by itself.
+    /// </summary>
+    private bool IsOnlyReplicaMissing(PartitionImage placed) => placed.Replicas.Length == 1 && directories.HadMetadataLog && IsGone(placed);
+
+    private bool IsGone(PartitionImage placed) =>
+        placed.DirectoryOf(context.Self) is var known && !DirectoryIds.IsReserved(known) && directories.All.All(other => other.Id != known);
 
     /// <summary>
     /// False for the log of a former topic of this name. A log that lost its <c>partition.metadata</c> belongs to the current topic, as in Kafka, unless it
@@ -329,8 +348,7 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
     /// <summary>True for a replica outside the ISR whose directory this broker no longer has: the disk was replaced, or its logs were moved.</summary>
     private bool WasReplaced(PartitionImage placed) =>
-        placed.Replicas.Length > 1 && !placed.InSyncReplicas.Contains(context.Self) && placed.DirectoryOf(context.Self) is var known
-        && !DirectoryIds.IsReserved(known) && directories.All.All(directory => directory.Id != known);
+        placed.Replicas.Length > 1 && !placed.InSyncReplicas.Contains(context.Self) && IsGone(placed);
 
     /// <summary>Stops serving the partitions of a log directory that failed. The controller may know another directory of those that move from or to it. From any thread.</summary>
     public void TakeOffline(LogDirectory directory)

@@ -32,8 +32,9 @@ internal sealed record KnownAddresses(IReadOnlyList<string> Own, IReadOnlyList<s
     /// True when no address of either kind is the same. A node that only moves keeps its controllers, and the other way round.
     /// </summary>
     public bool HasNothingInCommonWith(KnownAddresses other) =>
-        !Own.Intersect(other.Own, StringComparer.OrdinalIgnoreCase).Any()
-        && !Controllers.Intersect(other.Controllers, StringComparer.OrdinalIgnoreCase).Any();
+        !HasOwnAddressOf(other) && !Controllers.Intersect(other.Controllers, StringComparer.OrdinalIgnoreCase).Any();
+
+    public bool HasOwnAddressOf(KnownAddresses other) => Own.Intersect(other.Own, StringComparer.OrdinalIgnoreCase).Any();
 
     /// <summary>Throws <see cref="IOException"/>.</summary>
     public void Write(IDisk disk, string directory)

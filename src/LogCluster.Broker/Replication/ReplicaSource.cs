@@ -61,7 +61,8 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
         FetchOffset = position.Offset,
         LastFetchedEpoch = position.LastFetchedEpoch.Value,
         LogStartOffset = position.LogStartOffset,
-        PartitionMaxBytes = settings.PartitionBytesMax,
+        // 0 would say that the disk is full.
+        PartitionMaxBytes = Math.Max(1, settings.PartitionBytesMax),
         HighWatermark = position.HighWatermark,
     };
 

@@ -31,6 +31,9 @@ public sealed class LogDirectorySet : IDisposable
 
     public IEnumerable<LogDirectory> OnlineForPartitions => ForPartitions.Where(directory => !directory.IsOffline);
 
+    /// <summary>False at the first start of a node, and after it has lost its data.</summary>
+    public bool HadMetadataLog { get; private init; }
+
     public IEnumerable<LogDirectory> Online => All.Where(directory => !directory.IsOffline);
 
     /// <summary>Whether there may be logs that this set does not show.</summary>
@@ -71,7 +74,10 @@ public sealed class LogDirectorySet : IDisposable
             // The node ends with the first directory, so that one fails only with its device.
             foreach (var directory in opened.Skip(1))
                 directory.FailWhenUnwritable();
-            var set = new LogDirectorySet(opened, [.. faults.OfType<UnopenedDirectory>()]);
+            var set = new LogDirectorySet(opened, [.. faults.OfType<UnopenedDirectory>()])
+            {
+                HadMetadataLog = LogDirectory.HasMetadataLog(disk, paths[0]),
+            };
             set.ResumeMoves(options.NowMs);
             return set;
         }

@@ -56,6 +56,16 @@ public sealed class RestoredBackupTests : IDisposable
     }
 
     [Fact]
+    public void A_copy_that_is_to_be_restored_refuses_the_controllers_of_the_original()
+    {
+        _source = "1";
+        var overrides = _cluster.Overrides;
+        _cluster.Overrides = machine => [.. overrides(machine), ("controller.quorum.bootstrap.servers", "node1:9093,node2:9093,node3:9093")];
+        var refusal = Assert.Throws<InvalidDataException>(() => _cluster.Start(7)).Message;
+        Assert.Contains("still names controllers of the original cluster", refusal, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Copies_become_a_cluster_of_their_own_that_never_connects_to_the_original()
     {
         _source = "1";

@@ -17,6 +17,11 @@ public sealed class LongLifeTests
     /// <summary>Collections that grow and shrink with the phase of some interval may differ by a few entries.</summary>
     private const int SlackEntries = 4;
 
+    /// <summary>
+    /// This queue drops its closed files when they are half of it, so its size lies anywhere between once and twice the open ones.
+    /// </summary>
+    private const string LazyQueue = "BoundedDisk._open";
+
     private static readonly TimeSpan Work = TimeSpan.FromSeconds(20);
 
     [Fact]
@@ -39,7 +44,7 @@ public sealed class LongLifeTests
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("short", 1, ("retention.ms", LifetimeMs));
-            await connection.CreateTopicAsync("week", 1, ("segment.ms", $"{long.MaxValue}"), ("retention.ms", "3000000000"));
+            await connection.CreateTopicAsync("week", 1, ("segment.ms", "604800000"), ("retention.ms", "604800000"));
             await connection.CreateTopicAsync("table", 1, ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"));
         });
         LiveDays(broker, 0, 2);
@@ -47,6 +52,7 @@ public sealed class LongLifeTests
         LiveDays(broker, 3, 27);
         var late = LiveDays(broker, 30, 1, counts: true);
 
+        early[LazyQueue] *= 2;
         Assert.InRange(early.Count, 50, int.MaxValue);
         var grown = late.Where(collection => collection.Value > early.GetValueOrDefault(collection.Key) + SlackEntries)
             .Select(collection => $"{collection.Key}: from {early.GetValueOrDefault(collection.Key)} to {collection.Value}").ToList();
@@ -81,7 +87,9 @@ public sealed class LongLifeTests
         var producer = await connection.InitAsync(name);
         foreach (var topic in (string[])[name, "short", "week", "table"])
         {
-            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync(topic, Batch(broker, new() { ProducerId = 1_000_000 + round, ProducerEpoch = 0, BaseSequence = 0 }))).ErrorCode);
+            // A log without producers has its next deadline days ahead.
+            var batch = Batch(broker, topic == "week" ? new() : new() { ProducerId = 1_000_000 + round, ProducerEpoch = 0, BaseSequence = 0 });
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync(topic, batch)).ErrorCode);
             var fetch = Fetch(LastFetchVersionByName, topic, Uuid.Zero, 0);
             (fetch.SessionEpoch, fetch.MaxWaitMs, fetch.MinBytes) = (0, 1_100, int.MaxValue);
             await connection.CallAsync(fetch, LastFetchVersionByName);
