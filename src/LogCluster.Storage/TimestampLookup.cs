@@ -62,8 +62,9 @@ internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewO
                 (best, bestIndex) = (largest, index);
         }
 
+        // If no record has a timestamp, the first one counts as the latest, as in Kafka.
         if (bestIndex < 0)
-            return default;
+            return TryFindByTimestamp(view, best.TimestampMs);
         var segment = view.Segments[bestIndex];
         if (!segment.TryLease())
             return Outdated;

@@ -40,6 +40,15 @@ public sealed class LookupTests
         entries.FindIndex(predicate) is var index and >= 0 ? entries[index] : null;
 
     [Fact]
+    public void Without_timestamps_the_first_record_has_the_largest()
+    {
+        var test = new TestLog();
+        test.Append(TestBatch.Of(2, timestampMs: -1));
+        Assert.Equal(new FoundRecord(0, -1, TestLog.Epoch), test.Log.FindMaxTimestamp());
+        Assert.Null(test.Log.FindByTimestamp(0));
+    }
+
+    [Fact]
     public void A_lookup_in_an_empty_log_finds_nothing()
     {
         var test = new TestLog();
