@@ -84,6 +84,9 @@ internal sealed record PartitionInfo(
 
     public IReadOnlyList<int>? LastKnownEligible { get; init; }
 
+    /// <summary>True when the controller knows no replica to be complete, and waits for all of them to compare their logs.</summary>
+    public bool IsInDoubt => Leader == NodeId.None && InSync.Count == 0 && EligibleLeaders is [] && LastKnownEligible is [];
+
     /// <summary>The number of in-sync replicas that are left. The controller may not know yet that a broker is silent.</summary>
     public int InSyncWithout(IReadOnlySet<int> silent) => InSync.Count(id => !silent.Contains(id));
 

@@ -27,6 +27,7 @@ internal static class KafkaOptions
         ("--unavailable-partitions", "--unavailable"),
         ("--under-min-isr-partitions", "--under-min-isr"),
         ("--at-min-isr-partitions", "--at-min-isr"),
+        ("--all-topic-partitions", "--all"),
         ("--from-beginning", "--from earliest"),
         ("--offset", "--from"),
         ("--offset", "--to"),
@@ -64,7 +65,6 @@ internal static class KafkaOptions
     private static readonly (string Theirs, string In, bool HasValue)[] Needless =
     [
         ("--dry-run", "--execute", false),
-        ("--all-topic-partitions", "--unclean", false),
         ("--exclude-internal", "--internal", false),
         ("--exclude-internal", "--under-replicated", false),
         ("--offsets", "--members", false),

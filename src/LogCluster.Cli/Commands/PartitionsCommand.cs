@@ -27,23 +27,28 @@ internal static class PartitionsElectCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = PartitionsCommand.Argument(ArgumentArity.ZeroOrMore);
+        var all = new Option<bool>("--all") { Description = "All partitions. With --unclean: all that have no leader." };
         var unclean = new Option<bool>("--unclean") { Description = "Elects a replica that is out of sync where no other is left. Records that it lacks are lost." };
         var execute = new Option<bool>("--execute") { Description = "Needed for --unclean, because records may be lost." };
         return new LogctlCommand(
             "elect-leader", "Elects the preferred leader, the first replica, of these partitions or of all.",
-            "logctl partitions elect-leader", "logctl partitions elect-leader orders:0,1", "logctl partitions elect-leader orders:0 --unclean --execute")
+            "logctl partitions elect-leader", "logctl partitions elect-leader orders:0,1",
+            "logctl partitions elect-leader orders:0 --unclean --execute", "logctl partitions elect-leader --all --unclean --execute")
         {
-            names, unclean, execute,
+            names, all, unclean, execute,
         }.WithChange(common, async context =>
         {
-            if (context.Get(unclean) && context.Get(names).Length == 0)
-                throw new WrongCommandLineException("--unclean may lose records: name the partitions.");
+            if (context.Get(all) && context.Get(names).Length > 0)
+                throw new WrongCommandLineException("Name the partitions or use --all, but not both.");
+            if (context.Get(unclean) && context.Get(names).Length == 0 && !context.Get(all))
+                throw new WrongCommandLineException("--unclean may lose records: name the partitions, or use --all.");
             if (context.Get(unclean) && !context.Get(execute))
                 throw new WrongCommandLineException("--unclean may lose records: confirm it with --execute.");
             var selected = context.Get(names).Length == 0 ? null : await TopicSelection.ResolveAsync(context.Cluster, TopicSelection.Parse(context.Get(names)));
             var response = await context.Cluster.ElectLeadersAsync(selected, context.Get(unclean));
-            if (response.ReplicaElectionResults.Count == 0)
-                CommandContext.Errors.WriteLine("Nothing to do: every partition is led by its preferred replica.");
+            var state = context.Get(unclean) ? "has a leader" : "is led by its preferred replica";
+            if (response.ReplicaElectionResults.All(topic => topic.PartitionResult.Count == 0))
+                CommandContext.Errors.WriteLine($"Nothing to do: every partition {state}.");
             return Show(context, response);
         });
     }

@@ -34,6 +34,8 @@ internal static class TopicsDeleteCommand
                         plan.Write(topic.Name, topic.Partitions.Count, await CountRecordsAsync(context.Cluster, topic), "would be deleted");
                 }
 
+                if (topics.Exists(topic => topic.Name == CoordinatorKind.GroupTopic))
+                    CommandContext.Errors.WriteLine($"Deleting {CoordinatorKind.GroupTopic} deletes all committed offsets of all groups.");
                 CommandContext.Errors.WriteLine("Nothing was deleted. Use --execute to delete the topics.");
                 return ExitCode.Done;
             }

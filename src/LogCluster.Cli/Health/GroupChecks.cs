@@ -28,7 +28,7 @@ internal static class GroupChecks
                 suspects.Add(suspect);
         }
 
-        var problems = new List<string>();
+        var problems = await PartitionChecks.UncheckedAsync(cluster, CoordinatorKind.Group);
         if (suspects.Count > 0)
             await Task.Delay(Observation, cancellation);
         foreach (var before in suspects)

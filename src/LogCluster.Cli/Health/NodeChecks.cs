@@ -21,7 +21,11 @@ internal static class NodeChecks
         var controllers = await cluster.ProbeControllersAsync();
         var missing = controllers.Where(controller => !controller.Responds).ToList();
         var found = controllers.Count == 0 ? "" : $": {controllers.Count - missing.Count} of {controllers.Count} respond";
-        return ("", [$"no controller leads{found}", .. missing.Select(controller => $"controller {controller} does not respond")]);
+        List<string> problems =
+            [$"no controller leads{found}", .. missing.Select(controller => $"controller {controller} does not respond")];
+        if (missing.Count * 2 >= controllers.Count)
+            problems.Add("start the missing controllers; if their data is lost for good, the last resort is logcluster recover-quorum");
+        return ("", problems);
     }
 
     private static string Describe(QuorumInfo quorum)

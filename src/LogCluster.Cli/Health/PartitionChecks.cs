@@ -30,7 +30,40 @@ internal static class PartitionChecks
     {
         var (places, silent) = await PlacesAsync(cluster);
         var offline = places.Where(place => place.Info.IsOfflineWithout(silent)).ToList();
-        return (places.Count == 0 ? "no partitions yet" : $"{places.Count} partitions have one", Problem(offline, "without a leader"));
+        var problems = Problem(offline, "without a leader");
+        if (offline.Exists(place => place.Info.InSync.Count == 0))
+            problems.AddRange(await InDoubtAsync(cluster, silent));
+        return (places.Count == 0 ? "no partitions yet" : $"{places.Count} partitions have one", problems);
+    }
+
+    /// <summary>One problem if coordinators of this kind have no leader: no broker lists what they hold.</summary>
+    public static async Task<List<string>> UncheckedAsync(Cluster cluster, CoordinatorKind kind)
+    {
+        var (places, silent) = await PlacesAsync(cluster);
+        var all = places.FindAll(place => place.Id.Topic == kind.Topic);
+        var offline = all.Count(place => place.Info.IsOfflineWithout(silent));
+        var which = offline == all.Count ? "" : $"some {kind.Noun}s ";
+        return offline == 0 ? [] : [$"{which}could not be checked: no leader for {offline} of {all.Count} partitions of {kind.Topic}"];
+    }
+
+    /// <summary>Names the absent brokers that partitions in doubt wait for, and the way to go on without them.</summary>
+    private static async Task<List<string>> InDoubtAsync(Cluster cluster, IReadOnlySet<int> silent)
+    {
+        // The metadata omits brokers that the controller has fenced.
+        var present = (await cluster.DescribeAsync([])).Brokers.Keys.Except(silent).ToHashSet();
+        var waiting = (await cluster.DescribeTopicsAsync(null)).SelectMany(topic => topic.Partitions)
+            .Where(partition => partition.IsInDoubt && !present.IsSupersetOf(partition.Replicas)).ToList();
+        if (waiting.Count == 0)
+            return [];
+        var absent = waiting.SelectMany(partition => partition.Replicas).Except(present).Order().ToList();
+        var brokers = $"broker{(absent.Count == 1 ? "" : "s")} {string.Join(", ", absent)}";
+        return
+        [
+            $"{waiting.Count} of them wait{(waiting.Count == 1 ? "s" : "")} for {brokers}: "
+            + "after recover-quorum or a restore, any replica may have the most records",
+            $"to go on without {brokers}, and lose the records that no other broker has: "
+            + "logctl partitions elect-leader --all --unclean --execute",
+        ];
     }
 
     public static async Task<(string Summary, List<string> Problems)> ReplicasAsync(Cluster cluster)

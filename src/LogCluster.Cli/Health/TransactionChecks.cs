@@ -16,7 +16,7 @@ internal static class TransactionChecks
             return ("this cluster does not list them", []);
         var late = (await cluster.DescribeTransactionsAsync(openFor: Grace)).Where(transaction => transaction.OpenSeconds > Grace.TotalSeconds + transaction.TimeoutMs / 1000.0).ToList();
         var waiting = await cluster.FindWaitingAsync(late.SelectMany(transaction => transaction.Partitions));
-        var problems = new List<string>();
+        var problems = await PartitionChecks.UncheckedAsync(cluster, CoordinatorKind.Transaction);
         foreach (var transaction in late)
         {
             var records = transaction.Partitions.Sum(partition => waiting.GetValueOrDefault(partition).Count);

@@ -37,4 +37,34 @@ public sealed class LostMajorityTests
             voters = (await logctl.RunAsync("quorum describe -o jsonl")).Succeeded().Objects.Count(replica => replica.GetProperty("role").GetString() is "leader" or "voter");
         Assert.Equal(3, voters);
     }
+
+    [Fact]
+    public async Task Health_names_the_brokers_that_partitions_wait_for_and_one_command_goes_on_without_them()
+    {
+        await using var cluster = await BrokerCluster.StartAsync("offsets.topic.num.partitions=1");
+        var logctl = new Logctl(cluster.Bootstrap);
+        (await logctl.RunAsync("topics create orders --partitions 1")).Succeeded();
+        (await logctl.RunAsync("topics create __transaction_state --partitions 1")).Succeeded();
+        (await logctl.RunAsync("offsets commit readers --offset orders:0=0 --execute")).Succeeded();
+        var plan = (await logctl.RunAsync("topics delete __consumer_offsets")).Succeeded();
+        Assert.Contains("deletes all committed offsets", plan.Errors, StringComparison.Ordinal);
+        await Task.WhenAll(cluster.Nodes.Select(node => node.KillAsync()));
+
+        // The second time, nodes 2 and 3 are mere brokers, which may come back.
+        var last = cluster.Nodes[0];
+        await last.RunOfflineAsync("recover-quorum", "--execute");
+        await last.RunOfflineAsync("recover-quorum", "--execute");
+        await last.StartAgainAsync();
+        logctl = new Logctl(last.Bootstrap);
+        var health = (await logctl.RunAsync("health --disk-full 100 -o jsonl")).EndedWith(1).Objects
+            .ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
+        const string GoOn = "partitions elect-leader --all --unclean --execute";
+        Assert.Contains("3 of them wait for brokers 2, 3", health["leaders"], StringComparison.Ordinal);
+        Assert.Contains($"logctl {GoOn}", health["leaders"], StringComparison.Ordinal);
+        Assert.Contains("could not be checked: no leader for 1 of 1", health["groups"], StringComparison.Ordinal);
+        Assert.Contains("could not be checked: no leader for 1 of 1", health["transactions"], StringComparison.Ordinal);
+
+        var elected = (await logctl.RunAsync($"{GoOn} -o jsonl")).Succeeded().Objects;
+        Assert.Equal(["elected", "elected", "elected"], elected.Select(row => row.GetProperty("result").GetString()));
+    }
 }

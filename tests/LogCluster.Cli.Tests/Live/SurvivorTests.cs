@@ -38,6 +38,8 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
         var health = (await Logctl.RunAsync("health --disk-full 100 -o jsonl")).EndedWith(1).Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
         Assert.Matches(@"Clients cannot write to 6 of 6 partitions, nor read \d of them", health["clients"]);
         Assert.Contains("no controller leads: 1 of 3 respond", health["controllers"], StringComparison.Ordinal);
+        Assert.Contains("the last resort is logcluster recover-quorum", health["controllers"], StringComparison.Ordinal);
+        Assert.Contains("could not be checked: no leader for ", health["groups"], StringComparison.Ordinal);
         Assert.Contains("broker 2", health["brokers"], StringComparison.Ordinal);
         Assert.Contains("without a leader: orders-1, orders-2", health["leaders"], StringComparison.Ordinal);
         Assert.Contains("below min.insync.replicas, so acks=all fails: orders-0, orders-1, orders-2", health["replicas"], StringComparison.Ordinal);
