@@ -146,10 +146,7 @@ public sealed class BrokerNode(
         var startedAt = time.GetTimestamp();
         var settings = NodeSettings.From(config, baseDirectory);
         (Self, DataDirectory) = (settings.Self, settings.DataDirectory);
-        if (config.Ignored.Count > 0)
-            Log.LogForeignSettings(string.Join(", ", config.Ignored));
-        if (config.Given.Where(given => !ConfigTable.Find(ConfigScope.Broker, given.Key)!.HasEffect).Select(given => given.Key).ToList() is { Count: > 0 } keys)
-            Log.LogSettingsWithoutEffect(string.Join(", ", keys));
+        new IdleSettings(Log).LogStatic(config);
         try
         {
             await UnlessFailed(StartAsync(settings, stop));
@@ -183,6 +180,7 @@ public sealed class BrokerNode(
         storage.Format(settings, clusterId, discovered);
         new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.Int(CopiedNode.RestoreKey))).RefuseOrRestore();
         var replicas = _replicas = new NodeReplicas(runtime, storage, settings.WithOwnDefaults(config), Probe, _metrics);
+        replicas.Live.Changed += new IdleSettings(Log).LogDynamic;
         _ = runtime.Loops.RunAsync("failed log directories", () => storage.HandleFailuresAsync(replicas.Partitions, () => _service?.NotifyController(), Fail));
 
         var identity = Identify(settings, storage);

@@ -29,6 +29,6 @@ internal static partial class NodeEvents
     public static partial void LogSettingsWithoutEffect(this ILogger logger, string keys);
 
     [LoggerMessage(EventId = EventIds.ForeignSettings, Level = LogLevel.Warning,
-        Message = "These settings are ignored; they are for other versions of Kafka, for vendors, or for single listeners: {Keys}")]
+        Message = "These settings are ignored; they are for clients, topics, single listeners, vendors or other Kafka versions: {Keys}")]
     public static partial void LogForeignSettings(this ILogger logger, string keys);
 }

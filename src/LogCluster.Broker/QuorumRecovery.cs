@@ -23,6 +23,8 @@ public static class QuorumRecovery
     /// <param name="isExecuted">False only describes what this controller has.</param>
     public static string Run(NodeConfig config, IDisk disk, string baseDirectory, long nowMs, bool isExecuted)
     {
+        if (!config.Given.Any())
+            throw new BrokerConfigurationException("Name the configuration of the node: logcluster recover-quorum server.properties.");
         var settings = NodeSettings.From(config, baseDirectory);
         var metadata = Path.Combine(settings.DataDirectory, LogDirectory.MetadataTopic + "-0");
         if (!settings.IsController || settings.ControllerListeners.Count == 0)

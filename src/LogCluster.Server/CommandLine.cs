@@ -1,5 +1,6 @@
 using System.Reflection;
 using LogCluster.Broker;
+using LogCluster.Core;
 
 namespace LogCluster.Server;
 
@@ -64,6 +65,9 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
                 case "--version":
                     command = "version";
                     break;
+                case "--add-scram":
+                    fault = "--add-scram cannot be used: LogCluster does not support SCRAM.";
+                    return null;
                 case "--execute":
                     isExecuted = true;
                     break;
@@ -122,10 +126,12 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
         fault = command is "help" or "version" ? null
             : isExecuted && command != RecoverQuorum ? $"--execute belongs to the command {RecoverQuorum}."
             : command != "format" ? (formatOption is null ? null : $"{formatOption} belongs to the command format.")
-            : format.ClusterId.Length == 0 ? "format needs --cluster-id."
+            : format.ClusterId.Length == 0 ? $"format needs --cluster-id, the same on every node. {FreshIdAdvice()}"
             : null;
         return fault is null ? new CommandLine(command, file, assignments) { Format = command == "format" ? format : null, IsExecuted = isExecuted } : null;
     }
+
+    private static string FreshIdAdvice() => $"For a new cluster you can use --cluster-id {Uuid.Random(new Random())}";
 
     private static FormatRequest WithOption(FormatRequest format, string name, string value) => name switch
     {
@@ -152,6 +158,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
             "-r" => "--release-version",
             "-g" => "--ignore-formatted",
             "-s" => "--standalone",
+            "-S" => "--add-scram",
             "-I" => "--initial-controllers",
             "-N" => "--no-initial-controllers",
             _ => name,

@@ -64,7 +64,7 @@ foreach (var definition in ConfigTable.Of(ConfigScope.Broker))
 }
 
 foreach (var key in config.Ignored)
-    Console.WriteLine($"# {key} is ignored");
+    Console.WriteLine($"# {ForeignKeys.Describe(key)} is ignored");
 if (fault is null)
     return 0;
 Console.Error.WriteLine(fault);

@@ -1,3 +1,9 @@
+using LogCluster.Broker;
+using LogCluster.Broker.Settings;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Storage.Disk;
+
 namespace LogCluster.Server.Tests;
 
 public sealed class CommandLineTests
@@ -41,12 +47,30 @@ public sealed class CommandLineTests
     [InlineData("serve --config", "--config")]
     [InlineData("format", "--cluster-id")]
     [InlineData("format --cluster-id", "--cluster-id")]
+    [InlineData("format --add-scram x", "does not support SCRAM")]
     [InlineData("serve --standalone", "--standalone")]
     [InlineData("serve --execute", "--execute")]
     public void A_fault_is_reported_in_one_sentence(string args, string mentioned)
     {
         Assert.Null(CommandLine.TryParse(args.Split(' '), out var fault));
         Assert.Contains(mentioned, fault, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Format_without_a_cluster_id_suggests_a_fresh_one()
+    {
+        CommandLine.TryParse(["format"], out var first);
+        CommandLine.TryParse(["format"], out var second);
+        Assert.True(Uuid.TryParse(first!.Split(' ')[^1], out _));
+        Assert.NotEqual(first, second);
+    }
+
+    [Fact]
+    public void Recover_quorum_without_a_configuration_asks_for_the_file()
+    {
+        var refusal = Assert.Throws<BrokerConfigurationException>(
+            () => QuorumRecovery.Run(NodeConfig.Defaults, PosixDisk.Instance, "/", nowMs: 0, isExecuted: false));
+        Assert.Contains("server.properties", refusal.Message, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -38,6 +38,7 @@ public sealed class ConfigSourcesTests : IDisposable
     [InlineData("log.retention.hours=0", "log.retention.hours")]
     [InlineData("replica.lag.time.max.ms=100", "replica.fetch.wait.max.ms")]
     [InlineData("broker.heartbeat.interval.ms=0", "broker.heartbeat.interval.ms")]
+    [InlineData("max.connections.per.ip.overrides=10.0.0.0/8:5", "one host name or address")]
     [InlineData("nothing", "name=value")]
     [InlineData("=1", "name=value")]
     public void A_fault_is_reported_in_one_sentence(string assignment, string mentioned)
@@ -45,6 +46,21 @@ public sealed class ConfigSourcesTests : IDisposable
         Assert.Null(ConfigSources.Load(null, new Hashtable(), [assignment], out var fault));
         Assert.Contains(mentioned, fault, StringComparison.Ordinal);
         Assert.EndsWith(".", fault, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void An_empty_variable_is_named()
+    {
+        Assert.Null(ConfigSources.Load(null, new Hashtable { ["KAFKA_LOG_RETENTION_MS"] = "" }, [], out var fault));
+        Assert.Equal("log.retention.ms is empty (KAFKA_LOG_RETENTION_MS); give it a value, or remove it.", fault);
+    }
+
+    [Fact]
+    public void Keys_of_topics_and_clients_do_not_stop_the_start()
+    {
+        File.WriteAllText(_file, "fetch.message.max.bytes=9");
+        var config = ConfigSources.Load(_file, new Hashtable { ["KAFKA_CFG_MAX_MESSAGE_BYTES"] = "9" }, [], out _);
+        Assert.Equal(["fetch.message.max.bytes", "max.message.bytes"], config!.Ignored);
     }
 
     [Fact]

@@ -39,6 +39,7 @@ public sealed class EnvironmentSettingsTests
     [InlineData("KAFKA_SERVICE_HOST")]
     [InlineData("LOGCLUSTER_SERVICE_PORT_KAFKA")]
     [InlineData("LOGCLUSTER_PORT")]
+    [InlineData("LOGCLUSTER_VERSION")]
     [InlineData("CLUSTER_ID")]
     public void Variables_that_are_no_settings_are_skipped(string name)
     {
@@ -51,6 +52,27 @@ public sealed class EnvironmentSettingsTests
     {
         string[] variables = ["KAFKA_NUM_PARTITION=3", "KAFKA_NUM_PARTITIONS=3"];
         Assert.Single(Read(variables));
-        Assert.Equal(["KAFKA_NUM_PARTITION"], EnvironmentSettings.Ignored(Environment(variables)));
+        Assert.Equal(
+            ["KAFKA_NUM_PARTITION (the nearest known key is num.partitions)"], EnvironmentSettings.Ignored(Environment(variables)));
     }
+
+    [Theory]
+    [InlineData("LOGCLUSTER_HEADLESS")]
+    [InlineData("LOGCLUSTER_0")]
+    [InlineData("LOGCLUSTER_EXTERNAL_BOOTSTRAP")]
+    [InlineData("KAFKA_UI")]
+    public void The_links_of_any_Kubernetes_service_are_skipped(string service)
+    {
+        string[] links =
+        [
+            "SERVICE_HOST=10.0.0.1", "SERVICE_PORT=80", "SERVICE_PORT_TCP_CLIENT=80", "PORT=tcp://10.0.0.1:80", "PORT_80_TCP_PORT=80",
+            "PORT_80_TCP=tcp://10.0.0.1:80", "PORT_80_TCP_ADDR=10.0.0.1", "PORT_53_UDP_PROTO=udp",
+        ];
+        string[] variables = [.. links.Select(link => $"{service}_{link}")];
+        Assert.Empty(Read(variables));
+        Assert.Empty(EnvironmentSettings.Ignored(Environment(variables)));
+    }
+
+    [Fact]
+    public void A_port_with_a_plain_number_is_no_service_link() => Assert.Equal(["client.port=80"], Read("LOGCLUSTER_CLIENT_PORT=80"));
 }

@@ -68,7 +68,9 @@ public sealed record ConfigDefinition(
                 shown = parts.FirstOrDefault(part => Rule.FaultOfText(part) is not null) ?? value;
                 return parts.Select(Rule.FaultOfText).FirstOrDefault(fault => fault is not null);
             case ConfigType.String when Name == ConnectionOverrides.Key:
-                return ConnectionOverrides.TryParse(value) is null ? "Expected HOST:COUNT, separated by commas" : null;
+                return ConnectionOverrides.TryParse(value) is null
+                    ? "Expected HOST:COUNT, separated by commas, where HOST is one host name or address"
+                    : null;
             default:
                 return Rule.FaultOfText(value.Trim());
         }

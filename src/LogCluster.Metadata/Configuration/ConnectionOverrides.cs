@@ -7,7 +7,7 @@ public static class ConnectionOverrides
 {
     public const string Key = "max.connections.per.ip.overrides";
 
-    /// <summary>Null for an invalid text. An IPv6 address may have brackets.</summary>
+    /// <summary>Null for an invalid text. A host is a name or an address, not a network. An IPv6 address may have brackets.</summary>
     public static IReadOnlyList<(string Host, int Count)>? TryParse(string text)
     {
         var overrides = new List<(string, int)>();
@@ -16,7 +16,10 @@ public static class ConnectionOverrides
             var colon = entry.LastIndexOf(':');
             if (colon <= 0 || !int.TryParse(entry.AsSpan(colon + 1), NumberStyles.Integer, CultureInfo.InvariantCulture, out var count))
                 return null;
-            overrides.Add((entry[..colon].Trim('[', ']', ' '), count));
+            var host = entry[..colon].Trim('[', ']', ' ');
+            if (!host.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '.' or '-' or '_' or ':' or '%'))
+                return null;
+            overrides.Add((host, count));
         }
 
         return overrides;

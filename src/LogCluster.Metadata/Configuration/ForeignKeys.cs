@@ -30,12 +30,18 @@ public static class ForeignKeys
         "max.decompressed.message.bytes", "sasl.oauthbearer.allow.unverified.audience", "sasl.oauthbearer.allow.unverified.issuer",
     ];
 
-    /// <summary>Keys of Kafka's authorizer, keys that count only as dynamic values, and keys of clients that many examples have.</summary>
+    private static readonly string[] DynamicOnly =
+        ["follower.replication.throttled.rate", "leader.replication.throttled.rate", "replica.alter.log.dirs.io.max.bytes.per.second"];
+
+    /// <summary>Limits of clients that recipes for large messages put into the broker's file.</summary>
+    private static readonly string[] MessageLimitsOfClients =
+        ["fetch.message.max.bytes", "max.partition.fetch.bytes", "max.request.size", "receive.message.max.bytes"];
+
+    /// <summary>Keys of Kafka's authorizer, and other keys of clients that many examples have.</summary>
     private static readonly string[] OfOtherParts =
     [
-        "allow.everyone.if.no.acl.found", "super.users", "follower.replication.throttled.rate", "leader.replication.throttled.rate",
-        "replica.alter.log.dirs.io.max.bytes.per.second", "max.partition.fetch.bytes", "max.request.size", "security.protocol",
-        "sasl.mechanism",
+        "allow.everyone.if.no.acl.found", "super.users", "acks", "auto.offset.reset", "batch.size", "buffer.memory", "linger.ms",
+        "max.poll.interval.ms", "max.poll.records", "security.protocol", "sasl.mechanism",
     ];
 
     /// <summary>Of older versions, of vendors, and of plug-ins.</summary>
@@ -46,11 +52,23 @@ public static class ForeignKeys
         "remote.log.metadata.topic.", "remote.log.metadata.common.client.",
     ];
 
-    /// <summary>True for a key that means something to another program, another version, or a single listener (KIP-103).</summary>
+    /// <summary>True for a key that means something to another program, another version, a topic, or a single listener (KIP-103).</summary>
     public static bool Contains(string key) =>
-        OfOlderVersions.Concat(OfNewerVersions).Concat(OfOtherParts).Contains(key, StringComparer.Ordinal)
+        OfOlderVersions.Concat(OfNewerVersions).Concat(DynamicOnly).Concat(MessageLimitsOfClients).Concat(OfOtherParts)
+            .Contains(key, StringComparer.Ordinal)
+        || ConfigTable.Find(ConfigScope.Topic, key) is not null
         || Prefixes.Any(prefix => key.StartsWith(prefix, StringComparison.Ordinal))
         || IsOfListener(key);
+
+    /// <summary>True for a key that a node ignores in its file, but obeys as a dynamic value.</summary>
+    public static bool IsDynamicOnly(string key) => DynamicOnly.Contains(key, StringComparer.Ordinal);
+
+    /// <summary>The key for a message, followed by the broker's key for the same purpose if there is one.</summary>
+    public static string Describe(string key) => BrokerKeyFor(key) is { } own ? $"{key} (the broker's key is {own})" : key;
+
+    private static string? BrokerKeyFor(string key) => MessageLimitsOfClients.Contains(key, StringComparer.Ordinal)
+        ? "message.max.bytes"
+        : ConfigTable.Find(ConfigScope.Topic, key)?.Synonyms is [var first, ..] ? first : null;
 
     /// <summary>The name of a listener and perhaps of a SASL mechanism stand between the prefix and a key of the table.</summary>
     private static bool IsOfListener(string key) => key.StartsWith(ListenerPrefix, StringComparison.Ordinal)

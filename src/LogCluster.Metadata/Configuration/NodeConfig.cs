@@ -39,6 +39,9 @@ public sealed record NodeConfig
     /// <summary>The values that the node was started with, in the order of their names.</summary>
     public IEnumerable<ConfigValue> Given => _given.Values;
 
+    /// <summary>The dynamic values of all brokers, then those of this node. The table may lack their keys.</summary>
+    public IEnumerable<KeyValuePair<string, string>> Dynamic => OfAllBrokers.Concat(Own);
+
     /// <summary>Files of Kafka 3 have <c>broker.id</c>, where -1 means none.</summary>
     public NodeId NodeId => new(!IsGiven("node.id") && Int("broker.id") is >= 0 and var former ? former : Int("node.id"));
 
@@ -56,12 +59,18 @@ public sealed record NodeConfig
         var unlisted = given.Values.Where(value => ConfigTable.Find(ConfigScope.Broker, value.Key) is null).ToList();
         unlisted.ForEach(value => given.Remove(value.Key));
         var unknown = unlisted.FindAll(value => !ForeignKeys.Contains(value.Key));
-        var invalid = given.Values.Select(value => Definition(value.Key).Validate(value.Value!)).FirstOrDefault(bad => bad is not null);
+        var invalid = given.Values.Select(FaultOf).FirstOrDefault(bad => bad is not null);
         fault = unknown.Count > 0 ? string.Join(' ', unknown.Select(DescribeUnknown)) : invalid is null ? null : $"{invalid}.";
         if (fault is not null)
             return null;
         var config = new NodeConfig(given) { Ignored = unlisted.ConvertAll(value => value.Key) };
         return bySource[true].Aggregate(config, (sum, value) => sum.WithDefault(value.Key, value.Value!, value.Origin));
+    }
+
+    private static string? FaultOf(ConfigValue value)
+    {
+        var fault = Definition(value.Key).Validate(value.Value!);
+        return fault is not null && value.Value is "" ? $"{value.Key} is empty ({value.Origin}); give it a value, or remove it" : fault;
     }
 
     private static string DescribeUnknown(ConfigValue value) => $"Unknown configuration key {value.Key} ({value.Origin}); "

@@ -17,8 +17,12 @@ internal static partial class EnvironmentSettings
     private const string KafkaPrefix = "KAFKA_";
     private const string BitnamiPrefix = "KAFKA_CFG_";
 
-    /// <summary>Variables with our prefix that are not configuration: the file to read, two of logctl, and two of the tests.</summary>
-    private static readonly string[] NotKeys = ["LOGCLUSTER_CONFIG", "LOGCLUSTER_BOOTSTRAP", "LOGCLUSTER_CONTEXT", "LOGCLUSTER_GOLDEN", "LOGCLUSTER_UPDATE_SNAPSHOTS"];
+    /// <summary>Variables with our prefix that are not configuration: the file to read, and those of images, logctl and tests.</summary>
+    private static readonly string[] NotKeys =
+    [
+        "LOGCLUSTER_CONFIG", "LOGCLUSTER_VERSION", "LOGCLUSTER_BOOTSTRAP", "LOGCLUSTER_CONTEXT", "LOGCLUSTER_GOLDEN",
+        "LOGCLUSTER_UPDATE_SNAPSHOTS",
+    ];
 
     /// <summary>Variables of Kafka's scripts and image that concern the JVM, its logging or the installation.</summary>
     private static readonly string[] KafkaNotKeys =
@@ -40,9 +44,12 @@ internal static partial class EnvironmentSettings
         .. Of(environment, Prefix, NotKeys),
     ];
 
-    /// <summary>The <c>KAFKA_</c> variables that name no setting. They are ignored as in Kafka: some come from Kubernetes, for a service called kafka.</summary>
+    /// <summary>The <c>KAFKA_</c> variables that name no setting, each with the nearest key. They are ignored, as in Kafka.</summary>
     public static IReadOnlyList<string> Ignored(IDictionary environment) =>
-        [.. OfKafka(environment).Where(value => !IsKnown(value)).Select(value => value.Origin)];
+    [
+        .. OfKafka(environment).Where(value => !IsKnown(value))
+            .Select(value => $"{value.Origin} (the nearest known key is {ConfigTable.Nearest(ConfigScope.Broker, value.Key)})"),
+    ];
 
     private static IEnumerable<ConfigValue> OfKafka(IDictionary environment) => Of(environment, KafkaPrefix, KafkaNotKeys)
         .Where(value => !value.Origin.StartsWith(BitnamiPrefix, StringComparison.Ordinal) && !ContainerImages.Reads(value.Origin));
@@ -55,7 +62,8 @@ internal static partial class EnvironmentSettings
 
     private static IEnumerable<ConfigValue> Of(IDictionary environment, string prefix, string[] notKeys) =>
         environment.Keys.OfType<string>()
-            .Where(name => name.StartsWith(prefix, StringComparison.Ordinal) && !notKeys.Contains(name) && !IsServiceLink(name.AsSpan(prefix.Length)))
+            .Where(name => name.StartsWith(prefix, StringComparison.Ordinal) && !notKeys.Contains(name))
+            .Where(name => !IsServiceLink(name[prefix.Length..].Split('_'), environment[name] as string ?? ""))
             .Order(StringComparer.Ordinal)
             .Select(name => new ConfigValue(KeyOf(name[prefix.Length..]), environment[name] as string, ConfigSource.StaticBroker, name));
 
@@ -66,9 +74,20 @@ internal static partial class EnvironmentSettings
     private static bool IsKnown(ConfigValue value) =>
         ConfigTable.Find(ConfigScope.Broker, value.Key) is not null || ForeignKeys.Contains(value.Key);
 
-    /// <summary>Kubernetes tells every container the address of a service by such variables: <c>LOGCLUSTER_PORT_9092_TCP</c> for one called logcluster.</summary>
-    private static bool IsServiceLink(ReadOnlySpan<char> name) =>
-        name is "PORT" or "SERVICE_HOST" || name.StartsWith("SERVICE_PORT") || (name.StartsWith("PORT_") && name.Length > 5 && char.IsAsciiDigit(name[5]));
+    /// <summary>
+    /// Kubernetes gives every container the address of each service in variables that begin with the name of the service, such as
+    /// <c>LOGCLUSTER_UI_PORT_80_TCP</c> for logcluster-ui.
+    /// </summary>
+    /// <param name="words">The parts of the name after the prefix.</param>
+    private static bool IsServiceLink(string[] words, string value) => words switch
+    {
+        ["PORT"] or [.., "SERVICE", "HOST"] => true,
+        [.., "PORT", _, "TCP" or "UDP" or "SCTP"] or [.., "PORT", _, "TCP" or "UDP" or "SCTP", "ADDR" or "PORT" or "PROTO"] => true,
+        _ when words.Zip(words.Skip(1)).Contains(("SERVICE", "PORT")) => true,
+        // With a plain number it is a mistyped setting.
+        [.., "PORT"] => value.Split("://") is ["tcp" or "udp" or "sctp", _],
+        _ => false,
+    };
 
     [LoggerMessage(EventId = EventIds.VariablesIgnored, Level = LogLevel.Warning,
         Message = "No setting has the name of these environment variables, which are ignored: {Names}")]

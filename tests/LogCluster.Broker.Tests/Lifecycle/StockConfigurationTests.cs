@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Protocol;
 using LogCluster.Storage.Checkpoints;
 using Microsoft.Extensions.Logging;
 
@@ -59,6 +60,39 @@ public sealed class StockConfigurationTests
         using var broker = new TestBroker(("log.message.format.version", "3.0"), ("confluent.support.metrics.enable", "false"));
         var warning = Assert.Single(broker.Log, entry => entry.Level == LogLevel.Warning).Message;
         Assert.EndsWith(": confluent.support.metrics.enable, log.message.format.version", warning, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("max.message.bytes", "message.max.bytes")]
+    [InlineData("fetch.message.max.bytes", "message.max.bytes")]
+    [InlineData("retention.ms", "log.retention.ms")]
+    public void The_warning_for_a_key_of_topics_or_clients_names_the_key_of_the_broker(string key, string own)
+    {
+        using var broker = new TestBroker((key, "5000000"));
+        var warning = Assert.Single(broker.Log, entry => entry.EventId == EventIds.ForeignSettings).Message;
+        Assert.EndsWith($": {key} (the broker's key is {own})", warning, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_dynamic_change_without_effect_is_logged_once()
+    {
+        string[] idle = ["max.connection.creation.rate", "listener.name.plaintext.max.connections"];
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            foreach (var key in idle.Concat(["max.connections", "leader.replication.throttled.rate"]))
+            {
+                var request = new IncrementalAlterConfigsRequest
+                {
+                    Resources = [new() { ResourceType = 4, ResourceName = "1", Configs = [new() { Name = key, Value = "300" }] }],
+                };
+                Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, version: 1)).Responses[0].ErrorCode);
+            }
+
+            await broker.Delay(TimeSpan.FromSeconds(1));
+        });
+        var lines = broker.Log.Where(entry => entry.EventId is EventIds.SettingsWithoutEffect or EventIds.ForeignSettings);
+        Assert.Equal(idle, lines.Select(entry => entry.Message.Split(": ")[^1]));
     }
 
     [Theory]

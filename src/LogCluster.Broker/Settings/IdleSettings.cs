@@ -1,0 +1,31 @@
+using LogCluster.Metadata.Configuration;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Broker.Settings;
+
+/// <summary>Logs the settings that the node accepts although they have no effect. One thread at a time calls it.</summary>
+internal sealed class IdleSettings(ILogger logger)
+{
+    private KeyValuePair<string, string>[] _dynamic = [];
+
+    public void LogStatic(NodeConfig config) => Log([.. config.Ignored, .. config.Given.Select(given => given.Key)]);
+
+    /// <summary>Names only the keys whose dynamic value is new since the last call.</summary>
+    public void LogDynamic(NodeConfig config)
+    {
+        var changed = config.Dynamic.Except(_dynamic).Select(pair => pair.Key).Distinct(StringComparer.Ordinal);
+        Log([.. changed.Where(key => !ForeignKeys.IsDynamicOnly(key))]);
+        _dynamic = [.. config.Dynamic];
+    }
+
+    private void Log(List<string> keys)
+    {
+        var foreign = keys.FindAll(key => ConfigTable.Find(ConfigScope.Broker, key) is null && ForeignKeys.Contains(key));
+        if (foreign.Count > 0)
+            logger.LogForeignSettings(string.Join(", ", foreign.Select(ForeignKeys.Describe)));
+        var idle = keys.Except(foreign, StringComparer.Ordinal)
+            .Where(key => ConfigTable.Find(ConfigScope.Broker, key) is not { HasEffect: true }).ToList();
+        if (idle.Count > 0)
+            logger.LogSettingsWithoutEffect(string.Join(", ", idle));
+    }
+}
