@@ -49,16 +49,15 @@ public static class QuorumRecovery
         }
 
         var endpoints = remains.Voters.Find(settings.Self)?.Endpoints ?? [.. settings.ControllerEndpoints];
-        // The ISR may have changed since, so the logs decide. Where only one replica is sure to be left, there is nothing to wait for.
-        var leap = MetadataImageRecords.LeapFrom(
-            StoppedMetadata.Read(log, snapshots),
-            partition => partition.Replicas.Count(replica => replica == settings.Self || remains.Voters.Find(replica) is null) > 1);
+        // The ISR may have changed since, so the logs decide. A node whose controller is lost may still have its records.
+        var leap = MetadataImageRecords.LeapFrom(StoppedMetadata.Read(log, snapshots), partition => partition.Replicas.Length > 1);
         remains.KeepOnly(
             new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), endpoints), leap.Select(MetadataRecordCodec.Write), nowMs);
         log.Close(nowMs);
         return $"{found}\nNode {settings.Self} is the only controller now. Start it.\nBefore you start any other node, move its " +
             $"{LogDirectory.MetadataTopic}-0 away: it then copies the metadata from node {settings.Self}.\n" +
             "Start all brokers that are left: a partition waits for its replicas, and the one with the most records leads.\n" +
+            "If brokers are lost for good, \"logctl partitions elect-leader --all --unclean --execute\" goes on without them.\n" +
             "Retention is as this controller knew it. If it was extended later, start the brokers with a long log.initial.task.delay.ms, " +
             "and extend it again.";
     }

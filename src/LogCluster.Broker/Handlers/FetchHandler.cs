@@ -30,6 +30,12 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
     /// </summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
 
+    /// <summary>
+    /// Behind so many requests of its connection, a fetch ends before the next request starts. Short waits are in no budget, so only this
+    /// limits their memory. A follower needs two, to add partitions to a fetch that waits.
+    /// </summary>
+    private const int PipelinedMax = 2;
+
     private readonly BrokerEnvironment _broker;
     private readonly FetchSessionCache _sessions;
     private readonly int _bytesMax;
@@ -46,7 +52,16 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
 
     public override bool IsPipelined => true;
 
-    protected override async ValueTask<FetchResponse?> HandleAsync(FetchRequest request, RequestContext context)
+    protected override ValueTask<FetchResponse?> HandleAsync(FetchRequest request, RequestContext context)
+    {
+        if (context.Connection.InFlight < PipelinedMax)
+            return FetchAsync(request, context);
+        var fetch = FetchAsync(request, context).AsTask();
+        context.Ordered = fetch;
+        return new(fetch);
+    }
+
+    private async ValueTask<FetchResponse?> FetchAsync(FetchRequest request, RequestContext context)
     {
         var usesTopicIds = context.Version >= TopicIdVersion;
         await _sessions.EndPreviousFetchAsync(request, context.Connection);

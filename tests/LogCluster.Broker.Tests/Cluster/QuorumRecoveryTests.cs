@@ -78,11 +78,12 @@ public sealed class QuorumRecoveryTests
 
     /// <summary>Controller 1 still takes broker 4 for the leader, and both brokers for in sync.</summary>
     [Theory]
-    [InlineData(4, 5)]
-    [InlineData(5, 4)]
-    public void The_longest_log_leads_when_the_last_controller_was_behind(int first, int second)
+    [InlineData(5, 4, 5)]
+    [InlineData(5, 5, 4)]
+    [InlineData(2, 4, 2)]
+    public void The_longest_log_leads_when_the_last_controller_was_behind(int longer, int first, int second)
     {
-        using var cluster = LoseMajorityBehind(shorter: 4, longer: 5);
+        using var cluster = LoseMajorityBehind(shorter: 4, longer);
         foreach (var id in (int[])[first, second])
         {
             cluster.Machine(id).Disk.DeleteDirectory(Metadata);
@@ -90,24 +91,25 @@ public sealed class QuorumRecoveryTests
             cluster.Run(() => cluster.Delay(TimeSpan.FromMinutes(1)));
         }
 
-        cluster.Run(5, async connection =>
+        cluster.Run(longer, async connection =>
         {
-            await cluster.UntilInSyncAsync(5, "t", 2);
+            await cluster.UntilInSyncAsync(longer, "t", 2);
             Assert.Equal(
                 ["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
         });
         Assert.Empty(cluster.Failures);
     }
 
-    /// <summary>The topic allows an election without node 2, which was one of the lost controllers.</summary>
+    /// <summary>The operator goes on without node 2.</summary>
     [Fact]
     public void A_replica_that_returns_late_keeps_the_records_that_it_truncates()
     {
-        using var cluster = LoseMajorityBehind(shorter: 4, longer: 2, ("unclean.leader.election.enable", "true"));
+        using var cluster = LoseMajorityBehind(shorter: 4, longer: 2);
         foreach (var id in (int[])[4, 2])
         {
             cluster.Machine(id).Disk.DeleteDirectory(Metadata);
             cluster.Start(id);
+            cluster.Run(1, connection => connection.CallAsync(new ElectLeadersRequest { ElectionType = 1, TopicPartitions = null }, 2));
             cluster.Run(() => cluster.Delay(TimeSpan.FromMinutes(1)));
         }
 
@@ -119,7 +121,7 @@ public sealed class QuorumRecoveryTests
     /// <summary>
     /// Controller 1 misses that one replica leaves the ISR, and the other one takes a record. Only controller 1 runs afterwards.
     /// </summary>
-    private static TestCluster LoseMajorityBehind(int shorter, int longer, params (string Key, string? Value)[] configs)
+    private static TestCluster LoseMajorityBehind(int shorter, int longer)
     {
         var cluster = TestCluster.Unstarted(
             [ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BrokerRole, ClusterNodes.BrokerRole],
@@ -132,7 +134,7 @@ public sealed class QuorumRecoveryTests
         cluster.Start(5);
         cluster.Run(shorter, async connection =>
         {
-            var create = CreateTopic("t", -1, configs);
+            var create = CreateTopic("t", -1);
             (create.Topics[0].ReplicationFactor, create.Topics[0].Assignments) = (-1, [new() { BrokerIds = [shorter, longer] }]);
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(create, CreateTopicsVersion)).Topics[0].ErrorCode);
             await cluster.Delay(TimeSpan.FromSeconds(2));

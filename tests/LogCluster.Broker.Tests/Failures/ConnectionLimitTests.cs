@@ -98,6 +98,25 @@ public sealed class ConnectionLimitTests
     }
 
     [Fact]
+    public void A_connection_has_few_fetches_that_wait_at_the_same_time()
+    {
+        const int Fetches = 30;
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t");
+            var fetch = Fetch(12, "t", Uuid.Zero, 0);
+            fetch.MaxWaitMs = 1_000;
+            var sentAt = broker.ClientTime.GetTimestamp();
+            for (var i = 0; i < Fetches; i++)
+                await connection.SendAsync(fetch, version: 12);
+            for (var i = 0; i < Fetches; i++)
+                await connection.ReceiveAsync<FetchResponse>();
+            Assert.InRange(broker.ClientTime.GetElapsedTime(sentAt).TotalSeconds, Fetches / 3, Fetches + 1);
+        });
+    }
+
+    [Fact]
     public void The_largest_fetch_session_ends_when_all_have_too_many_partitions()
     {
         using var broker = new TestBroker { Limits = new(MemoryBytes: 16 << 20, OpenFilesMax: 1_024) };

@@ -33,12 +33,8 @@ public sealed class InternalTopicTests
             await ChangePolicyAsync(to, name, operation: 3, "compact");
         },
         [ApiKey.Produce] = (to, name) => to.ProduceAsync(name, Batches.Keyed(Batches.FirstTimestampMs, "key", "value")),
-        [ApiKey.DeleteRecords] = (to, name) => to.CallAsync(
-            new DeleteRecordsRequest { Topics = [new() { Name = name, Partitions = [.. Each(index => new DeleteRecordsRequest.DeleteRecordsPartition
-            {
-                PartitionIndex = index,
-                Offset = -1,
-            })] }] }, 2),
+        [ApiKey.DeleteRecords] = (to, name) =>
+            to.CallAsync(new DeleteRecordsRequest { Topics = [new() { Name = name, Partitions = [.. WholePartitions] }] }, 2),
         [ApiKey.AddPartitionsToTxn] = async (to, name) =>
         {
             var producer = await to.InitAsync("other");
@@ -142,7 +138,8 @@ public sealed class InternalTopicTests
         });
     }
 
-    private static IEnumerable<T> Each<T>(Func<int, T> partition) => Enumerable.Range(0, Partitions).Select(partition);
+    private static IEnumerable<DeleteRecordsRequest.DeleteRecordsPartition> WholePartitions =>
+        Enumerable.Range(0, Partitions).Select(index => new DeleteRecordsRequest.DeleteRecordsPartition { PartitionIndex = index, Offset = -1 });
 
     private static Task<IncrementalAlterConfigsResponse> ChangePolicyAsync(TestConnection connection, string topic, sbyte operation, string? value)
     {

@@ -49,8 +49,9 @@ public sealed class LongLifeTests
         });
         LiveDays(broker, 0, 2);
         var early = LiveDays(broker, 2, 1, counts: true);
-        LiveDays(broker, 3, 27);
-        var late = LiveDays(broker, 30, 1, counts: true);
+        LiveDays(broker, 3, 21);
+        // A whole week, because deadlines of retention come and go in that rhythm.
+        var late = LiveDays(broker, 24, 7, counts: true);
 
         early[LazyQueue] *= 2;
         Assert.InRange(early.Count, 50, int.MaxValue);
