@@ -17,7 +17,7 @@ namespace LogCluster.Broker;
 
 /// <summary>
 /// A step of the start, before the metadata log is opened. That log names the addresses of the cluster. So a copy of a node's disk would
-/// connect to the original cluster, with the identity of one of its nodes. A copy shows by its configuration: its own addresses and
+/// connect to the original cluster, with the identity of one of its nodes. A node counts as a copy if its own addresses and
 /// those of its controllers are all new. It refuses to start, or is restored as a cluster of its own.
 /// </summary>
 /// <param name="source"><see cref="RestoreKey"/>; <see cref="NodeId.None"/> if it is not set.</param>
@@ -39,9 +39,10 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         if (settings.Quorum is not { StaticVoters: [], BootstrapServers: not [] })
             return;
         var former = KnownAddresses.Read(_disk, settings.DataDirectory);
-        if (former?.HasNothingInCommonWith(_configured) != false && LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
+        var mayBeCopy = former is null || former.HasNothingInCommonWith(_configured);
+        if (mayBeCopy && LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
             Examine(former);
-        else if (source != NodeId.None && former is not null && !former.HasOwnAddressOf(_configured))
+        else if (source != NodeId.None && former?.HasOwnAddressOf(_configured) == false && !mayBeCopy)
             throw StillNamesOriginal();
         try
         {

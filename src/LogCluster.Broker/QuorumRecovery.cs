@@ -49,8 +49,7 @@ public static class QuorumRecovery
         }
 
         var endpoints = remains.Voters.Find(settings.Self)?.Endpoints ?? [.. settings.ControllerEndpoints];
-        // The ISR may have changed since, so the logs decide. A node whose controller is lost may still have its records.
-        var leap = MetadataImageRecords.LeapFrom(StoppedMetadata.Read(log, snapshots), partition => partition.Replicas.Length > 1);
+        var leap = MetadataImageRecords.AfterMetadataLoss(StoppedMetadata.Read(log, snapshots));
         remains.KeepOnly(
             new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), endpoints), leap.Select(MetadataRecordCodec.Write), nowMs);
         log.Close(nowMs);

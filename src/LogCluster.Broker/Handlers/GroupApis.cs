@@ -32,11 +32,11 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
     private const short NullProtocolVersion = 7;
 
     /// <summary>Enough for a subscription to hundreds of topics, so that the large joins of one client keep no ordinary one out.</summary>
-    private const int FreeBytesMax = 16 << 10;
+    private const int UnbudgetedBytesMax = 16 << 10;
 
     protected override async ValueTask<JoinGroupResponse?> HandleAsync(JoinGroupRequest request, RequestContext context)
     {
-        var heldBytes = context.RequestBytes > FreeBytesMax ? context.RequestBytes : 0;
+        var heldBytes = context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;
         if (heldBytes > 0 && !waiting.TryAcquire(heldBytes))
             return new JoinGroupResponse { ErrorCode = ErrorCode.CoordinatorLoadInProgress, MemberId = request.MemberId, ProtocolName = "" };
         try

@@ -280,11 +280,12 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
     /// <summary>
     /// True if the only replica was in a directory that this node no longer has. Its disk may just not be mounted, and an empty log would
-    /// reuse its offsets. An unclean election gives it another directory. A node that has lost all its data starts again by itself.
+    /// reuse its offsets. An unclean election gives it another directory. A node without a metadata log creates empty logs instead.
     /// </summary>
-    private bool IsOnlyReplicaMissing(PartitionImage placed) => placed.Replicas.Length == 1 && directories.HadMetadataLog && IsGone(placed);
+    private bool IsOnlyReplicaMissing(PartitionImage placed) =>
+        placed.Replicas.Length == 1 && !directories.IsFirstStart && IsDirectoryAbsent(placed);
 
-    private bool IsGone(PartitionImage placed) =>
+    private bool IsDirectoryAbsent(PartitionImage placed) =>
         placed.DirectoryOf(context.Self) is var known && !DirectoryIds.IsReserved(known) && directories.All.All(other => other.Id != known);
 
     /// <summary>
@@ -348,7 +349,7 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
     /// <summary>True for a replica outside the ISR whose directory this broker no longer has: the disk was replaced, or its logs were moved.</summary>
     private bool WasReplaced(PartitionImage placed) =>
-        placed.Replicas.Length > 1 && !placed.InSyncReplicas.Contains(context.Self) && IsGone(placed);
+        placed.Replicas.Length > 1 && !placed.InSyncReplicas.Contains(context.Self) && IsDirectoryAbsent(placed);
 
     /// <summary>Stops serving the partitions of a log directory that failed. The controller may know another directory of those that move from or to it. From any thread.</summary>
     public void TakeOffline(LogDirectory directory)

@@ -31,6 +31,9 @@ internal sealed class ControllerState
 
     public BrokerSessions Sessions { get; } = new();
 
+    /// <summary>What the brokers last reported for the partitions in doubt. Not in the log.</summary>
+    public ILookup<PartitionKey, ReplicaLogEnd>? LogEnds { get; set; }
+
     /// <summary>The offset of the next record.</summary>
     public long NextOffset { get; private set; }
 
@@ -74,6 +77,7 @@ internal sealed class ControllerState
         _builder.Reset();
         _uncleanElections.Clear();
         Sessions.Reset();
+        LogEnds = null;
         _image = MetadataImage.Empty;
         _isStale = false;
         NextOffset = 0;

@@ -16,37 +16,41 @@ internal static class ElectionByLogs
     public static MetadataDecision<NoReply> Decide(ControllerState state, IEnumerable<ReplicaLogEnd> ends)
     {
         var (view, records) = (state.View, new List<IMetadataRecord>());
-        foreach (var reported in ends.GroupBy(end => new PartitionKey(end.TopicId, end.Partition)))
+        state.LogEnds = ends.ToLookup(end => new PartitionKey(end.TopicId, end.Partition));
+        foreach (var reported in state.LogEnds)
         {
             var (topic, index) = (view.Image.FindTopic(reported.Key.TopicId), reported.Key.Partition);
-            if (topic?.Partitions.GetValueOrDefault(index) is not { IsInDoubt: true } partition
-                || records.Count >= PartitionSweep.RecordsMax
-                || Choose(view, partition, reported) is not { } leader)
+            if (topic is not null && topic.Partitions.ContainsKey(index) && records.Count < PartitionSweep.RecordsMax
+                && Elect(view, topic, index, reported, waitsForAll: true) is { } change)
             {
-                continue;
+                records.Add(change);
             }
-
-            records.Add(new PartitionChangeBuilder(view, topic, index, partition)
-            {
-                InSyncReplicas = [leader],
-                LeaderRecoveryState = LeaderRecovery.Recovered,
-            }.Build()!);
         }
 
         return new(default, records);
     }
 
-    private static NodeId? Choose(ClusterView view, PartitionImage partition, IEnumerable<ReplicaLogEnd> ends)
+    /// <summary>Null for a partition that is not in doubt, or has to wait.</summary>
+    /// <param name="waitsForAll">False at an operator's request: the best of the replicas that have reported leads.</param>
+    public static PartitionChangeRecord? Elect(ClusterView view, TopicImage topic, int index, IEnumerable<ReplicaLogEnd> ends, bool waitsForAll)
     {
+        var partition = topic.Partitions[index];
         // A replica on a new disk reports an empty log. One whose directory is offline reports nothing, and may have the best log.
         var awaited = partition.Replicas.Where(view.Image.Brokers.ContainsKey).ToList();
         var candidates = ends.Where(end => awaited.Contains(end.Broker) && view.IsActive(end.Broker)).ToList();
-        if (candidates.Count < awaited.Count)
+        if (!partition.IsInDoubt || (waitsForAll && candidates.Count < awaited.Count))
             return null;
+        // A disk that is not mounted looks like a new one, so the empty log there never leads by itself.
+        candidates.RemoveAll(end => end.Offset == 0 && view.HasLost(end.Broker, partition.DirectoryOf(end.Broker)));
         // A log whose records were all deleted has no epoch. Only committed records are deleted, so every shorter log is behind it.
         var offsetMin = candidates.Where(end => end.Epoch == LeaderEpoch.None).Select(end => end.Offset).DefaultIfEmpty().Max();
-        return candidates.Where(end => end.Offset >= offsetMin)
-            .MaxBy(end => (end.Epoch.Value, end.Offset, -partition.Replicas.IndexOf(end.Broker)))?.Broker;
+        var best = candidates.Where(end => end.Offset >= offsetMin)
+            .MaxBy(end => (end.Epoch.Value, end.Offset, -partition.Replicas.IndexOf(end.Broker)));
+        return best is null ? null : new PartitionChangeBuilder(view, topic, index, partition)
+        {
+            InSyncReplicas = [best.Broker],
+            LeaderRecoveryState = LeaderRecovery.Recovered,
+        }.Build();
     }
 }
 

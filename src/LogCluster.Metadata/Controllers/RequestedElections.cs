@@ -67,8 +67,11 @@ internal sealed class RequestedElections(ControllerState state)
             return null;
         if (_records.Count >= PartitionSweep.RecordsMax)
             return new Fault(ErrorCode.PolicyViolation, "Excessively large number of records per request.");
-        var election = type == Preferred ? Election.Preferred : Election.Forced;
-        if (new PartitionChangeBuilder(_view, topic, index, partition) { Election = election }.Build() is not { } change)
+        var election = type == Preferred ? Election.Preferred : Election.UncleanByOperator;
+        var reported = type == Preferred ? null : state.LogEnds?[new PartitionKey(topic.Id, index)];
+        var change = ElectionByLogs.Elect(_view, topic, index, reported ?? [], waitsForAll: false)
+            ?? new PartitionChangeBuilder(_view, topic, index, partition) { Election = election }.Build();
+        if (change is null)
         {
             return type == Preferred
                 ? new Fault(ErrorCode.PreferredLeaderNotAvailable, "The preferred leader was not available.")

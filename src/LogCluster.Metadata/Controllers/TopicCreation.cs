@@ -147,7 +147,8 @@ internal sealed class TopicCreation(ControllerState state, Random random)
     private CreateTopicsResponse.CreatableTopicResult Accept(
         CreateTopicsRequest.CreatableTopic topic, Uuid id, SortedDictionary<int, ImmutableArray<NodeId>> placement)
     {
-        var effective = new TopicConfigs(_defaults.Config, OverridesOf(topic));
+        var overrides = OverridesOf(topic);
+        var effective = new TopicConfigs(_defaults.Config, overrides);
         return new CreateTopicsResponse.CreatableTopicResult
         {
             Name = topic.Name,
@@ -155,7 +156,7 @@ internal sealed class TopicCreation(ControllerState state, Random random)
             TopicId = id,
             NumPartitions = placement.Count,
             ReplicationFactor = (short)placement[0].Length,
-            Configs = [.. effective.Described.Select(definition => Describe(definition, effective))],
+            Configs = [.. effective.Described.Select(definition => Describe(definition, effective, overrides))],
         };
     }
 
@@ -168,13 +169,15 @@ internal sealed class TopicCreation(ControllerState state, Random random)
         return overrides.ToImmutable();
     }
 
-    private static CreateTopicsResponse.CreatableTopicConfigs Describe(ConfigDefinition definition, TopicConfigs effective)
+    private static CreateTopicsResponse.CreatableTopicConfigs Describe(
+        ConfigDefinition definition, TopicConfigs effective, ImmutableSortedDictionary<string, string> overrides)
     {
         var value = effective.Effective(definition.Name);
         return new CreateTopicsResponse.CreatableTopicConfigs
         {
             Name = definition.Name,
-            Value = value.Value,
+            // As in Kafka, with the blanks that the request had.
+            Value = overrides.GetValueOrDefault(definition.Name) ?? value.Value,
             ConfigSource = (sbyte)value.Source,
             IsSensitive = definition.IsSensitive,
             ReadOnly = PortableTopicKeys.IsReadOnly(definition.Name),

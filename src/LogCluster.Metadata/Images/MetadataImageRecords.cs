@@ -43,16 +43,16 @@ public static class MetadataImageRecords
 
     /// <summary>
     /// The changes that an image needs if later records are lost for good. Brokers may still have the epochs and producer ids of those, which must not come again.
+    /// The ISR may be outdated, so each partition with so many replicas is in doubt (<see cref="PartitionImage.IsInDoubt"/>).
     /// </summary>
-    /// <param name="isInDoubt">Selects the partitions whose ISR may be outdated, see <see cref="PartitionImage.IsInDoubt"/>.</param>
-    public static IEnumerable<IMetadataRecord> LeapFrom(MetadataImage image, Predicate<PartitionImage> isInDoubt)
+    public static IEnumerable<IMetadataRecord> AfterMetadataLoss(MetadataImage image, int replicasMin = 2)
     {
         yield return new ProducerIdsRecord { BrokerId = NodeId.None.Value, NextProducerId = image.NextProducerId + ProducerIdLeap };
         foreach (var topic in image.Topics.Values)
         {
             foreach (var (index, partition) in topic.Partitions)
             {
-                yield return Partition(topic.Id, index, (isInDoubt(partition) ? partition.InDoubt() : partition) with
+                yield return Partition(topic.Id, index, (partition.Replicas.Length >= replicasMin ? partition.InDoubt() : partition) with
                 {
                     LeaderEpoch = new LeaderEpoch(partition.LeaderEpoch.Value + LeaderEpoch.RecoveryLeap),
                     PartitionEpoch = partition.PartitionEpoch + LeaderEpoch.RecoveryLeap,
@@ -70,7 +70,7 @@ public static class MetadataImageRecords
         var builder = new MetadataImageBuilder();
         var fences = image.Brokers.Values
             .Select(broker => new BrokerRegistrationChangeRecord { BrokerId = broker.Id.Value, BrokerEpoch = broker.Epoch, Fenced = 1 });
-        foreach (var record in Of(image).Concat(LeapFrom(image, _ => true)).Concat(fences))
+        foreach (var record in Of(image).Concat(AfterMetadataLoss(image, replicasMin: 1)).Concat(fences))
             builder.Apply(record);
         return Of(builder.Build(image.NextOffset));
     }

@@ -115,8 +115,9 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
             return (lastKnown, true);
         var active = Election switch
         {
-            Election.Forced when Replicas.All(replica => cluster.HasLost(replica, old.DirectoryOf(replica))) => First(cluster.IsActive),
-            Election.Forced => First(CanLead),
+            Election.UncleanByOperator when Replicas.All(replica => cluster.HasLost(replica, old.DirectoryOf(replica))) =>
+                First(cluster.IsActive),
+            Election.UncleanByOperator => First(CanLead),
             // A partition in doubt waits for the election by its logs.
             Election.Unclean when !old.IsInDoubt => First(CanLead),
             _ => NodeId.None,
@@ -243,7 +244,7 @@ internal enum Election
     /// As <see cref="Unclean"/>, but at an operator's request, so also with an empty log when the directories of all replicas are gone. The
     /// controller cannot tell whether they are lost, or only not mounted.
     /// </summary>
-    Forced,
+    UncleanByOperator,
 }
 
 /// <summary>The result of a reassignment that is complete (KIP-455).</summary>

@@ -31,8 +31,8 @@ public sealed class LogDirectorySet : IDisposable
 
     public IEnumerable<LogDirectory> OnlineForPartitions => ForPartitions.Where(directory => !directory.IsOffline);
 
-    /// <summary>False at the first start of a node, and after it has lost its data.</summary>
-    public bool HadMetadataLog { get; private init; }
+    /// <summary>There was no metadata log: the node is new, or has lost its data.</summary>
+    public bool IsFirstStart { get; private init; }
 
     public IEnumerable<LogDirectory> Online => All.Where(directory => !directory.IsOffline);
 
@@ -76,7 +76,7 @@ public sealed class LogDirectorySet : IDisposable
                 directory.FailWhenUnwritable();
             var set = new LogDirectorySet(opened, [.. faults.OfType<UnopenedDirectory>()])
             {
-                HadMetadataLog = LogDirectory.HasMetadataLog(disk, paths[0]),
+                IsFirstStart = !LogDirectory.HasMetadataLog(disk, paths[0]),
             };
             set.ResumeMoves(options.NowMs);
             return set;

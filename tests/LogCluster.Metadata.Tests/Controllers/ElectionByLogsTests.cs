@@ -17,7 +17,7 @@ public sealed class ElectionByLogsTests
         _fixture.CreateAssigned("t", [1, 2]);
         _fixture.Fence(1);
         _fixture.Fence(2);
-        foreach (var record in MetadataImageRecords.LeapFrom(_fixture.Image, _ => true).ToList())
+        foreach (var record in MetadataImageRecords.AfterMetadataLoss(_fixture.Image).ToList())
             _fixture.Apply(record);
         _fixture.Heartbeat(1);
     }
@@ -46,6 +46,30 @@ public sealed class ElectionByLogsTests
         _fixture.Heartbeat(2);
         Assert.Equal(NodeId.None.Value, Elect(End(1, 3, 10)));
         Assert.Equal(2, Elect(End(1, 3, 10), End(2, 3, 100)));
+    }
+
+    [Fact]
+    public void Empty_logs_on_new_disks_do_not_lead_by_themselves()
+    {
+        _fixture.Fence(1);
+        foreach (var id in (int[])[1, 2])
+        {
+            var registration = ControllerFixture.Registration(id, incarnation: 2);
+            registration.LogDirs = [ControllerFixture.DirectoryOf(id, index: 1)];
+            _fixture.Register(registration);
+            _fixture.Heartbeat(id);
+        }
+
+        Assert.Equal(NodeId.None.Value, Elect(End(1, -1, 0), End(2, -1, 0)));
+    }
+
+    [Fact]
+    public void An_operator_ends_the_wait_and_the_best_log_that_is_there_leads()
+    {
+        _fixture.Heartbeat(2);
+        Assert.Equal(NodeId.None.Value, Elect(End(2, 3, 100)));
+        _fixture.Run(_fixture.Controller.ElectLeaders(new() { ElectionType = 1, TopicPartitions = null }));
+        Assert.Equal(2, _fixture.Partition("t").Leader.Value);
     }
 
     private ReplicaLogEnd End(int broker, int epoch, long offset) => new(_fixture.IdOf("t"), 0, new(broker), new(epoch), offset);
