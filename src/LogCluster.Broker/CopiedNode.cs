@@ -54,7 +54,7 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         }
     }
 
-    private InvalidDataException StillNamesOriginal() => new(
+    private static InvalidDataException StillNamesOriginal() => new(
         $"{RestoreKey} is set and this node has a new address, but controller.quorum.bootstrap.servers still names controllers of the " +
         $"original cluster, so it would take the place of a node there. Name the copies there. If only this node has moved, remove {RestoreKey}.");
 
