@@ -36,6 +36,36 @@ public static class CheckedReads
         }
     }
 
+    /// <summary>
+    /// As <see cref="ReadChecked"/>, but skips a batch without records that would be the whole result, if more follows. Compaction leaves one
+    /// at the end of a segment, and a simple client takes a response without records for the end of the log.
+    /// </summary>
+    public static ReadResult ReadForConsumer(this PartitionLog log, long offset, int maxBytes, long upToOffset, bool minOneBatch, bool committedOnly)
+    {
+        var read = log.ReadChecked(offset, maxBytes, upToOffset, minOneBatch, committedOnly);
+        while (read.LengthBytes == RecordBatchLayout.HeaderSizeBytes)
+        {
+            ReadResult next;
+            try
+            {
+                next = log.ReadChecked(read.NextOffset, maxBytes, upToOffset, minOneBatch, committedOnly);
+            }
+            catch
+            {
+                read.Slice!.Dispose();
+                throw;
+            }
+
+            // Only the empty batch can move the client to the end of the log, or to the fault.
+            if (next.Slice is null)
+                break;
+            read.Slice!.Dispose();
+            read = next;
+        }
+
+        return read;
+    }
+
     /// <summary>False if the log has another segment there now.</summary>
     private static bool TryCheck(PartitionLog log, long offset, LogSegment segment, ref ReadResult read)
     {

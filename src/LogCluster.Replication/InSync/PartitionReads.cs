@@ -32,7 +32,7 @@ public sealed class PartitionReads
         _context.Interleave?.Invoke();
         try
         {
-            var read = Log.ReadChecked(offset, bytesMax, end, minOneBatch, readCommitted);
+            var read = Log.ReadForConsumer(offset, bytesMax, end, minOneBatch, readCommitted);
             if (read.Error != ErrorCode.None)
                 return Fail(read, offset);
             return new PartitionRead(ErrorCode.None, highWatermark, lastStableOffset, Log.LogStartOffset, read.Slice)

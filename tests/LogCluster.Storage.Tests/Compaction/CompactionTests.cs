@@ -31,6 +31,27 @@ public sealed class CompactionTests
     }
 
     [Fact]
+    public void A_consumer_gets_an_emptied_batch_alone_only_when_nothing_follows()
+    {
+        var test = new TestLog(CompactedLog.Config);
+        for (var i = 0; i < 50; i++)
+            test.Append(TestBatch.Keyed([("k", $"v{i}")], test.NowMs));
+        Compact(test);
+        var emptied = test.Log.ReadChecked(0, 4000);
+        emptied.Slice!.Dispose();
+        Assert.Equal(RecordBatchLayout.HeaderSizeBytes, emptied.LengthBytes);
+
+        var all = test.Log.ReadForConsumer(0, 4000, 50, minOneBatch: true, committedOnly: false);
+        all.Slice!.Dispose();
+        Assert.Equal(50, all.NextOffset);
+        Assert.True(all.LengthBytes > RecordBatchLayout.HeaderSizeBytes);
+
+        var limited = test.Log.ReadForConsumer(0, 4000, emptied.NextOffset, minOneBatch: true, committedOnly: false);
+        limited.Slice!.Dispose();
+        Assert.Equal((emptied.LengthBytes, emptied.NextOffset), (limited.LengthBytes, limited.NextOffset));
+    }
+
+    [Fact]
     public void Aborted_records_go_at_once_and_their_marker_later()
     {
         var test = new TestLog(CompactedLog.Config);
