@@ -327,7 +327,10 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         if (WasReplaced(placed))
         {
             // The controller elects no leader in a lost directory. But a log that was moved to this one is complete, and only this broker knows that.
-            if (placed.Leader == NodeId.None && !_empty.Contains((partition.TopicId, partition.TopicPartition.Partition)))
+            // A restart forgets which logs were created empty, so an empty one never claims to be better than the other replicas.
+            var mayBeNew = _empty.Contains((partition.TopicId, partition.TopicPartition.Partition))
+                || (partition.Log.LogEndOffset == 0 && placed.Replicas.Length > 1);
+            if (placed.Leader == NodeId.None && !mayBeNew)
                 Misplaced?.Invoke(partition, DirectoryIds.Unassigned);
             return;
         }

@@ -41,7 +41,8 @@ internal static class ElectionByLogs
         if (!partition.IsInDoubt || (waitsForAll && candidates.Count < awaited.Count))
             return null;
         // A disk that is not mounted looks like a new one, so the empty log there never leads by itself.
-        candidates.RemoveAll(end => end.Offset == 0 && view.HasLost(end.Broker, partition.DirectoryOf(end.Broker)));
+        if (waitsForAll || partition.Replicas.Any(replica => view.CanLead(replica, partition.DirectoryOf(replica))))
+            candidates.RemoveAll(end => end.Offset == 0 && view.HasLost(end.Broker, partition.DirectoryOf(end.Broker)));
         // A log whose records were all deleted has no epoch. Only committed records are deleted, so every shorter log is behind it.
         var offsetMin = candidates.Where(end => end.Epoch == LeaderEpoch.None).Select(end => end.Offset).DefaultIfEmpty().Max();
         var best = candidates.Where(end => end.Offset >= offsetMin)

@@ -68,8 +68,28 @@ public sealed class ElectionByLogsTests
     {
         _fixture.Heartbeat(2);
         Assert.Equal(NodeId.None.Value, Elect(End(2, 3, 100)));
+        Assert.Equal(2, ElectAsOperator());
+    }
+
+    [Fact]
+    public void An_operator_has_to_wait_for_the_first_survey() => Assert.Equal(NodeId.None.Value, ElectAsOperator());
+
+    [Fact]
+    public void An_operator_can_elect_an_empty_log_when_no_other_is_left()
+    {
+        _fixture.Fence(1);
+        var registration = ControllerFixture.Registration(2, incarnation: 2);
+        registration.LogDirs = [ControllerFixture.DirectoryOf(2, index: 1)];
+        _fixture.Register(registration);
+        _fixture.Heartbeat(2);
+        Assert.Equal(NodeId.None.Value, Elect(End(2, -1, 0)));
+        Assert.Equal(2, ElectAsOperator());
+    }
+
+    private int ElectAsOperator()
+    {
         _fixture.Run(_fixture.Controller.ElectLeaders(new() { ElectionType = 1, TopicPartitions = null }));
-        Assert.Equal(2, _fixture.Partition("t").Leader.Value);
+        return _fixture.Partition("t").Leader.Value;
     }
 
     private ReplicaLogEnd End(int broker, int epoch, long offset) => new(_fixture.IdOf("t"), 0, new(broker), new(epoch), offset);
