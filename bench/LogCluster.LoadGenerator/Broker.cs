@@ -41,8 +41,22 @@ internal abstract class Broker : IAsyncDisposable
     {
         var id = ProcessId;
         Process.Start("kill", Text($"-KILL {id}")).WaitForExit();
-        while (File.Exists($"/proc/{id}/cmdline") && File.ReadAllText($"/proc/{id}/cmdline").Length > 0)
+        while (!HasEnded(id))
             Thread.Sleep(1);
+    }
+
+    /// <summary>The last thread closes the files. Until then, a restart would meet the lock of the log directory.</summary>
+    private static bool HasEnded(int processId)
+    {
+        try
+        {
+            var status = File.ReadAllText($"/proc/{processId}/status");
+            return status.Contains("State:\tZ", StringComparison.Ordinal) && status.Contains("Threads:\t1\n", StringComparison.Ordinal);
+        }
+        catch (IOException)
+        {
+            return true;
+        }
     }
 
     private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
