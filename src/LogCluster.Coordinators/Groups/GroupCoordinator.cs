@@ -82,7 +82,11 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
             return new SyncGroupResponse { ErrorCode = ErrorCode.InvalidGroupId };
         var sync = SyncCommand.From(request);
         return await _shards.RunAsync(
-            sync.GroupId, machine => machine.Sync(sync), error => new SyncGroupResponse { ErrorCode = error }, timeout: null);
+            sync.GroupId,
+            machine => machine.Sync(sync),
+            // The Java consumer throws on COORDINATOR_LOAD_IN_PROGRESS here. A load loses the rebalance anyway.
+            error => new SyncGroupResponse { ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.RebalanceInProgress : error },
+            timeout: null);
     }
 
     public async Task<HeartbeatResponse> HeartbeatAsync(HeartbeatRequest request)

@@ -126,6 +126,16 @@ public sealed class OffsetsTests
     }
 
     [Fact]
+    public void A_member_that_syncs_while_its_coordinator_loads_is_asked_to_join_again()
+    {
+        _groups.Coordinator.IsAssigned = _ => true;
+        _groups.Coordinator.Resign(0);
+        _groups.Pass(0);
+        var synced = _groups.Call(coordinator => coordinator.SyncAsync(new SyncGroupRequest { GroupId = Group }));
+        Assert.Equal(ErrorCode.RebalanceInProgress, synced.ErrorCode);
+    }
+
+    [Fact]
     public void A_consumer_may_retry_while_its_offset_waits_for_replicas()
     {
         _groups.Log.CommitsAtOnce = false;
