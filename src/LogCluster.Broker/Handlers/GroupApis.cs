@@ -9,10 +9,15 @@ namespace LogCluster.Broker.Handlers;
 /// <summary>The APIs of classic consumer groups, but for their offsets. The group coordinator on this node decides; handlers adapt requests and responses to their version.</summary>
 internal static class GroupApis
 {
+    /// <summary>Enough for a subscription to hundreds of topics, so that the large requests of one client keep no ordinary one out.</summary>
+    private const int UnbudgetedBytesMax = 16 << 10;
+
+    public static int BudgetedBytesOf(RequestContext context) => context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;
+
     public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, MemoryBudget waiting) =>
     [
         new JoinGroupHandler(groups, waiting),
-        new SyncGroupHandler(groups),
+        new SyncGroupHandler(groups, waiting),
         new HeartbeatHandler(groups),
         new LeaveGroupHandler(groups),
         new ListGroupsHandler(groups),
@@ -31,12 +36,9 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
     /// <summary>The first version in which the protocol may be null.</summary>
     private const short NullProtocolVersion = 7;
 
-    /// <summary>Enough for a subscription to hundreds of topics, so that the large joins of one client keep no ordinary one out.</summary>
-    private const int UnbudgetedBytesMax = 16 << 10;
-
     protected override async ValueTask<JoinGroupResponse?> HandleAsync(JoinGroupRequest request, RequestContext context)
     {
-        var heldBytes = context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;
+        var heldBytes = GroupApis.BudgetedBytesOf(context);
         if (heldBytes > 0 && !waiting.TryAcquire(heldBytes))
             return new JoinGroupResponse { ErrorCode = ErrorCode.CoordinatorLoadInProgress, MemberId = request.MemberId, ProtocolName = "" };
         try
@@ -64,7 +66,8 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
 }
 
 /// <summary>SyncGroup 0-5: takes the assignment from the leader of the generation, and answers each member with its part once that is committed.</summary>
-internal sealed class SyncGroupHandler(GroupCoordinator groups) : ApiHandler<SyncGroupRequest, SyncGroupResponse>
+/// <param name="waiting">A large sync needs its size from this budget while it waits. Without room its member joins again.</param>
+internal sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<SyncGroupRequest, SyncGroupResponse>
 {
     /// <summary>The first version that must name type and protocol (KIP-559).</summary>
     private const short ProtocolVersion = 5;
@@ -73,9 +76,20 @@ internal sealed class SyncGroupHandler(GroupCoordinator groups) : ApiHandler<Syn
     {
         if (context.Version >= ProtocolVersion && (request.ProtocolType is null || request.ProtocolName is null))
             return new SyncGroupResponse { ErrorCode = ErrorCode.InconsistentGroupProtocol };
-        var syncing = groups.SyncAsync(request);
-        context.ReleaseRequest();
-        return await syncing;
+        var heldBytes = GroupApis.BudgetedBytesOf(context);
+        if (heldBytes > 0 && !waiting.TryAcquire(heldBytes))
+            return new SyncGroupResponse { ErrorCode = ErrorCode.RebalanceInProgress };
+        try
+        {
+            var syncing = groups.SyncAsync(request);
+            context.ReleaseRequest();
+            return await syncing;
+        }
+        finally
+        {
+            if (heldBytes > 0)
+                waiting.Release(heldBytes);
+        }
     }
 }
 

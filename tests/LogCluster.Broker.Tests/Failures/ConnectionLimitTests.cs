@@ -117,6 +117,30 @@ public sealed class ConnectionLimitTests
     }
 
     [Fact]
+    public void Large_syncs_that_wait_count_in_the_budget()
+    {
+        using var broker = new TestBroker(("group.initial.rebalance.delay.ms", "3000")) { Limits = new(16 << 20, OpenFilesMax: 1_024) };
+        broker.Stop();
+        broker.Start();
+        broker.Run(async first =>
+        {
+            await first.FindCoordinatorAsync("g");
+            using var second = await broker.ConnectAsync();
+            var members = await Task.WhenAll(first.JoinAsync(GroupRequests.Join("g")), second.JoinAsync(GroupRequests.Join("g")));
+            var leader = members.Single(member => member.MemberId == member.Leader);
+            var waiting = SyncAsync(first, members.Single(member => member != leader), 600_000);
+            await broker.Delay(TimeSpan.FromSeconds(1));
+            Assert.Equal(ErrorCode.RebalanceInProgress, await SyncAsync(second, leader, 600_000));
+            Assert.Equal(ErrorCode.None, await SyncAsync(second, leader, 10));
+            Assert.Equal(ErrorCode.None, await waiting);
+            Assert.Equal(ErrorCode.None, await SyncAsync(second, leader, 600_000));
+        });
+
+        static async Task<ErrorCode> SyncAsync(TestConnection connection, JoinGroupResponse member, int bytes) =>
+            (await connection.CallAsync(GroupRequests.Sync("g", member, 5, (member.MemberId, new string('a', bytes))), 5)).ErrorCode;
+    }
+
+    [Fact]
     public void The_largest_fetch_session_ends_when_all_have_too_many_partitions()
     {
         using var broker = new TestBroker { Limits = new(MemoryBytes: 16 << 20, OpenFilesMax: 1_024) };
