@@ -228,6 +228,9 @@ internal sealed class LogLoader
         if (index > 0 && !_snapshots.Has(segment.BaseOffset))
             RebuildSnapshot(segments, segment.BaseOffset);
         var knownAborts = mayTruncate ? [] : KnownAborts(segment);
+        // The next start may not recover this segment again, so its transaction index must stay on the disk.
+        if (!mayTruncate)
+            segment.Transactions.StartRebuild();
         segment.StartIndexes();
         var scan = new SegmentScan(segment, fileBytes, nextBase, Math.Max(_options.RecoveryPoint, _options.HighWatermark), mayTruncate);
         scan.Run(_epochs.Entries, reader =>
@@ -240,7 +243,10 @@ internal sealed class LogLoader
         // Their markers are in a part that cannot be read. Without these entries their records would look committed.
         foreach (var transaction in knownAborts.Where(transaction => transaction.LastOffset >= endOffset && transaction.LastOffset < nextBase))
             segment.Transactions.Add(transaction);
-        segment.Transactions.WriteUnlessFull();
+        if (mayTruncate)
+            segment.Transactions.WriteUnlessFull();
+        else
+            segment.Transactions.FinishRebuild(knownAborts);
         _report.HeadersCorrected += scan.HeadersCorrected;
         var isShort = index < segments.Count - 1 && endOffset != nextBase && nextBase > (_options.CompactedOffset ?? 0);
         var isDamaged = segment.SizeBytes < fileBytes || (mayTruncate && isShort);

@@ -63,6 +63,28 @@ public sealed class TransactionTests
     [Fact]
     public void A_transaction_stays_aborted_when_an_old_segment_loses_its_marker()
     {
+        var test = WithLostMarker();
+        test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+        AssertStillAborted(test);
+    }
+
+    [Fact]
+    public void A_transaction_stays_aborted_wherever_the_rebuild_of_its_index_crashes()
+    {
+        for (var change = 1; ; change++)
+        {
+            var test = WithLostMarker();
+            test.Disk.Crash(SimulatedDiskCrash.ProcessKill);
+            test.Disk.Faults.CrashIn = change;
+            if (Xunit.Record.Exception(() => test.Open(clean: false, test.Log.RecoveryPoint)) is null)
+                return;
+            test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+            AssertStillAborted(test);
+        }
+    }
+
+    private static TestLog WithLostMarker()
+    {
         var test = new TestLog();
         test.Append(TestBatch.Of(producerId: 7, producerEpoch: 0, sequence: 0, transactional: true));
         var markerAt = test.Log.SizeBytes;
@@ -78,8 +100,11 @@ public sealed class TransactionTests
         using (var file = test.Disk.Open(first, DiskOpen.Existing))
             file.SetLength(markerAt + 10);
         test.Disk.DeleteFile(Path.ChangeExtension(first, ".index"));
-        test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+        return test;
+    }
 
+    private static void AssertStillAborted(TestLog test)
+    {
         var read = test.Log.Read(0, 1, committedOnly: true);
         read.Slice!.Dispose();
         Assert.Equal(7, Assert.Single(read.AbortedTransactions!).ProducerId);

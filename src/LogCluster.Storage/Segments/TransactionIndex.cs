@@ -92,11 +92,29 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
             return;
         var entries = Entries;
         var from = entries.Count - _unwrittenCount;
-        var bytes = new byte[_unwrittenCount * AbortedTransaction.EntryBytes];
-        for (var i = 0; i < _unwrittenCount; i++)
-            entries[from + i].Write(bytes.AsSpan(i * AbortedTransaction.EntryBytes));
         using (var file = disk.Open(Path, DiskOpen.OpenOrCreate))
-            file.Write((long)from * AbortedTransaction.EntryBytes, bytes);
+            file.Write((long)from * AbortedTransaction.EntryBytes, BytesOf(entries[from..]));
+        _unwrittenCount = 0;
+    }
+
+    private static byte[] BytesOf(ReadOnlySpan<AbortedTransaction> entries)
+    {
+        var bytes = new byte[entries.Length * AbortedTransaction.EntryBytes];
+        for (var i = 0; i < entries.Length; i++)
+            entries[i].Write(bytes.AsSpan(i * AbortedTransaction.EntryBytes));
+        return bytes;
+    }
+
+    /// <summary>Empties the index in memory only. The file stays until <see cref="FinishRebuild"/>, so that a crash loses no entry.</summary>
+    public void StartRebuild() => (_content, _unwrittenCount) = (Content.Empty, 0);
+
+    /// <summary>Replaces the file in one step, unless its entries, <paramref name="stored"/>, are right.</summary>
+    public void FinishRebuild(AbortedTransaction[] stored)
+    {
+        if (Entries.Count == 0)
+            disk.DeleteFile(Path);
+        else if (!Entries.SequenceEqual(stored))
+            disk.ReplaceFile(Path, BytesOf(Entries));
         _unwrittenCount = 0;
     }
 

@@ -32,7 +32,7 @@ internal sealed class TestLog
 
     public IReadOnlyList<string> Files => Disk.ListFiles(Directory);
 
-    private PartitionLog Open(bool clean = true, long recoveryPoint = 0, long logStartOffset = 0) => PartitionLog.Open(
+    public PartitionLog Open(bool clean = true, long recoveryPoint = 0, long logStartOffset = 0) => PartitionLog.Open(
         Disk,
         Directory,
         new TopicPartition("t", 0),
