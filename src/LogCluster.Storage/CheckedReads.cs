@@ -8,6 +8,9 @@ namespace LogCluster.Storage;
 /// </summary>
 public static class CheckedReads
 {
+    /// <summary>Limits the work of one fetch. Beyond it the consumer gets batches without records, as from Kafka.</summary>
+    private const int SkippedReadsMax = 64;
+
     /// <summary>
     /// As <see cref="PartitionLog.Read"/>, but ends before the first damaged batch. CORRUPT_MESSAGE if that is the first one; the result then has the next offset that may be
     /// readable, or -1.
@@ -37,33 +40,51 @@ public static class CheckedReads
     }
 
     /// <summary>
-    /// As <see cref="ReadChecked"/>, but skips a batch without records that would be the whole result, if more follows. Compaction leaves one
-    /// at the end of a segment, and a simple client takes a response without records for the end of the log.
+    /// As <see cref="ReadChecked"/>, but skips batches without records that would be the whole result, if more follows. Compaction leaves one
+    /// for each segment and producer, and a simple client takes a response without records for the end of the log.
     /// </summary>
     public static ReadResult ReadForConsumer(this PartitionLog log, long offset, int maxBytes, long upToOffset, bool minOneBatch, bool committedOnly)
     {
         var read = log.ReadChecked(offset, maxBytes, upToOffset, minOneBatch, committedOnly);
-        while (read.LengthBytes == RecordBatchLayout.HeaderSizeBytes)
+        for (var skipped = 0; skipped < SkippedReadsMax && read.Slice is { } slice; skipped++)
         {
             ReadResult next;
             try
             {
+                if (HasRecords(slice))
+                    break;
                 next = log.ReadChecked(read.NextOffset, maxBytes, upToOffset, minOneBatch, committedOnly);
             }
             catch
             {
-                read.Slice!.Dispose();
+                slice.Dispose();
                 throw;
             }
 
             // Only the empty batch can move the client to the end of the log, or to the fault.
             if (next.Slice is null)
                 break;
-            read.Slice!.Dispose();
+            slice.Dispose();
             read = next;
         }
 
         return read;
+    }
+
+    private static bool HasRecords(LogSlice slice)
+    {
+        // An emptied batch is only a header, so the length spares most fetches a read.
+        if (slice.Length % RecordBatchLayout.HeaderSizeBytes != 0)
+            return true;
+        var end = slice.Position + slice.Length;
+        var walker = new BatchWalker(slice.Segment!.File, slice.Position, end, stackalloc byte[BatchWalker.BufferBytes]);
+        while (walker.MoveNext())
+        {
+            if (walker.Current.RecordCount > 0)
+                return true;
+        }
+
+        return walker.NextPosition != end;
     }
 
     /// <summary>False if the log has another segment there now.</summary>

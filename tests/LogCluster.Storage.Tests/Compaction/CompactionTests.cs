@@ -52,6 +52,19 @@ public sealed class CompactionTests
     }
 
     [Fact]
+    public void A_consumer_skips_the_emptied_batches_of_many_producers()
+    {
+        var test = new TestLog(CompactedLog.Config);
+        for (var i = 0; i < 50; i++)
+            test.Append(TestBatch.Keyed([("k", $"v{i}")], test.NowMs, producerId: i, producerEpoch: 0, sequence: 0));
+        Compact(test);
+
+        var read = test.Log.ReadForConsumer(0, 4000, 50, minOneBatch: true, committedOnly: false);
+        read.Slice!.Dispose();
+        Assert.Equal(50, read.NextOffset);
+    }
+
+    [Fact]
     public void Aborted_records_go_at_once_and_their_marker_later()
     {
         var test = new TestLog(CompactedLog.Config);
