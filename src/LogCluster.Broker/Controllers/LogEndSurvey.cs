@@ -34,7 +34,7 @@ internal sealed class LogEndSurvey(
             var ends = new List<ReplicaLogEnd>();
             foreach (var broker in image.Brokers.Values.Where(broker => broker.IsActive))
                 ends.AddRange(await AskAsync(broker, image));
-            await host.ExecuteAsync((controller, _) => controller.ElectByLogs(ends));
+            await host.ExecuteAsync((controller, _) => controller.ElectByLogs(image, ends));
             await raft.LeadershipChanges.WaitForAsync(changes + 1, Interval);
         }
     }

@@ -117,7 +117,8 @@ public sealed class ClusterController : IStateMachine
     public Decision<ElectLeadersResponse> ElectLeaders(ElectLeadersRequest request) => new RequestedElections(_state).Decide(request);
 
     /// <summary>Elects leaders after metadata was lost; see <see cref="ElectionByLogs"/>.</summary>
-    public Decision<NoReply> ElectByLogs(IEnumerable<ReplicaLogEnd> ends) => ElectionByLogs.Decide(_state, ends);
+    public Decision<NoReply> ElectByLogs(MetadataImage surveyed, IEnumerable<ReplicaLogEnd> ends) =>
+        ElectionByLogs.Decide(_state, surveyed, ends);
 
     public Decision<AlterPartitionReassignmentsResponse> AlterPartitionReassignments(AlterPartitionReassignmentsRequest request) =>
         new Reassignment(_state).Decide(request);

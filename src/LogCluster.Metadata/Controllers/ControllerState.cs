@@ -32,7 +32,7 @@ internal sealed class ControllerState
     public BrokerSessions Sessions { get; } = new();
 
     /// <summary>What the brokers last reported for the partitions in doubt. Not in the log.</summary>
-    public ILookup<PartitionKey, ReplicaLogEnd>? LogEnds { get; set; }
+    public SurveyedLogEnds? LogEnds { get; set; }
 
     /// <summary>The offset of the next record.</summary>
     public long NextOffset { get; private set; }

@@ -13,15 +13,15 @@ namespace LogCluster.Metadata.Controllers;
 /// </summary>
 internal static class ElectionByLogs
 {
-    public static MetadataDecision<NoReply> Decide(ControllerState state, IEnumerable<ReplicaLogEnd> ends)
+    public static MetadataDecision<NoReply> Decide(ControllerState state, MetadataImage surveyed, IEnumerable<ReplicaLogEnd> ends)
     {
         var (view, records) = (state.View, new List<IMetadataRecord>());
-        state.LogEnds = ends.ToLookup(end => new PartitionKey(end.TopicId, end.Partition));
-        foreach (var reported in state.LogEnds)
+        var survey = state.LogEnds = new SurveyedLogEnds(surveyed, ends);
+        foreach (var key in survey.Partitions)
         {
-            var (topic, index) = (view.Image.FindTopic(reported.Key.TopicId), reported.Key.Partition);
+            var (topic, index) = (view.Image.FindTopic(key.TopicId), key.Partition);
             if (topic is not null && topic.Partitions.ContainsKey(index) && records.Count < PartitionSweep.RecordsMax
-                && Elect(view, topic, index, reported, waitsForAll: true) is { } change)
+                && Elect(view, topic, index, survey.Of(key, view), waitsForAll: true) is { } change)
             {
                 records.Add(change);
             }
@@ -53,6 +53,27 @@ internal static class ElectionByLogs
             LeaderRecoveryState = LeaderRecovery.Recovered,
         }.Build();
     }
+}
+
+/// <summary>The result of one survey. A report counts only until its broker registers again, perhaps with another log. Immutable.</summary>
+/// <param name="surveyed">The survey asked the active brokers of this image.</param>
+internal sealed class SurveyedLogEnds(MetadataImage surveyed, IEnumerable<ReplicaLogEnd> ends)
+{
+    private readonly ILookup<PartitionKey, ReplicaLogEnd> _ends = ends.ToLookup(end => new PartitionKey(end.TopicId, end.Partition));
+
+    private readonly HashSet<(NodeId, long)> _asked =
+        [.. surveyed.Brokers.Values.Where(broker => broker.IsActive).Select(broker => (broker.Id, broker.Epoch))];
+
+    public IEnumerable<PartitionKey> Partitions => _ends.Select(reported => reported.Key);
+
+    public IEnumerable<ReplicaLogEnd> Of(PartitionKey partition, ClusterView view) => _ends[partition].Where(end => WasAsked(end.Broker, view));
+
+    /// <summary>True if the survey asked every replica that is active now.</summary>
+    public bool Covers(PartitionImage partition, ClusterView view) =>
+        partition.Replicas.Where(view.IsActive).All(replica => WasAsked(replica, view));
+
+    private bool WasAsked(NodeId broker, ClusterView view) =>
+        view.Image.Brokers.TryGetValue(broker, out var registered) && _asked.Contains((broker, registered.Epoch));
 }
 
 /// <summary>The log end offset of a replica, and the latest leader epoch in its log.</summary>

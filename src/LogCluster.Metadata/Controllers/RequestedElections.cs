@@ -67,10 +67,10 @@ internal sealed class RequestedElections(ControllerState state)
             return null;
         if (_records.Count >= PartitionSweep.RecordsMax)
             return new Fault(ErrorCode.PolicyViolation, "Excessively large number of records per request.");
-        if (type != Preferred && partition.IsInDoubt && state.LogEnds is null)
+        if (type != Preferred && partition.IsInDoubt && state.LogEnds?.Covers(partition, _view) != true)
             return new Fault(ErrorCode.EligibleLeadersNotAvailable, "The replicas have not yet said where their logs end. Try again in a few seconds.");
         var election = type == Preferred ? Election.Preferred : Election.UncleanByOperator;
-        var reported = type == Preferred ? null : state.LogEnds?[new PartitionKey(topic.Id, index)];
+        var reported = type == Preferred ? null : state.LogEnds?.Of(new PartitionKey(topic.Id, index), _view);
         var change = ElectionByLogs.Elect(_view, topic, index, reported ?? [], waitsForAll: false)
             ?? new PartitionChangeBuilder(_view, topic, index, partition) { Election = election }.Build();
         if (change is null)

@@ -109,6 +109,7 @@ public sealed class QuorumRecoveryTests
         {
             cluster.Machine(id).Disk.DeleteDirectory(Metadata);
             cluster.Start(id);
+            cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(2)));
             cluster.Run(1, connection => connection.CallAsync(new ElectLeadersRequest { ElectionType = 1, TopicPartitions = null }, 2));
             cluster.Run(() => cluster.Delay(TimeSpan.FromMinutes(1)));
         }

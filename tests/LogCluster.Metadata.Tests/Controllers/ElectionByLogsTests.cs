@@ -86,6 +86,30 @@ public sealed class ElectionByLogsTests
         Assert.Equal(2, ElectAsOperator());
     }
 
+    [Fact]
+    public void An_operator_has_to_wait_until_a_broker_that_has_just_returned_is_surveyed()
+    {
+        Elect(End(1, 3, 10));
+        _fixture.Heartbeat(2);
+        Assert.Equal(NodeId.None.Value, ElectAsOperator());
+        Assert.Equal(2, Elect(End(1, 3, 10), End(2, 3, 100)));
+    }
+
+    [Fact]
+    public void A_report_does_not_count_after_its_broker_has_restarted()
+    {
+        _fixture.Heartbeat(2);
+        var surveyed = _fixture.Image;
+        _fixture.Fence(2);
+        var registration = ControllerFixture.Registration(2, incarnation: 2);
+        registration.LogDirs = [ControllerFixture.DirectoryOf(2, index: 1)];
+        _fixture.Register(registration);
+        _fixture.Heartbeat(2);
+        _fixture.Run(_fixture.Controller.ElectByLogs(surveyed, [End(1, 3, 10), End(2, 3, 100)]));
+        Assert.Equal(NodeId.None.Value, ElectAsOperator());
+        Assert.Equal(1, Elect(End(1, 3, 10), End(2, -1, 0)));
+    }
+
     private int ElectAsOperator()
     {
         _fixture.Run(_fixture.Controller.ElectLeaders(new() { ElectionType = 1, TopicPartitions = null }));
@@ -96,7 +120,7 @@ public sealed class ElectionByLogsTests
 
     private int Elect(params ReplicaLogEnd[] ends)
     {
-        _fixture.Run(_fixture.Controller.ElectByLogs(ends));
+        _fixture.Run(_fixture.Controller.ElectByLogs(_fixture.Image, ends));
         return _fixture.Partition("t").Leader.Value;
     }
 }
