@@ -280,7 +280,7 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
     /// <summary>
     /// True if the only replica was in a directory that this node no longer has. Its disk may just not be mounted, and an empty log would
-    /// reuse its offsets. An unclean election gives it another directory. A node without a metadata log creates empty logs instead.
+    /// reuse its offsets. An unclean election gives it another directory. A node without any log creates empty logs instead.
     /// </summary>
     private bool IsOnlyReplicaMissing(PartitionImage placed) =>
         placed.Replicas.Length == 1 && !directories.IsFirstStart && IsDirectoryAbsent(placed);
@@ -324,18 +324,20 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
     {
         if (placed.DirectoryOf(context.Self) == DirectoryIds.Lost && !placed.InSyncReplicas.Contains(context.Self))
             return;
+        var (directory, known) = (directories.Of(partition.Log), placed.DirectoryOf(context.Self));
         if (WasReplaced(placed))
         {
             // The controller elects no leader in a lost directory. But a log that was moved to this one is complete, and only this broker knows that.
             // A restart forgets which logs were created empty, so an empty one never claims to be better than the other replicas.
-            var mayBeNew = _empty.Contains((partition.TopicId, partition.TopicPartition.Partition))
-                || (partition.Log.LogEndOffset == 0 && placed.Replicas.Length > 1);
-            if (placed.Leader == NodeId.None && !mayBeNew)
+            var mayBeNew = _empty.Contains((partition.TopicId, partition.TopicPartition.Partition)) || partition.Log.LogEndOffset == 0;
+            // The leader now fills it. After a restart only the marker distinguishes half a copy from a log that was moved.
+            if (placed.Leader != NodeId.None && mayBeNew && !directory.IsOffline)
+                directory.MarkReplacement(partition.Log, known);
+            if (placed.Leader == NodeId.None && !mayBeNew && !directory.IsReplacement(partition.Log, known))
                 Misplaced?.Invoke(partition, DirectoryIds.Unassigned);
             return;
         }
 
-        var (directory, known) = (directories.Of(partition.Log), placed.DirectoryOf(context.Self));
         if (known == directory.Id)
             return;
         if (!directory.IsOffline)

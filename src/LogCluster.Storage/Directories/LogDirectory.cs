@@ -355,6 +355,19 @@ public sealed partial class LogDirectory : IDisposable
         }
     }
 
+    /// <summary>Records durably that this log began empty, in place of one in the absent directory. Throws <see cref="IOException"/>.</summary>
+    public void MarkReplacement(PartitionLog log, Uuid absent)
+    {
+        if (IsReplacement(log, absent))
+            return;
+        _disk.Open(ReplacementMarker(log, absent), DiskOpen.OpenOrCreate).Dispose();
+        _disk.FlushDirectory(log.Directory);
+    }
+
+    public bool IsReplacement(PartitionLog log, Uuid absent) => _disk.FileExists(ReplacementMarker(log, absent));
+
+    private static string ReplacementMarker(PartitionLog log, Uuid absent) => System.IO.Path.Combine(log.Directory, $"replaces-{absent}");
+
     public PartitionLog? Find(TopicPartition partition)
     {
         lock (_sync)

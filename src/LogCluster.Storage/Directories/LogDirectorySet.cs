@@ -31,7 +31,7 @@ public sealed class LogDirectorySet : IDisposable
 
     public IEnumerable<LogDirectory> OnlineForPartitions => ForPartitions.Where(directory => !directory.IsOffline);
 
-    /// <summary>There was no metadata log: the node is new, or has lost its data.</summary>
+    /// <summary>No directory had a log: the node is new, or has lost all its data.</summary>
     public bool IsFirstStart { get; private init; }
 
     public IEnumerable<LogDirectory> Online => All.Where(directory => !directory.IsOffline);
@@ -76,7 +76,7 @@ public sealed class LogDirectorySet : IDisposable
                 directory.FailWhenUnwritable();
             var set = new LogDirectorySet(opened, [.. faults.OfType<UnopenedDirectory>()])
             {
-                IsFirstStart = !LogDirectory.HasMetadataLog(disk, paths[0]),
+                IsFirstStart = !LogDirectory.HasMetadataLog(disk, paths[0]) && directories.All(directory => directory?.Count == 0),
             };
             set.ResumeMoves(options.NowMs);
             return set;
