@@ -35,12 +35,13 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     /// <summary>Throws <see cref="InvalidDataException"/> or <see cref="IOException"/> with the reason and the way out.</summary>
     public void RefuseOrRestore()
     {
-        // Static voters come from the configuration alone.
-        if (settings.Quorum is not { StaticVoters: [], BootstrapServers: not [] })
+        if (settings.Quorum.IsAlone)
             return;
         var former = KnownAddresses.Read(_disk, settings.DataDirectory);
         var mayBeCopy = former is null || former.HasNothingInCommonWith(_configured);
-        if (mayBeCopy && LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
+        if (settings.Quorum.StaticVoters.Count > 0)
+            RefuseCopyWithStaticVoters(former);
+        else if (mayBeCopy && LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
             Examine(former);
         else if (source != NodeId.None && former?.HasOwnAddressOf(_configured) == false && !mayBeCopy)
             throw StillNamesOriginal();
@@ -52,6 +53,19 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         {
             // A node with a full disk must start. The next start compares with the voters in the log again.
         }
+    }
+
+    /// <summary>Such a copy has its own quorum. But its followers fetch from each original broker whose copy has not registered yet.</summary>
+    private void RefuseCopyWithStaticVoters(KnownAddresses? former)
+    {
+        if (settings.OtherControllerCount == 0 || former?.HasNothingInCommonWith(_configured) != true
+            || !LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
+            return;
+        throw new InvalidDataException(
+            $"{settings.DataDirectory} looks like a copy: it belongs to a cluster whose controllers are at " +
+            $"{string.Join(", ", former.Controllers)}, and would fetch from the brokers there as one of them. " +
+            $"{RestoreKey} does not work with controller.quorum.voters. If that cluster has moved, or this node cannot reach it, " +
+            $"delete {Path.Combine(settings.DataDirectory, KnownAddresses.FileName)}.");
     }
 
     private static InvalidDataException StillNamesOriginal() => new(

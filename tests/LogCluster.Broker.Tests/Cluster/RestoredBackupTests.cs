@@ -100,6 +100,20 @@ public sealed class RestoredBackupTests : IDisposable
         Assert.Empty(_cluster.Node(2 * Count).ReasonsNotReady);
     }
 
+    [Fact]
+    public void A_copy_with_static_voters_refuses_to_start_until_its_former_addresses_are_deleted()
+    {
+        using var cluster = TestCluster.Combined(3);
+        cluster.Stop(1);
+        var disk = cluster.Machine(1).Disk;
+        disk.ReplaceText("/data/addresses", disk.TryReadHint("/data/addresses")!.Replace("node", "original", StringComparison.Ordinal));
+        var refusal = Assert.Throws<InvalidDataException>(() => cluster.Start(1)).Message;
+        Assert.Contains("controllers are at original1:9093", refusal, StringComparison.Ordinal);
+        cluster.Kill(1);
+        disk.DeleteFile("/data/addresses");
+        cluster.Start(1);
+    }
+
     private void Produce(string value) => _cluster.Run(async () =>
     {
         using var connection = await _cluster.ConnectAsync((await _cluster.DescribeAsync(1, "t")).LeaderId);
