@@ -1,6 +1,8 @@
+using LogCluster.Broker.Tests.Support;
 using LogCluster.Golden;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Effects;
 
@@ -82,6 +84,29 @@ public sealed class KeyEffectTests
         AssertEffect(effect, before, changed);
         using var created = new Trial(effect.Replicas, effect.Others, (TopicKeyOf(effect)!, value));
         AssertEffect(effect, before, created);
+    }
+
+    /// <summary>The rows write anew after the restart. Here the state must outlive the start.</summary>
+    [Fact]
+    public void A_restart_keeps_a_producer_that_only_the_default_would_expire()
+    {
+        using var trial = new Trial([1], []);
+        trial.Change(ConfigResource.BrokerType, "", "producer.id.expiration.ms", "604800000");
+        trial.Observe(async _ => await trial.ProduceAsync(Batches.Idempotent(producerId: 7, 0, 0, "a")));
+        trial.Restart();
+        trial.Skip(hours: 48);
+        trial.Restart();
+        var request = new DescribeProducersRequest { Topics = [new() { Name = Trial.Topic, PartitionIndexes = [0] }] };
+        var response = (DescribeProducersResponse)trial.Observe(async _ => await trial.CallAsync(request, version: 0));
+        Assert.Single(response.Topics[0].Partitions[0].ActiveProducers);
+    }
+
+    [Fact]
+    public void A_start_asks_the_disk_for_the_configured_recovery_threads()
+    {
+        using var trial = new Trial([1], [("num.recovery.threads.per.data.dir", "7")]);
+        trial.Restart();
+        Assert.Equal(7, trial.Machine.Disk.LastThreadsMax);
     }
 
     [Fact]

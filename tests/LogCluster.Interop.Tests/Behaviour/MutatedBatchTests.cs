@@ -51,6 +51,10 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
         Assert.Contains($"Processed a total of {count} messages", errors, StringComparison.Ordinal);
     }
 
+    /// <summary>Headers that announce a size, which librdkafka never does. One of the checksums is right.</summary>
+    private static IEnumerable<byte[]> UnfinishedLz4Frames() => Enumerable.Range(0, 256)
+        .Select(checksum => (byte[])[0x04, 0x22, 0x4d, 0x18, 0x68, 0x40, 0xff, 0x7f, 0, 0, 0, 0, 0, 0, (byte)checksum]);
+
     /// <summary>Returns the topic and the number of its records.</summary>
     private async Task<(string Topic, int Count)> ProduceMutationsAsync(CompressionType codec, string? topic = null)
     {
@@ -64,9 +68,15 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
 
         var sound = await SoundBatchAsync(client, codec);
         var payloads = Mutations(sound[HeaderBytes..], codec).ToList();
+        if (codec == CompressionType.Lz4)
+            payloads.AddRange(UnfinishedLz4Frames());
         var accepted = 0;
         foreach (var some in payloads.Chunk(BrokerClient.InFlightMax / 2))
+        {
             accepted += (await Task.WhenAll(some.Select(payload => ProduceAsync(client, topic, [.. sound[..HeaderBytes], .. payload])))).Count(isAccepted => isAccepted);
+            Assert.True(await ProduceAsync(client, topic, [.. sound]), "A sound batch is refused after broken ones.");
+        }
+
         Assert.InRange(accepted, 50, payloads.Count - 50);
         return (topic, (int)StockClient.EndOffset(fixture.Bootstrap, topic));
     }

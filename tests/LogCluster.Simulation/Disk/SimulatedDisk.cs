@@ -68,6 +68,16 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
         return copy;
     }
 
+    /// <summary>How many threads the last caller of <see cref="RunInParallel"/> allowed. The simulator uses one all the same.</summary>
+    public int LastThreadsMax { get; private set; }
+
+    public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax)
+    {
+        LastThreadsMax = threadsMax;
+        foreach (var job in jobs)
+            job();
+    }
+
     /// <summary>Denies access to this file. A new file with the same name is not affected.</summary>
     public void Deny(string path)
     {
