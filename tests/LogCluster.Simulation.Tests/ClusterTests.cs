@@ -7,6 +7,7 @@ public sealed class ClusterTests(ITestOutputHelper output)
 {
     private const int Seeds = 50;
     private const int SeedsWithReassignments = 10;
+    private const int UnreplicatedSeeds = 10;
 
     public static TheoryData<string> Mistakes => [.. ClusterMistakeList.Names];
 
@@ -28,6 +29,14 @@ public sealed class ClusterTests(ITestOutputHelper output)
 
         Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
         Assert.True(runs.Sum(run => run.AcknowledgedRecords) > SeedsWithReassignments * 100);
+    }
+
+    [Fact]
+    public void A_broker_that_returns_leads_all_partitions_that_waited_for_it()
+    {
+        var runs = Enumerable.Range(1, UnreplicatedSeeds).AsParallel().Select(seed => ClusterScenario.RunUnreplicated(seed)).ToList();
+
+        Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
     }
 
     [Fact]

@@ -138,6 +138,13 @@ internal sealed record ClusterPlan(
         Topics = [.. Topics.Select(topic => topic with { ReplicationFactor = count, MinInSyncReplicas = minInSync })],
     };
 
+    /// <summary>Each partition has one replica, so a broker that returns needs more elections than a small turn allows.</summary>
+    public static ClusterPlan Unreplicated(Random random)
+    {
+        var plan = Under(random, [ClusterFault.CleanRestart, ClusterFault.KillOne]).WithReplicas(1, minInSync: 1);
+        return plan with { Topics = [plan.Topics[0] with { PartitionCount = 18 }], FaultCount = 2, Members = 0, Churns = false };
+    }
+
     private static TopicPlan Topic(string name, Random random, bool? inGroups, bool isStable) => new(
         name,
         PartitionCount: random.Next(1, 3),

@@ -35,6 +35,10 @@ public static class ClusterScenario
     /// <summary>Runs a cluster whose partitions come, go and move all the time.</summary>
     public static SimulationResult RunWithReassignments(int seed, string? mistake = null, bool keepTrace = false) => Run(seed, ClusterPlan.WithReassignments, mistake, keepTrace);
 
+    /// <summary>Runs a cluster in which many partitions have no leader while a broker is away.</summary>
+    public static SimulationResult RunUnreplicated(int seed, string? mistake = null, bool keepTrace = false) =>
+        Run(seed, ClusterPlan.Unreplicated, mistake, keepTrace);
+
     private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, string? mistake, bool keepTrace)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
@@ -97,7 +101,8 @@ public static class ClusterScenario
             yield return new ClusterProducer(workload, $"plain-{i}", isIdempotent: false, acks: (short)(i == 0 ? 1 : -1)).Start();
         for (var i = 0; i < plan.Readers; i++)
             yield return new ClusterReader(workload, $"reader-{i}").Start();
-        yield return new LateFollower(workload, "late-follower").Start();
+        if (plan.Topics.Any(topic => topic.ReplicationFactor > 1))
+            yield return new LateFollower(workload, "late-follower").Start();
     }
 
     private static List<(GroupHistory Group, GroupMember Member, Task Run)> StartMembers(ClusterWorkload workload)

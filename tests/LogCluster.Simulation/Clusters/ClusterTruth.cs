@@ -56,6 +56,7 @@ internal sealed class ClusterTruth(SimulatedWorld world)
 
         if (image.NextOffset <= Newest.NextOffset)
             return;
+        CheckUnfenced(image);
         NoteForgotten(image);
         Newest = image;
         Changed?.Invoke(image);
@@ -83,6 +84,34 @@ internal sealed class ClusterTruth(SimulatedWorld world)
         }
 
         _seenBy[node] = image;
+    }
+
+    /// <summary>An unfenced broker is ready, so no partition may still wait for it. A later election would hide that.</summary>
+    private void CheckUnfenced(MetadataImage image)
+    {
+        var unfenced = image.Brokers.Values
+            .Where(broker => broker.IsActive && Newest.Brokers.GetValueOrDefault(broker.Id)?.IsFenced == true);
+        foreach (var (broker, topic) in unfenced.SelectMany(broker => image.Topics.Values.Select(topic => (broker, topic))))
+        {
+            foreach (var (index, partition) in topic.Partitions)
+            {
+                // An image may span several decisions, so a partition that changed may have had a leader in between.
+                if (WaitsFor(partition, broker) && Find(topic.Id, index)?.PartitionEpoch == partition.PartitionEpoch)
+                    throw world.Fail($"broker {broker.Id} is unfenced and could lead {topic.Name}-{index}, which has no leader");
+            }
+        }
+    }
+
+    private static bool WaitsFor(PartitionImage partition, BrokerImage broker)
+    {
+        var candidates = partition switch
+        {
+            { InSyncReplicas.IsEmpty: false } => partition.InSyncReplicas,
+            { EligibleLeaderReplicas.IsEmpty: false } => partition.EligibleLeaderReplicas,
+            _ => partition.LastKnownEligibleLeaderReplicas,
+        };
+        return partition.Leader == NodeId.None && candidates.Contains(broker.Id)
+            && DirectoryIds.IsOnline(partition.DirectoryOf(broker.Id), broker.LogDirectories);
     }
 
     private void NoteForgotten(MetadataImage image)

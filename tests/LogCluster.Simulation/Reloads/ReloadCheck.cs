@@ -10,6 +10,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
 using LogCluster.Replication.Snapshots;
+using LogCluster.Simulation.Disk;
 using LogCluster.StateMachines;
 using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
@@ -63,7 +64,7 @@ internal sealed class ReloadCheck
         CheckMetadata(disk, node.DataDirectory, replicas.Replication.Image);
     }
 
-    private void CheckDirectory(IDisk disk, string path, List<Partition> partitions, NodeReplicas replicas)
+    private void CheckDirectory(SimulatedDisk disk, string path, List<Partition> partitions, NodeReplicas replicas)
     {
         VaryCheckpoints(disk, path, partitions);
         using var directory = LogDirectory.Open(disk, path, new LogDirectoryOptions
@@ -78,6 +79,7 @@ internal sealed class ReloadCheck
             var loaded = logs[live.Partition];
             var from = Math.Max(live.LogStartOffset, loaded.LogStartOffset);
             Compare($"{live.Partition}", LoggedState.OfLog(live, live, from, NowMs), LoggedState.OfLog(loaded, live, from, NowMs));
+            CheckSnapshots(disk, loaded);
         }
 
         foreach (var (live, loaded) in Load(replicas.Groups.Shards, logs, () => new GroupStateMachine(new GroupSettings(), OnUnreadable)))
@@ -86,6 +88,16 @@ internal sealed class ReloadCheck
         var transactions = Load(replicas.Transactions.Shards, logs, () => new TransactionStateMachine(0, default, null!, OnUnreadable));
         foreach (var (live, loaded) in transactions)
             Compare("transactions", LoggedState.OfTransactions(live.Table), LoggedState.OfTransactions(loaded.Table));
+    }
+
+    /// <summary>Recovery leaves a producer snapshot between any two segments, and none of them misleads after a compaction.</summary>
+    private void CheckSnapshots(SimulatedDisk disk, PartitionLog log)
+    {
+        var boundaries = CompactedCopy.BaseOffsetsOf(disk, log, ".log").Skip(1).ToList();
+        if (boundaries.Except(CompactedCopy.BaseOffsetsOf(disk, log, ".snapshot")).ToList() is [var offset, ..])
+            throw _world.Fail($"{_machine.Name}, {log.Partition}: recovery leaves no producer snapshot at offset {offset}");
+        if (CompactedCopy.FindReopened(disk, log, NowMs) is { } begin)
+            throw _world.Fail($"{_machine.Name}, {log.Partition}: the transaction at offset {begin} is open again after a compaction");
     }
 
     /// <summary>

@@ -18,6 +18,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),
+        new("unreplicated", ClusterScenario.RunUnreplicated, []),
         new("transactions", TransactionScenario.Run, [.. TransactionMistakeList.Names]),
         new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
         new("quorum", QuorumScenario.Run, [.. QuorumMistakeList.Names]),
