@@ -55,7 +55,7 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         }
     }
 
-    /// <summary>Such a copy has its own quorum. But its followers fetch from each original broker whose copy has not registered yet.</summary>
+    /// <summary>Such a copy has its own quorum. But its followers fetch from each original broker until its copy registers.</summary>
     private void RefuseCopyWithStaticVoters(KnownAddresses? former)
     {
         if (settings.OtherControllerCount == 0 || former?.HasNothingInCommonWith(_configured) != true

@@ -40,8 +40,8 @@ public static class CheckedReads
     }
 
     /// <summary>
-    /// As <see cref="ReadChecked"/>, but skips batches without records that would be the whole result, if more follows. Compaction leaves one
-    /// for each segment and producer, and a simple client takes a response without records for the end of the log.
+    /// As <see cref="ReadChecked"/>, but skips batches without records that would be the whole result, if more follows. Compaction leaves
+    /// one for each segment and producer, and a simple client takes a response without records for the end of the log.
     /// </summary>
     public static ReadResult ReadForConsumer(this PartitionLog log, long offset, int maxBytes, long upToOffset, bool minOneBatch, bool committedOnly)
     {

@@ -9,7 +9,7 @@ namespace LogCluster.Broker.Handlers;
 /// <summary>The APIs of classic consumer groups, but for their offsets. The group coordinator on this node decides; handlers adapt requests and responses to their version.</summary>
 internal static class GroupApis
 {
-    /// <summary>Enough for a subscription to hundreds of topics, so that the large requests of one client keep no ordinary one out.</summary>
+    /// <summary>Enough for a subscription to hundreds of topics, so that one client's large requests keep no ordinary one out.</summary>
     private const int UnbudgetedBytesMax = 16 << 10;
 
     public static int BudgetedBytesOf(RequestContext context) => context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;

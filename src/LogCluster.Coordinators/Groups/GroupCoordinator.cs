@@ -85,7 +85,10 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
             sync.GroupId,
             machine => machine.Sync(sync),
             // The Java consumer throws on COORDINATOR_LOAD_IN_PROGRESS here. A load loses the rebalance anyway.
-            error => new SyncGroupResponse { ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.RebalanceInProgress : error },
+            error => new SyncGroupResponse
+            {
+                ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.RebalanceInProgress : error,
+            },
             timeout: null);
     }
 

@@ -66,7 +66,8 @@ internal sealed class SurveyedLogEnds(MetadataImage surveyed, IEnumerable<Replic
 
     public IEnumerable<PartitionKey> Partitions => _ends.Select(reported => reported.Key);
 
-    public IEnumerable<ReplicaLogEnd> Of(PartitionKey partition, ClusterView view) => _ends[partition].Where(end => WasAsked(end.Broker, view));
+    public IEnumerable<ReplicaLogEnd> Of(PartitionKey partition, ClusterView view) =>
+        _ends[partition].Where(end => WasAsked(end.Broker, view));
 
     /// <summary>True if the survey asked every replica that is active now.</summary>
     public bool Covers(PartitionImage partition, ClusterView view) =>

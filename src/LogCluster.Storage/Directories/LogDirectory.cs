@@ -355,7 +355,7 @@ public sealed partial class LogDirectory : IDisposable
         }
     }
 
-    /// <summary>Records durably that this log began empty, in place of one in the absent directory. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Records durably that this log began empty to replace one in the absent directory. Throws <see cref="IOException"/>.</summary>
     public void MarkReplacement(PartitionLog log, Uuid absent)
     {
         if (IsReplacement(log, absent))

@@ -105,7 +105,7 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         return bytes;
     }
 
-    /// <summary>Empties the index in memory only. The file stays until <see cref="FinishRebuild"/>, so that a crash loses no entry.</summary>
+    /// <summary>Empties the index in memory only. The file stays until <see cref="FinishRebuild"/>, so a crash loses no entry.</summary>
     public void StartRebuild() => (_content, _unwrittenCount) = (Content.Empty, 0);
 
     /// <summary>Replaces the file in one step, unless its entries, <paramref name="stored"/>, are right.</summary>
