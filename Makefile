@@ -18,6 +18,8 @@ BUILT ?=
 DOTNET := DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 dotnet
 RUN := $(DOTNET) run $(if $(BUILT),--no-build) -c $(CONFIGURATION)
 SERVER := artifacts/server/logcluster
+CSHARPIER_VERSION := 1.4.0
+CSHARPIER := artifacts/csharpier/$(CSHARPIER_VERSION)/csharpier
 UNIT_TESTS := $(filter-out %.Interop.Tests,$(patsubst tests/%/,tests/%,$(wildcard tests/LogCluster.*.Tests/)))
 
 .PHONY: help build server logctl test golden run cluster quickstart dist dist-arm64 image sim fuzz chaos compare bench lint format cover ci ci-long helm-test chart-values setup-link setup-dist setup-run setup-helm setup-test
@@ -106,12 +108,14 @@ compare: server ## makes admin, group and transaction calls to the node and to A
 bench: setup-test server ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if there is KAFKA_HOME or ../shared/peers/kafka; see bench/RESULTS.md
 	@bench/run $(ARGS)
 
-lint: ## checks the format of the code; every build checks its style
-	$(DOTNET) format whitespace . --folder --verify-no-changes --exclude artifacts tests/LogCluster.Interop.Tests/clients/node_modules
+$(CSHARPIER):
+	@$(DOTNET) tool install csharpier --version $(CSHARPIER_VERSION) --tool-path $(@D) >/dev/null
 
-format: ## formats the code
-	$(DOTNET) format whitespace LogCluster.sln
-	$(DOTNET) format style LogCluster.sln
+lint: $(CSHARPIER) ## checks the format of the code; every build checks its style
+	@$(CSHARPIER) check --no-msbuild-check src tests bench chaos-tests
+
+format: $(CSHARPIER) ## formats the code
+	@$(CSHARPIER) format --no-msbuild-check src tests bench chaos-tests
 
 cover: ## measures the line coverage of the unit tests, in artifacts/coverage
 	@tests/setup/cover $(UNIT_TESTS)

@@ -9,7 +9,7 @@ public sealed class TidinessTests
 
     private static readonly string[] TopLevel =
     [
-        ".ci", ".editorconfig", ".gitignore", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "Directory.Build.props", "Directory.Build.targets",
+        ".ci", ".csharpierignore", ".editorconfig", ".gitignore", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "Directory.Build.props", "Directory.Build.targets",
         "Directory.Packages.props", "LICENSE", "LogCluster.sln", "Makefile", "README.md", "bench", "chaos-tests", "global.json", "helm", "src", "tests",
     ];
 
