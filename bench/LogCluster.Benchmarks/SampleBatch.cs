@@ -29,7 +29,8 @@ internal static class SampleBatch
         {
             var part = string.Create(
                 CultureInfo.InvariantCulture,
-                $"{{\"id\":{random.Next()},\"user\":\"u{random.Next(10_000)}\",\"amount\":{random.NextDouble():F6},\"state\":\"open\"}}");
+                $"{{\"id\":{random.Next()},\"user\":\"u{random.Next(10_000)}\",\"amount\":{random.NextDouble():F6},\"state\":\"open\"}}"
+            );
             var bytes = Encoding.ASCII.GetBytes(part);
             var length = Math.Min(bytes.Length, value.Length);
             bytes.AsSpan(0, length).CopyTo(value);

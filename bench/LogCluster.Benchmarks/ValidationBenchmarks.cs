@@ -29,7 +29,12 @@ public class ValidationBenchmarks
     public long Validate()
     {
         using var validated = RecordBatchValidator.Validate(
-            _batch, BatchValidationOptions.Default, AppendOrigin.Client, produceVersion: 12, SampleBatch.NowMs);
+            _batch,
+            BatchValidationOptions.Default,
+            AppendOrigin.Client,
+            produceVersion: 12,
+            SampleBatch.NowMs
+        );
         Invariant.Check(validated.IsValid);
         return validated.AssignOffsets(0, new LeaderEpoch(1), SampleBatch.NowMs);
     }

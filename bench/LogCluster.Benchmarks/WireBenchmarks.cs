@@ -30,7 +30,12 @@ public class WireBenchmarks
                 new()
                 {
                     Name = "orders",
-                    PartitionData = [.. Enumerable.Range(0, Partitions).Select(index => new ProduceRequest.PartitionProduceData { Index = index, Records = records })],
+                    PartitionData =
+                    [
+                        .. Enumerable
+                            .Range(0, Partitions)
+                            .Select(index => new ProduceRequest.PartitionProduceData { Index = index, Records = records }),
+                    ],
                 },
             ],
         };
@@ -44,7 +49,12 @@ public class WireBenchmarks
                 new()
                 {
                     Topic = "orders",
-                    Partitions = [.. Enumerable.Range(0, Partitions).Select(index => new FetchResponse.PartitionData { PartitionIndex = index, Records = records })],
+                    Partitions =
+                    [
+                        .. Enumerable
+                            .Range(0, Partitions)
+                            .Select(index => new FetchResponse.PartitionData { PartitionIndex = index, Records = records }),
+                    ],
                 },
             ],
         };

@@ -27,7 +27,10 @@ internal abstract class Broker : IAsyncDisposable
 
     /// <summary>The bytes of the segments of a partition.</summary>
     public long BytesOf(string partition) =>
-        new DirectoryInfo(Directory).EnumerateFiles("*.log", SearchOption.AllDirectories).Where(file => file.Directory!.Name == partition).Sum(file => file.Exists ? file.Length : 0);
+        new DirectoryInfo(Directory)
+            .EnumerateFiles("*.log", SearchOption.AllDirectories)
+            .Where(file => file.Directory!.Name == partition)
+            .Sum(file => file.Exists ? file.Length : 0);
 
     public abstract void Start();
 
@@ -80,9 +83,15 @@ internal sealed class LogClusterBroker(string executable, int port, string name 
     /// <summary>More settings, each as <c>key=value</c>.</summary>
     public string[] Settings { get; init; } = [];
 
-    public override void Start() => _process = NodeProcess.Start(
-        executable,
-        [.. Settings.Concat([$"listeners=PLAINTEXT://127.0.0.1:{Port}", $"log.dirs={DataDirectory}"]).SelectMany(setting => new[] { "--set", setting })]);
+    public override void Start() =>
+        _process = NodeProcess.Start(
+            executable,
+            [
+                .. Settings
+                    .Concat([$"listeners=PLAINTEXT://127.0.0.1:{Port}", $"log.dirs={DataDirectory}"])
+                    .SelectMany(setting => new[] { "--set", setting }),
+            ]
+        );
 
     public override void Launch() => Start();
 
@@ -146,9 +155,17 @@ internal sealed class KafkaBroker(string scripts, int port) : Broker("Kafka", po
     }
 }
 
-/// <summary>The kernel's figures of a process: CPU seconds so far (all, and those in user mode), and resident memory now and at its peak.</summary>
+/// <summary>
+/// The kernel's figures of a process: CPU seconds so far (all, and those in user mode), and resident memory now and at its peak.
+/// </summary>
 /// <param name="OpenFiles">The number of descriptors, including sockets.</param>
-internal readonly record struct ProcessFigures(double CpuSeconds, double UserSeconds, double ResidentMegabytes, double PeakMegabytes, int OpenFiles)
+internal readonly record struct ProcessFigures(
+    double CpuSeconds,
+    double UserSeconds,
+    double ResidentMegabytes,
+    double PeakMegabytes,
+    int OpenFiles
+)
 {
     /// <summary>Linux always uses 100 for USER_HZ in /proc.</summary>
     private const double TicksPerSecond = 100;
@@ -159,7 +176,13 @@ internal readonly record struct ProcessFigures(double CpuSeconds, double UserSec
         var fields = stat[(stat.LastIndexOf(')') + 2)..].Split(' ');
         var user = long.Parse(fields[11], CultureInfo.InvariantCulture) / TicksPerSecond;
         var system = long.Parse(fields[12], CultureInfo.InvariantCulture) / TicksPerSecond;
-        return new ProcessFigures(user + system, user, Kilobytes(pid, "VmRSS") / 1024, Kilobytes(pid, "VmHWM") / 1024, Directory.GetFiles($"/proc/{pid}/fd").Length);
+        return new ProcessFigures(
+            user + system,
+            user,
+            Kilobytes(pid, "VmRSS") / 1024,
+            Kilobytes(pid, "VmHWM") / 1024,
+            Directory.GetFiles($"/proc/{pid}/fd").Length
+        );
     }
 
     private static double Kilobytes(int pid, string name)

@@ -35,7 +35,12 @@ internal static class CrashSuite
             StockClient.Produce(broker.Bootstrap, Text($"crash-{topic}"), payload, (long)(gigabytes * 1e9 / RecordBytes / Topics), "none");
         broker.Kill();
         var start = await FirstProduce.TimeAsync(broker.Launch, broker.Port);
-        Console.WriteLine(Text($"{broker.Name}: killed with {gigabytes:F0} GB in {Topics} partitions, first acknowledged produce {start.TotalSeconds:F1} s after the start, {broker.Figures.CpuSeconds:F1} s of CPU by then"));
+        Console.WriteLine(
+            Text(
+                $"{broker.Name}: killed with {gigabytes:F0} GB in {Topics} partitions, first acknowledged produce "
+                    + $"{start.TotalSeconds:F1} s after the start, {broker.Figures.CpuSeconds:F1} s of CPU by then"
+            )
+        );
     }
 
     private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);

@@ -45,8 +45,15 @@ internal static class LargeImage
 
         await Task.Delay(SettleTime);
         var figures = broker.Figures;
-        Console.WriteLine(Text($"start to the first acknowledged produce: {string.Join(", ", starts.Select(start => start.ToString("F0", CultureInfo.InvariantCulture)))} ms"));
-        Console.WriteLine(Text($"{figures.ResidentMegabytes:F0} MB resident (peak {figures.PeakMegabytes:F0}), {figures.CpuSeconds:F2} s of CPU"));
+        Console.WriteLine(
+            Text(
+                "start to the first acknowledged produce: "
+                    + $"{string.Join(", ", starts.Select(start => start.ToString("F0", CultureInfo.InvariantCulture)))} ms"
+            )
+        );
+        Console.WriteLine(
+            Text($"{figures.ResidentMegabytes:F0} MB resident (peak {figures.PeakMegabytes:F0}), {figures.CpuSeconds:F2} s of CPU")
+        );
     }
 
     private static (long Bytes, TimeSpan Took) Write(string data, int partitions)
@@ -63,7 +70,13 @@ internal static class LargeImage
         var image = builder.Build(1_000_000);
         var clock = Stopwatch.StartNew();
         var store = SnapshotStore.Open(disk, log, new QuorumRecords());
-        using (var writer = store.Create(new OffsetAndEpoch(1_000_000, new LeaderEpoch(1)), 1_700_000_000_000, VoterSet.Of(new Voter(new ReplicaKey(Self, directoryId), []))))
+        using (
+            var writer = store.Create(
+                new OffsetAndEpoch(1_000_000, new LeaderEpoch(1)),
+                1_700_000_000_000,
+                VoterSet.Of(new Voter(new ReplicaKey(Self, directoryId), []))
+            )
+        )
         {
             foreach (var record in MetadataImageRecords.Of(image))
                 writer.Append(MetadataRecordCodec.Write(record));
@@ -77,12 +90,32 @@ internal static class LargeImage
     {
         yield return new FeatureLevelRecord { Name = "metadata.version", FeatureLevel = 30 };
         for (var broker = 2; broker < Brokers + 2; broker++)
-            yield return new RegisterBrokerRecord { BrokerId = broker, BrokerEpoch = broker, Fenced = true, EndPoints = [new() { Name = "PLAINTEXT", Host = "elsewhere", Port = 9092 }] };
+            yield return new RegisterBrokerRecord
+            {
+                BrokerId = broker,
+                BrokerEpoch = broker,
+                Fenced = true,
+                EndPoints =
+                [
+                    new()
+                    {
+                        Name = "PLAINTEXT",
+                        Host = "elsewhere",
+                        Port = 9092,
+                    },
+                ],
+            };
         for (var topic = 0; topic * PartitionsPerTopic < partitions; topic++)
         {
             var id = new Uuid((ulong)(topic + 1_000));
             yield return new TopicRecord { Name = Text($"topic-{topic}"), TopicId = id };
-            yield return new ConfigRecord { ResourceType = ConfigResource.TopicType, ResourceName = Text($"topic-{topic}"), Name = "retention.ms", Value = "1000000" };
+            yield return new ConfigRecord
+            {
+                ResourceType = ConfigResource.TopicType,
+                ResourceName = Text($"topic-{topic}"),
+                Name = "retention.ms",
+                Value = "1000000",
+            };
             for (var index = 0; index < PartitionsPerTopic; index++)
                 yield return Partition(id, topic, index);
         }

@@ -54,10 +54,16 @@ internal sealed class Latencies
     public double At(double share)
     {
         lock (_lock)
-            return _microseconds.TotalCount == 0 ? double.NaN : _microseconds.GetValueAtPercentile(share * 100) / MicrosecondsPerMillisecond;
+            return _microseconds.TotalCount == 0
+                ? double.NaN
+                : _microseconds.GetValueAtPercentile(share * 100) / MicrosecondsPerMillisecond;
     }
 
-    public override string ToString() => Count == 0
-        ? "no calls"
-        : string.Create(CultureInfo.InvariantCulture, $"{Count} calls, median {At(0.5):F1} ms, 99 % {At(0.99):F1} ms, longest {At(1):F1} ms");
+    public override string ToString() =>
+        Count == 0
+            ? "no calls"
+            : string.Create(
+                CultureInfo.InvariantCulture,
+                $"{Count} calls, median {At(0.5):F1} ms, 99 % {At(0.99):F1} ms, longest {At(1):F1} ms"
+            );
 }

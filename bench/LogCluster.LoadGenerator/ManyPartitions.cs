@@ -8,8 +8,8 @@ using LogCluster.Records;
 namespace LogCluster.LoadGenerator;
 
 /// <summary>
-/// Measures the cost of many partitions. A node has topics of 1,000 partitions each, with a record in every partition. The suite measures its
-/// clean stop, the start after it, and what the node uses while it is idle.
+/// Measures the cost of many partitions. A node has topics of 1,000 partitions each, with a record in every partition. The suite measures
+/// its clean stop, the start after it, and what the node uses while it is idle.
 /// </summary>
 internal static class ManyPartitions
 {
@@ -45,7 +45,12 @@ internal static class ManyPartitions
         await Task.Delay(IdleTime);
         var after = broker.Figures;
         Print("idle", after);
-        Console.WriteLine(Text($"CPU while idle: {(after.CpuSeconds - before.CpuSeconds) / IdleTime.TotalSeconds:P2} of a core over {IdleTime.TotalSeconds:F0} s"));
+        Console.WriteLine(
+            Text(
+                $"CPU while idle: {(after.CpuSeconds - before.CpuSeconds) / IdleTime.TotalSeconds:P2} of a core over "
+                    + $"{IdleTime.TotalSeconds:F0} s"
+            )
+        );
         await EachTopicAsync(port, partitions, FetchAsync);
         Print("every partition read", broker.Figures);
         for (var round = 0; round < Stops; round++)
@@ -56,19 +61,42 @@ internal static class ManyPartitions
         }
     }
 
-    private static void Print(string moment, ProcessFigures figures) => Console.WriteLine(Text(
-        $"{moment}: {figures.ResidentMegabytes:F0} MB resident (peak {figures.PeakMegabytes:F0}), {figures.OpenFiles} open files, {figures.CpuSeconds:F2} s of CPU so far"));
+    private static void Print(string moment, ProcessFigures figures) =>
+        Console.WriteLine(
+            Text(
+                $"{moment}: {figures.ResidentMegabytes:F0} MB resident (peak {figures.PeakMegabytes:F0}), "
+                    + $"{figures.OpenFiles} open files, {figures.CpuSeconds:F2} s of CPU so far"
+            )
+        );
 
     private static async Task EachTopicAsync(int port, int partitions, Func<BrokerClient, string, int, Task> action)
     {
-        using var client = await BrokerClient.ConnectAsync(new TcpNetwork(new TcpNetworkOptions()), new PeerAddress("127.0.0.1", port), "bench", TimeProvider.System, Timeout);
+        using var client = await BrokerClient.ConnectAsync(
+            new TcpNetwork(new TcpNetworkOptions()),
+            new PeerAddress("127.0.0.1", port),
+            "bench",
+            TimeProvider.System,
+            Timeout
+        );
         for (var topic = 0; topic * PartitionsPerTopic < partitions; topic++)
             await action(client, Text($"many-{topic}"), Math.Min(PartitionsPerTopic, partitions - (topic * PartitionsPerTopic)));
     }
 
     private static async Task CreateAsync(BrokerClient client, string topic, int partitions)
     {
-        var request = new CreateTopicsRequest { Topics = [new() { Name = topic, NumPartitions = partitions, ReplicationFactor = 1 }], TimeoutMs = 60_000 };
+        var request = new CreateTopicsRequest
+        {
+            Topics =
+            [
+                new()
+                {
+                    Name = topic,
+                    NumPartitions = partitions,
+                    ReplicationFactor = 1,
+                },
+            ],
+            TimeoutMs = 60_000,
+        };
         using var response = await client.SendAsync(request, CreateTopicsVersion, Timeout);
         Check(response.Body.Topics[0].ErrorCode);
     }
@@ -79,8 +107,15 @@ internal static class ManyPartitions
         using var batch = new RecordBatchBuilder();
         batch.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), NullableBytes.Null, "one of many"u8);
         var bytes = batch.Build().ToArray();
-        var data = Enumerable.Range(0, partitions).Select(index => new ProduceRequest.PartitionProduceData { Index = index, Records = new RecordData(bytes) });
-        return new ProduceRequest { Acks = -1, TimeoutMs = 60_000, TopicData = [new() { Name = topic, PartitionData = [.. data] }] };
+        var data = Enumerable
+            .Range(0, partitions)
+            .Select(index => new ProduceRequest.PartitionProduceData { Index = index, Records = new RecordData(bytes) });
+        return new ProduceRequest
+        {
+            Acks = -1,
+            TimeoutMs = 60_000,
+            TopicData = [new() { Name = topic, PartitionData = [.. data] }],
+        };
     }
 
     private static async Task ProduceAsync(BrokerClient client, string topic, int partitions)
@@ -92,8 +127,15 @@ internal static class ManyPartitions
 
     private static async Task FetchAsync(BrokerClient client, string topic, int partitions)
     {
-        var wanted = Enumerable.Range(0, partitions).Select(index => new FetchRequest.FetchPartition { Partition = index, PartitionMaxBytes = 1_000 });
-        var request = new FetchRequest { MinBytes = 1, MaxBytes = 50_000_000, Topics = [new() { Topic = topic, Partitions = [.. wanted] }] };
+        var wanted = Enumerable
+            .Range(0, partitions)
+            .Select(index => new FetchRequest.FetchPartition { Partition = index, PartitionMaxBytes = 1_000 });
+        var request = new FetchRequest
+        {
+            MinBytes = 1,
+            MaxBytes = 50_000_000,
+            Topics = [new() { Topic = topic, Partitions = [.. wanted] }],
+        };
         using var response = await client.SendAsync(request, FetchVersion, Timeout);
         foreach (var partition in response.Body.Responses[0].Partitions)
             Check(partition.ErrorCode);

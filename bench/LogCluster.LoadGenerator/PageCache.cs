@@ -13,7 +13,13 @@ internal sealed partial class PageCache : IDisposable
     private const int ChunkBytes = 4 * 1024 * 1024;
     private const long FreeBytesMax = 400L * 1024 * 1024;
     private readonly FileStream _file = new(
-        Path.GetTempFileName(), FileMode.Open, FileAccess.Write, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose);
+        Path.GetTempFileName(),
+        FileMode.Open,
+        FileAccess.Write,
+        FileShare.None,
+        bufferSize: 0,
+        FileOptions.DeleteOnClose
+    );
 
     public void Fill()
     {
@@ -27,7 +33,11 @@ internal sealed partial class PageCache : IDisposable
     public static void Evict(string directory, string partition)
     {
         const int DontNeed = 4;
-        foreach (var path in Directory.EnumerateDirectories(directory, partition, SearchOption.AllDirectories).SelectMany(found => Directory.EnumerateFiles(found, "*.log")))
+        foreach (
+            var path in Directory
+                .EnumerateDirectories(directory, partition, SearchOption.AllDirectories)
+                .SelectMany(found => Directory.EnumerateFiles(found, "*.log"))
+        )
         {
             using var file = File.OpenHandle(path, access: FileAccess.ReadWrite, share: FileShare.ReadWrite);
             // The kernel keeps changed pages.

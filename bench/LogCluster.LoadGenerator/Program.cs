@@ -8,7 +8,8 @@ using LogCluster.LoadGenerator.Scale;
 using LogCluster.LoadGenerator.Transactions;
 using LogCluster.LoadGenerator.Workloads;
 
-// usage: LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER] [--gigabytes G] [--through G] [--codecs C,...] [--records B,...] [--partitions N] [--image N]
+// usage: LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER] [--gigabytes G] [--through G] [--codecs C,...] [--records B,...]
+// [--partitions N] [--image N]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] groups [GROUPS [MEMBERS]]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] controllers [TOPICS [KILLS]]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] cluster [GIGABYTES]
@@ -18,7 +19,8 @@ using LogCluster.LoadGenerator.Workloads;
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] crash [GIGABYTES]
 //        LogCluster.LoadGenerator SERVER [--kafka DIR] flushes [ROUNDS]
 //        LogCluster.LoadGenerator SERVER scale [NAME,...]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER,...] workloads [NAME,... | all] [--rounds N] [--seconds S] [--rate R | --percent P] [--nodes 1|3]
+// LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER,...] workloads [NAME,... | all] [--rounds N] [--seconds S] [--rate R |
+// --percent P] [--nodes 1|3]
 if (Array.IndexOf(args, "groups") is var groups and > 0)
     return await GroupSuite.RunAsync(args[0], args[(groups + 1)..]);
 if (Array.IndexOf(args, "controllers") is var controllers and > 0)

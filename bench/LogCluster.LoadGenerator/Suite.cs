@@ -14,7 +14,10 @@ internal static class Suite
 
     public static async Task<int> RunAsync(SuiteOptions options)
     {
-        Console.WriteLine($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}");
+        Console.WriteLine(
+            $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
+                + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
+        );
         if (options.Partitions > 0)
         {
             await ManyPartitions.RunAsync(options.Server, FirstPort, options.Partitions);
@@ -89,7 +92,9 @@ internal static class Suite
     private static void PrintStart(string name, List<double> ms)
     {
         ms.Sort();
-        Console.WriteLine(Text($"start to first acknowledged produce, {name}: median {ms[ms.Count / 2]:F0} ms ({ms[0]:F0} to {ms[^1]:F0})"));
+        Console.WriteLine(
+            Text($"start to first acknowledged produce, {name}: median {ms[ms.Count / 2]:F0} ms ({ms[0]:F0} to {ms[^1]:F0})")
+        );
     }
 
     /// <summary>Runs a mixed load for about 10 s, until JIT and JVM have compiled the code.</summary>
@@ -123,7 +128,10 @@ internal static class Suite
         var seconds = clock.Elapsed.TotalSeconds;
         var after = broker.Figures;
         return new Cost(
-            gigabytes * 1_000 / seconds, (after.CpuSeconds - before.CpuSeconds) / gigabytes, (after.UserSeconds - before.UserSeconds) / gigabytes);
+            gigabytes * 1_000 / seconds,
+            (after.CpuSeconds - before.CpuSeconds) / gigabytes,
+            (after.UserSeconds - before.UserSeconds) / gigabytes
+        );
     }
 
     private static void PrintMemory(Broker broker, ProcessFigures idle, double gigabytes)
@@ -137,7 +145,12 @@ internal static class Suite
 
         StockClient.Consume(broker.Bootstrap, "through", (long)(gigabytes * perTopic));
         var after = broker.Figures;
-        Console.WriteLine(Text($"resident memory, {broker.Name}: idle {idle.ResidentMegabytes:F0} MB, after {gigabytes:F0} GB in and out {after.ResidentMegabytes:F0} MB, peak {after.PeakMegabytes:F0} MB"));
+        Console.WriteLine(
+            Text(
+                $"resident memory, {broker.Name}: idle {idle.ResidentMegabytes:F0} MB, "
+                    + $"after {gigabytes:F0} GB in and out {after.ResidentMegabytes:F0} MB, peak {after.PeakMegabytes:F0} MB"
+            )
+        );
     }
 
     private static void PrintRows(List<Row> rows)
@@ -162,7 +175,10 @@ internal static class Suite
     private sealed record Cost(double MegabytesPerSecond, double CpuPerGigabyte, double UserPerGigabyte)
     {
         public string Over(Cost other) =>
-            Text($"{MegabytesPerSecond / other.MegabytesPerSecond:F2} | **{CpuPerGigabyte / other.CpuPerGigabyte:F2}** | {UserPerGigabyte / other.UserPerGigabyte:F2}");
+            Text(
+                $"{MegabytesPerSecond / other.MegabytesPerSecond:F2} | **{CpuPerGigabyte / other.CpuPerGigabyte:F2}** | "
+                    + $"{UserPerGigabyte / other.UserPerGigabyte:F2}"
+            );
 
         public override string ToString() => Text($"{MegabytesPerSecond:F0} | {CpuPerGigabyte:F2} | {UserPerGigabyte:F2}");
     }
@@ -177,7 +193,16 @@ internal static class Suite
 /// <param name="Partitions">Measures a node with so many partitions instead of load; 0 to skip it.</param>
 /// <param name="ImagePartitions">Measures the start of a node in a cluster with so many partitions on other nodes; 0 to skip it.</param>
 internal sealed record SuiteOptions(
-    string Server, string? KafkaDirectory, string? Earlier, double Gigabytes, double ThroughGigabytes, string[] Codecs, int[] RecordBytes, int Partitions, int ImagePartitions)
+    string Server,
+    string? KafkaDirectory,
+    string? Earlier,
+    double Gigabytes,
+    double ThroughGigabytes,
+    string[] Codecs,
+    int[] RecordBytes,
+    int Partitions,
+    int ImagePartitions
+)
 {
     private static readonly string[] AllCodecs = ["none", "gzip", "snappy", "lz4", "zstd"];
 

@@ -7,7 +7,8 @@ namespace LogCluster.Chaos;
 internal sealed record Options(IReadOnlyList<Scenario> Scenarios, int Seed, TimeSpan? Duration, bool ComparesKafka)
 {
     public static string Usage =>
-        $"usage: chaos-tests/run [--scenario NAME[,NAME]] [--seed N] [--hours H] [--kafka yes]; the scenarios are {string.Join(", ", Scenario.All.Select(scenario => scenario.Name))}";
+        "usage: chaos-tests/run [--scenario NAME[,NAME]] [--seed N] [--hours H] [--kafka yes]; "
+        + $"the scenarios are {string.Join(", ", Scenario.All.Select(scenario => scenario.Name))}";
 
     /// <summary>Null if the arguments are wrong.</summary>
     public static Options? TryParse(string[] args)

@@ -45,7 +45,6 @@ do
     }
 
     seed++;
-}
-while (clock.Elapsed < options.Duration);
+} while (clock.Elapsed < options.Duration);
 
 return report.Complete() ? 0 : 1;

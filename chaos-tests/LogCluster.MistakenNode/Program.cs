@@ -10,7 +10,13 @@ using Microsoft.Extensions.Logging.Abstractions;
 // CHAOS_MISTAKE names the mistake: one of the simulator's for clusters, or skips-the-flush.
 var mistake = Environment.GetEnvironmentVariable("CHAOS_MISTAKE");
 var settings = args.Where(argument => argument != "--set").Select(setting => setting.Split('=', 2));
-if (NodeConfig.TryCreate([.. settings.Select(setting => new ConfigValue(setting[0], setting[1], ConfigSource.StaticBroker, "--set"))], out var fault) is not { } config)
+if (
+    NodeConfig.TryCreate(
+        [.. settings.Select(setting => new ConfigValue(setting[0], setting[1], ConfigSource.StaticBroker, "--set"))],
+        out var fault
+    )
+    is not { } config
+)
 {
     Console.Error.WriteLine(fault);
     return 2;
@@ -18,11 +24,21 @@ if (NodeConfig.TryCreate([.. settings.Select(setting => new ConfigValue(setting[
 
 var skipsFlush = mistake == "skips-the-flush";
 IDisk disk = skipsFlush ? new SkipsFlush(new PosixDisk()) : new PosixDisk();
-var node = new BrokerNode(config, disk, new TcpNetwork(new TcpNetworkOptions()), TimeProvider.System, new Random(), NullLoggerFactory.Instance, null)
+var node = new BrokerNode(
+    config,
+    disk,
+    new TcpNetwork(new TcpNetworkOptions()),
+    TimeProvider.System,
+    new Random(),
+    NullLoggerFactory.Instance,
+    null
+)
 {
     Probe = ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.Int("node.id")),
 };
 await node.StartAsync(Environment.CurrentDirectory);
-Console.WriteLine($"A node with the mistake {mistake} is ready on {string.Join(", ", node.Addresses.Select(listener => listener.Address))}");
+Console.WriteLine(
+    $"A node with the mistake {mistake} is ready on {string.Join(", ", node.Addresses.Select(listener => listener.Address))}"
+);
 await node.Failed;
 return 1;

@@ -20,15 +20,24 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// One node: a broker, a controller, or both. Started once and stopped once. It runs unchanged in the simulator, because it gets everything that it needs of
-/// the world. Without a factory of meters it measures nothing.
+/// One node: a broker, a controller, or both. Started once and stopped once. It runs unchanged in the simulator, because it gets everything
+/// that it needs of the world. Without a factory of meters it measures nothing.
 /// </summary>
 public sealed class BrokerNode(
-    NodeConfig config, IDisk disk, INetwork network, TimeProvider time, Random random, ILoggerFactory logging, IMeterFactory? meters = null) : IAsyncDisposable
+    NodeConfig config,
+    IDisk disk,
+    INetwork network,
+    TimeProvider time,
+    Random random,
+    ILoggerFactory logging,
+    IMeterFactory? meters = null
+) : IAsyncDisposable
 {
     private readonly TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _stuck = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly BrokerMetrics? _metrics = meters is null ? null : new BrokerMetrics(meters, time, config.Int("logcluster.metrics.topics.max"));
+    private readonly BrokerMetrics? _metrics = meters is null
+        ? null
+        : new BrokerMetrics(meters, time, config.Int("logcluster.metrics.topics.max"));
     private readonly NodeLogging _logging = new(logging, LogLevels.From(config), time);
 
     // The stages of a start, in the order of their creation. Each uses only those above it. StopAsync has an order of its own.
@@ -99,28 +108,34 @@ public sealed class BrokerNode(
                 // The broker gave up its leaderships. A rolling update that went on now could leave too few replicas in sync.
                 .. _storage.Full.Select(directory => $"The disk of {directory} is full: its partitions take no more records."),
                 // Other brokers lead the partitions of a directory that failed, and this node serves the rest.
-                .. _replicas.Partitions.All.Where(partition => partition.Log.IsFailed && !partition.IsOffline).Select(partition => $"The log of {partition.TopicPartition} takes no more records."),
+                .. _replicas
+                    .Partitions.All.Where(partition => partition.Log.IsFailed && !partition.IsOffline)
+                    .Select(partition => $"The log of {partition.TopicPartition} takes no more records."),
             ];
         }
     }
 
-    /// <summary>Whether this node may stop now without harm to the cluster. It may until it takes part in the quorum. From any thread.</summary>
+    /// <summary>
+    /// Whether this node may stop now without harm to the cluster. It may until it takes part in the quorum. From any thread.
+    /// </summary>
     public Task<StopSafety> CheckStopAsync() => _stopCheck?.RunAsync() ?? Task.FromResult(new StopSafety([], []));
 
     /// <summary>
-    /// The same for a node that will stop: waits until it may, but at most for <paramref name="limit"/>. Of several such nodes one may stop at a time, unless the others
-    /// can do without all of them. From any thread.
+    /// The same for a node that will stop: waits until it may, but at most for <paramref name="limit"/>. Of several such nodes one may stop
+    /// at a time, unless the others can do without all of them. From any thread.
     /// </summary>
-    public Task<StopSafety> WaitForStopAsync(TimeSpan limit, CancellationToken aborted) => _stopCheck?.WaitAsync(limit, aborted) ?? CheckStopAsync();
+    public Task<StopSafety> WaitForStopAsync(TimeSpan limit, CancellationToken aborted) =>
+        _stopCheck?.WaitAsync(limit, aborted) ?? CheckStopAsync();
 
-    private string MissingForStart => (_service, _recovery) switch
-    {
-        _ when _discovery?.WaitReason is { } reason => reason.TrimEnd('.'),
-        ({ } service, _) => service.MissingForStart,
-        _ when _discovery is not null && _quorum is not null => "it waits until the new controllers have become voters",
-        (_, { } recovery) => $"it has recovered {recovery.OpenCount} of {recovery.Count} logs in {recovery.Directory}",
-        _ => "it opens its log directories",
-    };
+    private string MissingForStart =>
+        (_service, _recovery) switch
+        {
+            _ when _discovery?.WaitReason is { } reason => reason.TrimEnd('.'),
+            ({ } service, _) => service.MissingForStart,
+            _ when _discovery is not null && _quorum is not null => "it waits until the new controllers have become voters",
+            (_, { } recovery) => $"it has recovered {recovery.OpenCount} of {recovery.Count} logs in {recovery.Directory}",
+            _ => "it opens its log directories",
+        };
 
     /// <summary>
     /// Returns the configuration with the defaults that a node would use. Throws <see cref="BrokerConfigurationException"/> with one plain
@@ -150,7 +165,9 @@ public sealed class BrokerNode(
         try
         {
             await UnlessFailed(StartAsync(settings, stop));
-            var listeners = Addresses.Select(listener => $"{listener.Name}://{listener.Address}").Concat(settings.ControllerListeners.Select(listener => $"{listener.Name}://{listener.Address}"));
+            var listeners = Addresses
+                .Select(listener => $"{listener.Name}://{listener.Address}")
+                .Concat(settings.ControllerListeners.Select(listener => $"{listener.Name}://{listener.Address}"));
             Log.LogNodeStarted(Self, new Duration(time.GetElapsedTime(startedAt)), string.Join(", ", listeners));
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
@@ -173,15 +190,21 @@ public sealed class BrokerNode(
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
         // The default of a container image is for new directories only.
         var clusterId = storage.IsBlank || config.IsGiven("logcluster.cluster.id") ? config.Text("logcluster.cluster.id") : null;
-        // Kafka requires that somebody formats a controller that does not join the voters by itself. An id in the configuration replaces that.
-        var discovers = storage.IsBlank && settings.DiscoversItsCluster && (settings.MayCreateCluster || !settings.IsController || clusterId is not null);
+        // Kafka requires that somebody formats a controller that does not join the voters by itself. An id in the configuration replaces
+        // that.
+        var discovers =
+            storage.IsBlank
+            && settings.DiscoversItsCluster
+            && (settings.MayCreateCluster || !settings.IsController || clusterId is not null);
         _discovery = discovers ? new ClusterDiscovery(runtime, settings) : null;
         var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
         new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.Int(CopiedNode.RestoreKey))).RefuseOrRestore();
         var replicas = _replicas = new NodeReplicas(runtime, storage, settings.WithOwnDefaults(config), Probe, _metrics);
         replicas.Live.Changed += new IdleSettings(Log).LogDynamic;
-        _ = runtime.Loops.RunAsync("failed log directories", () => storage.HandleFailuresAsync(replicas.Partitions, () => _service?.NotifyController(), Fail));
+        _ = runtime.Loops.RunAsync("failed log directories", () =>
+            storage.HandleFailuresAsync(replicas.Partitions, () => _service?.NotifyController(), Fail)
+        );
 
         var identity = Identify(settings, storage);
         var metadata = new MetadataCache(settings.IsBroker ? (Self, identity.IncarnationId) : null, time, (image, touched) =>
@@ -195,7 +218,11 @@ public sealed class BrokerNode(
         _controllerServer = StartControllerServer(settings, runtime, environment, quorum);
         quorum.Start(Fail);
         var stalls = _stalls = new DirectoryStalls(
-            storage.Directories, config.Milliseconds("log.dir.failure.timeout.ms"), time, _logging.Of(LogArea.Storage));
+            storage.Directories,
+            config.Milliseconds("log.dir.failure.timeout.ms"),
+            time,
+            _logging.Of(LogArea.Storage)
+        );
         _ = runtime.Loops.RunAsync("stalled disks", () => stalls.RunAsync(OnDisksWatched));
         _stopCheck = new StopCheck(Self, metadata, replicas.Live, quorum, time, Log);
         if (discovered is not null && settings.MayCreateCluster)
@@ -231,21 +258,40 @@ public sealed class BrokerNode(
             failures.Expect(domain, "");
         var metered = _metrics is null ? disk : new MeteredDisk(disk, _metrics.Flushes);
         var bounded = new BoundedDisk(metered, Limits.LogFilesMax(config.Int("logcluster.log.open.files.max")));
-        var usable = config.Long("logcluster.disk.reserved.bytes") is > 0 and var reservedBytes ? new ReservedDisk(bounded, reservedBytes) : (IDisk)bounded;
-        return new NodeRuntime(usable, network.WithReceiveBudget(budgets.FromLeaders), time, random, _logging, budgets, failures, new BackgroundLoops(failures, time));
+        var usable = config.Long("logcluster.disk.reserved.bytes") is > 0 and var reservedBytes
+            ? new ReservedDisk(bounded, reservedBytes)
+            : (IDisk)bounded;
+        return new NodeRuntime(
+            usable,
+            network.WithReceiveBudget(budgets.FromLeaders),
+            time,
+            random,
+            _logging,
+            budgets,
+            failures,
+            new BackgroundLoops(failures, time)
+        );
     }
 
-    private BrokerIdentity Identify(NodeSettings settings, NodeStorage storage) => new(
-        Self,
-        storage.Meta.ClusterId,
-        Uuid.Random(random),
-        settings.BrokerEndpoints,
-        config.Text("broker.rack") is { Length: > 0 } rack ? rack : null,
-        storage.Directories.PreviousBrokerEpoch ?? CleanShutdownMarker.NoBrokerEpoch,
-        config.Milliseconds("broker.heartbeat.interval.ms"));
+    private BrokerIdentity Identify(NodeSettings settings, NodeStorage storage) =>
+        new(
+            Self,
+            storage.Meta.ClusterId,
+            Uuid.Random(random),
+            settings.BrokerEndpoints,
+            config.Text("broker.rack") is { Length: > 0 } rack ? rack : null,
+            storage.Directories.PreviousBrokerEpoch ?? CleanShutdownMarker.NoBrokerEpoch,
+            config.Milliseconds("broker.heartbeat.interval.ms")
+        );
 
     private BrokerEnvironment CreateEnvironment(
-        NodeRuntime runtime, NodeSettings settings, NodeStorage storage, NodeReplicas replicas, MetadataQuorum quorum, MetadataCache metadata)
+        NodeRuntime runtime,
+        NodeSettings settings,
+        NodeStorage storage,
+        NodeReplicas replicas,
+        MetadataQuorum quorum,
+        MetadataCache metadata
+    )
     {
         var timeout = config.Milliseconds("controller.socket.timeout.ms");
         return new BrokerEnvironment
@@ -276,15 +322,21 @@ public sealed class BrokerNode(
         };
     }
 
-    private ConnectionLimits ControllerLimits(NodeSettings settings, NodeRuntime runtime) => runtime.Budgets.ControllerLimits(config) with
-    {
-        ConnectionsMax = settings.IsBroker ? Limits.ConnectionsShare : Limits.ConnectionsMax(int.MaxValue),
-        ConnectionsMaxOrigin = "the controller's share of the open files",
-        ReservedMax = Limits.ConnectionsShare,
-    };
+    private ConnectionLimits ControllerLimits(NodeSettings settings, NodeRuntime runtime) =>
+        runtime.Budgets.ControllerLimits(config) with
+        {
+            ConnectionsMax = settings.IsBroker ? Limits.ConnectionsShare : Limits.ConnectionsMax(int.MaxValue),
+            ConnectionsMaxOrigin = "the controller's share of the open files",
+            ReservedMax = Limits.ConnectionsShare,
+        };
 
     /// <summary>Null on a node without a controller, or without a listener for others to reach it.</summary>
-    private ConnectionServer? StartControllerServer(NodeSettings settings, NodeRuntime runtime, BrokerEnvironment environment, MetadataQuorum quorum)
+    private ConnectionServer? StartControllerServer(
+        NodeSettings settings,
+        NodeRuntime runtime,
+        BrokerEnvironment environment,
+        MetadataQuorum quorum
+    )
     {
         if (quorum.LocalController is not { } controller || settings.ControllerListeners.Count == 0)
             return null;
@@ -297,8 +349,8 @@ public sealed class BrokerNode(
     }
 
     /// <summary>
-    /// Waits for the start, but ends it when the node fails meanwhile: without its part in the metadata quorum a broker would wait for its registration
-    /// until the timeout.
+    /// Waits for the start, but ends it when the node fails meanwhile: without its part in the metadata quorum a broker would wait for its
+    /// registration until the timeout.
     /// </summary>
     private async Task UnlessFailed(Task start)
     {
@@ -314,7 +366,9 @@ public sealed class BrokerNode(
         }
 
         var reason = _failed.Task.Exception!.InnerException!;
-        throw reason is IOException or InvalidDataException ? reason : new InvalidDataException($"This node cannot use its metadata log in {DataDirectory}: {reason.Message}", reason);
+        throw reason is IOException or InvalidDataException
+            ? reason
+            : new InvalidDataException($"This node cannot use its metadata log in {DataDirectory}: {reason.Message}", reason);
     }
 
     private static async void AwaitEnd(Task part, TaskCompletionSource ended)
@@ -338,7 +392,8 @@ public sealed class BrokerNode(
     }
 
     /// <summary>
-    /// Hands over leadership, closes the connections, and then closes the logs, flushed and marked as cleanly closed. Waiting requests get no response.
+    /// Hands over leadership, closes the connections, and then closes the logs, flushed and marked as cleanly closed. Waiting requests get
+    /// no response.
     /// </summary>
     public async Task StopAsync()
     {

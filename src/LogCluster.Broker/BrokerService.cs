@@ -13,7 +13,8 @@ using LogCluster.Networking;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// The last stage of a node that is a broker: its registration with the controller, and its listeners for clients and other brokers. Started and stopped once.
+/// The last stage of a node that is a broker: its registration with the controller, and its listeners for clients and other brokers.
+/// Started and stopped once.
 /// </summary>
 internal sealed class BrokerService : IDisposable
 {
@@ -28,15 +29,37 @@ internal sealed class BrokerService : IDisposable
     private readonly ConnectionServer _server;
     private readonly BrokerConnections _lagConnections;
 
-    public BrokerService(NodeRuntime runtime, BrokerIdentity identity, BrokerEnvironment environment, NodeReplicas replicas, MetadataQuorum quorum)
+    public BrokerService(
+        NodeRuntime runtime,
+        BrokerIdentity identity,
+        BrokerEnvironment environment,
+        NodeReplicas replicas,
+        MetadataQuorum quorum
+    )
     {
         (_runtime, _environment, _replicas, _quorum) = (runtime, environment, replicas, quorum);
         var client = quorum.OpenClient("lifecycle", identity.HeartbeatInterval, identity.HeartbeatInterval, waitsUntilApplied: true);
         _lifecycle = new BrokerLifecycle(
-            identity, replicas.Partitions.Directories, client, environment.Metadata, quorum.Applied, quorum.Raft, runtime.Time, runtime.Logging.Of(LogArea.Node));
-        var table = new ApiTable(HandlerSet.ForBroker(environment, runtime.Random), environment.Metrics?.Requests) { Gate = _lifecycle.Gate };
+            identity,
+            replicas.Partitions.Directories,
+            client,
+            environment.Metadata,
+            quorum.Applied,
+            quorum.Raft,
+            runtime.Time,
+            runtime.Logging.Of(LogArea.Node)
+        );
+        var table = new ApiTable(HandlerSet.ForBroker(environment, runtime.Random), environment.Metrics?.Requests)
+        {
+            Gate = _lifecycle.Gate,
+        };
         _server = runtime.Serve(table, runtime.Budgets.ClientLimits(environment.Config));
-        _lagConnections = new BrokerConnections($"group-lag-{identity.Self}", replicas.Replication.AddressOf, runtime.Network, runtime.Time);
+        _lagConnections = new BrokerConnections(
+            $"group-lag-{identity.Self}",
+            replicas.Replication.AddressOf,
+            runtime.Network,
+            runtime.Time
+        );
         var ends = new EndOffsets(identity.Self, replicas.Partitions, environment.Metadata, _lagConnections);
         Groups = new GroupReports(replicas.Groups, replicas.Partitions, ends, runtime.Time);
     }
@@ -48,14 +71,20 @@ internal sealed class BrokerService : IDisposable
 
     /// <summary>What a start waits for now, as the end of a sentence. From any thread.</summary>
     public string MissingForStart =>
-        _lifecycle.BrokerEpoch < 0 ? _quorum.Raft.Leader == NodeId.None ? "it waits until the controllers have elected a leader" : $"it waits until controller {_quorum.Raft.Leader} has registered this broker"
-        : !_environment.Metadata.Registered.IsCompleted ? "it waits for the metadata log"
-        : "it waits until the controller has unfenced this broker";
+        _lifecycle.BrokerEpoch < 0
+            ? _quorum.Raft.Leader == NodeId.None
+                ? "it waits until the controllers have elected a leader"
+                : $"it waits until controller {_quorum.Raft.Leader} has registered this broker"
+            : !_environment.Metadata.Registered.IsCompleted
+                ? "it waits for the metadata log"
+                : "it waits until the controller has unfenced this broker";
 
     /// <summary>The listeners with the addresses in force; none before this broker is registered.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses { get; private set; } = [];
 
-    /// <summary>Completes when the controller has unfenced this broker. Throws as <see cref="BrokerLifecycle.RegisterAsync"/> does.</summary>
+    /// <summary>
+    /// Completes when the controller has unfenced this broker. Throws as <see cref="BrokerLifecycle.RegisterAsync"/> does.
+    /// </summary>
     public async Task StartAsync(NodeSettings settings, ProcessLimits limits, CancellationToken stop)
     {
         var config = _environment.Config;
@@ -90,9 +119,12 @@ internal sealed class BrokerService : IDisposable
     /// </summary>
     public void GiveWay(bool isStalled)
     {
-        var givesWay = isStalled
-            && (_lifecycle.WantsFence
-                || _environment.Metadata.Current.Brokers.Values.Any(other => other.Id != _environment.Self && other.IsActive));
+        var givesWay =
+            isStalled
+            && (
+                _lifecycle.WantsFence
+                || _environment.Metadata.Current.Brokers.Values.Any(other => other.Id != _environment.Self && other.IsActive)
+            );
         if (givesWay == _lifecycle.WantsFence)
             return;
         _lifecycle.WantsFence = givesWay;
@@ -105,14 +137,22 @@ internal sealed class BrokerService : IDisposable
         if (_environment.Metadata.Current.Brokers.Count <= 1)
             return;
         var hasController = _quorum.Raft.View().HasLeaderContact;
-        _environment.Logging.Of(LogArea.Node).LogStopAwaited(
-            _environment.Self,
-            hasController ? "until other brokers have taken over the partitions that it leads" : "for an active controller that could let other brokers take over",
-            new Duration(hasController ? ControlledShutdownMax : BrokerLifecycle.SilenceMax));
+        _environment
+            .Logging.Of(LogArea.Node)
+            .LogStopAwaited(
+                _environment.Self,
+                hasController
+                    ? "until other brokers have taken over the partitions that it leads"
+                    : "for an active controller that could let other brokers take over",
+                new Duration(hasController ? ControlledShutdownMax : BrokerLifecycle.SilenceMax)
+            );
         await _lifecycle.LeaveAsync(ControlledShutdownMax);
     }
 
-    /// <summary>Closes the connections at once, and completes when no request is under way. Returns the epoch of this broker's last registration; -1 without one.</summary>
+    /// <summary>
+    /// Closes the connections at once, and completes when no request is under way. Returns the epoch of this broker's last registration; -1
+    /// without one.
+    /// </summary>
     public async Task<long> StopAsync()
     {
         var disconnected = _server.StopAsync();

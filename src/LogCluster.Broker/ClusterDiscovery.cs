@@ -11,9 +11,9 @@ namespace LogCluster.Broker;
 
 /// <summary>
 /// Finds the cluster of a node with blank directories, which then needs no formatting by an operator. The node asks every server of
-/// <c>controller.quorum.bootstrap.servers</c>. If one of them has a cluster, the node joins it. If all of them are blank, the one with the lowest id creates
-/// a new cluster, and the others join that. While a server does not respond, no cluster is created: that server may have the data of the existing one.
-/// Decision 0013 has the reasons. Used once, before a node formats its directories.
+/// <c>controller.quorum.bootstrap.servers</c>. If one of them has a cluster, the node joins it. If all of them are blank, the one with the
+/// lowest id creates a new cluster, and the others join that. While a server does not respond, no cluster is created: that server may have
+/// the data of the existing one. Decision 0013 has the reasons. Used once, before a node formats its directories.
 /// </summary>
 internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings settings)
 {
@@ -39,7 +39,11 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
         var server = runtime.Serve(new ApiTable([new BlankControllerHandler(settings.Self)], metrics: null), limits);
         foreach (var listener in settings.ControllerListeners)
             server.Listen(listener.Name, listener.Address);
-        var clients = settings.Quorum.BootstrapServers.Select(address => (Address: address, Client: new PeerClient(runtime.Network, $"discovery-{settings.Self}", runtime.Time))).ToList();
+        var clients = settings
+            .Quorum.BootstrapServers.Select(address =>
+                (Address: address, Client: new PeerClient(runtime.Network, $"discovery-{settings.Self}", runtime.Time))
+            )
+            .ToList();
         try
         {
             while (true)
@@ -71,7 +75,12 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
     {
         try
         {
-            using var response = await client.SendAsync(address, new DescribeClusterRequest { EndpointType = ControllersEndpointType }, Version, ResponseTimeMax);
+            using var response = await client.SendAsync(
+                address,
+                new DescribeClusterRequest { EndpointType = ControllersEndpointType },
+                Version,
+                ResponseTimeMax
+            );
             return response.Body switch
             {
                 { ErrorCode: not ErrorCode.None } => new ControllerResponse(address, null, NodeId.None),
@@ -94,21 +103,39 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
         if (members.Find(member => member.ClusterId != members[0].ClusterId) is { } other)
         {
             throw new InvalidDataException(
-                $"controller.quorum.bootstrap.servers names nodes of different clusters: {members[0].Server} belongs to {members[0].ClusterId}, and {other.Server} to {other.ClusterId}.");
+                "controller.quorum.bootstrap.servers names nodes of different clusters: "
+                    + $"{members[0].Server} belongs to {members[0].ClusterId}, and {other.Server} to {other.ClusterId}."
+            );
         }
 
         if (members.Count > 0)
             return (new DiscoveredCluster(members[0].ClusterId), null);
         var silent = responses.Where(response => response.ClusterId is null).ToList();
         if (silent.Count > 0)
-            return (null, $"This node is new, and {string.Join(", ", silent.Select(response => response.Server))} did not respond. A cluster is created when all of controller.quorum.bootstrap.servers are new.");
+            return (
+                null,
+                $"This node is new, and {string.Join(", ", silent.Select(response => response.Server))} did not respond. "
+                    + "A cluster is created when all of controller.quorum.bootstrap.servers are new."
+            );
         if (responses.GroupBy(response => response.Node).FirstOrDefault(group => group.Count() > 1) is { } twice)
-            return (null, $"{string.Join(" and ", twice.Select(response => response.Server))} both have the node.id {twice.Key}. Each node needs its own.");
+            return (
+                null,
+                $"{string.Join(" and ", twice.Select(response => response.Server))} both have the node.id {twice.Key}. "
+                    + "Each node needs its own."
+            );
         // This node may have created a cluster with controllers that the list does not name.
         if (responses.Count == 1)
-            return (null, "controller.quorum.bootstrap.servers names only one server. Name all controllers; a node that is to be alone names itself as localhost.");
+            return (
+                null,
+                "controller.quorum.bootstrap.servers names only one server. Name all controllers; "
+                    + "a node that is to be alone names itself as localhost."
+            );
         if (self == NodeId.None)
-            return (null, "The servers of controller.quorum.bootstrap.servers are new. They create a cluster if controller.quorum.auto.join.enable=true is set on each.");
+            return (
+                null,
+                "The servers of controller.quorum.bootstrap.servers are new. "
+                    + "They create a cluster if controller.quorum.auto.join.enable=true is set on each."
+            );
         var creator = responses.Min(response => response.Node);
         return creator == self
             ? (new DiscoveredCluster(ClusterId: null), null)
@@ -118,19 +145,34 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
     [LoggerMessage(EventId = EventIds.ClusterAwaited, Level = LogLevel.Information, Message = "Waiting for a cluster: {Reason}")]
     private partial void LogClusterAwaited(string reason);
 
-    [LoggerMessage(EventId = EventIds.ClusterCreated, Level = LogLevel.Information, Message = "Creating a new cluster, because all its controllers are new: {Controllers}")]
+    [LoggerMessage(
+        EventId = EventIds.ClusterCreated,
+        Level = LogLevel.Information,
+        Message = "Creating a new cluster, because all its controllers are new: {Controllers}"
+    )]
     private partial void LogClusterCreated(string controllers);
 
     /// <summary>DescribeCluster on a controller without a cluster: an empty cluster id, and the controller itself.</summary>
     private sealed class BlankControllerHandler(NodeId self) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
     {
-        protected override ValueTask<DescribeClusterResponse?> HandleAsync(DescribeClusterRequest request, RequestContext context) => new(new DescribeClusterResponse
-        {
-            EndpointType = context.Version == 0 ? (sbyte)1 : ControllersEndpointType,
-            ClusterId = "",
-            ControllerId = NodeId.None.Value,
-            Brokers = [new() { BrokerId = self.Value, Host = context.Connection.Local.Host, Port = context.Connection.Local.Port }],
-        });
+        protected override ValueTask<DescribeClusterResponse?> HandleAsync(DescribeClusterRequest request, RequestContext context) =>
+            new(
+                new DescribeClusterResponse
+                {
+                    EndpointType = context.Version == 0 ? (sbyte)1 : ControllersEndpointType,
+                    ClusterId = "",
+                    ControllerId = NodeId.None.Value,
+                    Brokers =
+                    [
+                        new()
+                        {
+                            BrokerId = self.Value,
+                            Host = context.Connection.Local.Host,
+                            Port = context.Connection.Local.Port,
+                        },
+                    ],
+                }
+            );
     }
 }
 

@@ -58,19 +58,26 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     /// <summary>Such a copy has its own quorum. But its followers fetch from each original broker until its copy registers.</summary>
     private void RefuseCopyWithStaticVoters(KnownAddresses? former)
     {
-        if (settings.OtherControllerCount == 0 || former?.HasNothingInCommonWith(_configured) != true
-            || !LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
+        if (
+            settings.OtherControllerCount == 0
+            || former?.HasNothingInCommonWith(_configured) != true
+            || !LogDirectory.HasMetadataLog(_disk, settings.DataDirectory)
+        )
             return;
         throw new InvalidDataException(
-            $"{settings.DataDirectory} looks like a copy: it belongs to a cluster whose controllers are at " +
-            $"{string.Join(", ", former.Controllers)}, and would fetch from the brokers there as one of them. " +
-            $"{RestoreKey} does not work with controller.quorum.voters. If that cluster has moved, or this node cannot reach it, " +
-            $"delete {Path.Combine(settings.DataDirectory, KnownAddresses.FileName)}.");
+            $"{settings.DataDirectory} looks like a copy: it belongs to a cluster whose controllers are at "
+                + $"{string.Join(", ", former.Controllers)}, and would fetch from the brokers there as one of them. "
+                + $"{RestoreKey} does not work with controller.quorum.voters. If that cluster has moved, or this node cannot reach it, "
+                + $"delete {Path.Combine(settings.DataDirectory, KnownAddresses.FileName)}."
+        );
     }
 
-    private static InvalidDataException StillNamesOriginal() => new(
-        $"{RestoreKey} is set and this node has a new address, but controller.quorum.bootstrap.servers still names controllers of the " +
-        $"original cluster, so it would take the place of a node there. Name the copies there. If only this node has moved, remove {RestoreKey}.");
+    private static InvalidDataException StillNamesOriginal() =>
+        new(
+            $"{RestoreKey} is set and this node has a new address, but controller.quorum.bootstrap.servers still names controllers of the "
+                + "original cluster, so it would take the place of a node there. Name the copies there. "
+                + $"If only this node has moved, remove {RestoreKey}."
+        );
 
     private void Examine(KnownAddresses? former)
     {
@@ -79,17 +86,20 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         if (source == NodeId.None)
         {
             throw new InvalidDataException(
-                $"{settings.DataDirectory} looks like a copy: it belongs to a cluster whose controllers are at " +
-                $"{string.Join(", ", AddressesOf(original))}, " +
-                "but this node has neither its former address nor any of those controllers. It would take the place of a node there. " +
-                $"To restore it as a cluster of its own, set {RestoreKey}={original.Keys.First().Id} on all copies (with the Helm chart, " +
-                "persistence.restoreBackup=true). If only this node has moved, name one of those controllers in " +
-                "controller.quorum.bootstrap.servers.");
+                $"{settings.DataDirectory} looks like a copy: it belongs to a cluster whose controllers are at "
+                    + $"{string.Join(", ", AddressesOf(original))}, "
+                    + "but this node has neither its former address nor any of those controllers. It would take the place of a node there. "
+                    + "To restore it as a cluster of its own, "
+                    + $"set {RestoreKey}={original.Keys.First().Id} on all copies (with the Helm chart, "
+                    + "persistence.restoreBackup=true). If only this node has moved, name one of those controllers in "
+                    + "controller.quorum.bootstrap.servers."
+            );
         }
 
         if (original.Find(source) is null || (source == settings.Self && !settings.IsController))
             throw new InvalidDataException(
-                $"{RestoreKey} is {source}, but that node is no controller of the cluster in {settings.DataDirectory}.");
+                $"{RestoreKey} is {source}, but that node is no controller of the cluster in {settings.DataDirectory}."
+            );
         if (source == settings.Self)
             StartAgain();
         else
@@ -108,8 +118,11 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
             var voters = QuorumBatches.ReadVoters(log, VoterSet.Empty, snapshots.Newest?.Voters, records).Latest;
             // Without the file only a voter knows its former address.
             var own = former?.Own ?? voters.Find(settings.Self)?.Endpoints.Select(one => KnownAddresses.Name(one.Host, one.Port)).ToList();
-            if (voters.KRaftVersion == 0 || own is null
-                || !new KnownAddresses(own, AddressesOf(voters)).HasNothingInCommonWith(_configured))
+            if (
+                voters.KRaftVersion == 0
+                || own is null
+                || !new KnownAddresses(own, AddressesOf(voters)).HasNothingInCommonWith(_configured)
+            )
                 return null;
             // A cluster of one node knows no other node.
             var nodes = voters.Keys.Select(voter => voter.Id).Concat(StoppedMetadata.Read(log, snapshots).Brokers.Keys);
@@ -128,7 +141,12 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     /// <summary>Opened as the only copy, so that damage is refused instead of truncated.</summary>
     private PartitionLog OpenLog() =>
         PartitionLog.Open(
-            _disk, _directory, MetadataPartition, LogConfig.Default, new LogOpenOptions { IsOnlyCopy = true, NowMs = runtime.NowMs });
+            _disk,
+            _directory,
+            MetadataPartition,
+            LogConfig.Default,
+            new LogOpenOptions { IsOnlyCopy = true, NowMs = runtime.NowMs }
+        );
 
     private void StartAgain()
     {
@@ -138,7 +156,11 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         var remains = QuorumRemains.Read(log, snapshots, _disk, records, runtime.NowMs);
         var state = MetadataImageRecords.OfRestored(StoppedMetadata.Read(log, snapshots)).Select(MetadataRecordCodec.Write);
         remains.StartAgain(
-            new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), [.. settings.ControllerEndpoints]), snapshots, state, runtime.NowMs);
+            new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), [.. settings.ControllerEndpoints]),
+            snapshots,
+            state,
+            runtime.NowMs
+        );
         log.Close(runtime.NowMs);
     }
 
@@ -150,6 +172,11 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         _disk.FlushDirectory(settings.DataDirectory);
     }
 
-    [LoggerMessage(EventId = EventIds.CopyRestored, Level = LogLevel.Warning, Message = "{Directory} is a copy from other addresses. It is restored as part of a cluster of its own, with the metadata of controller {Leader}")]
+    [LoggerMessage(
+        EventId = EventIds.CopyRestored,
+        Level = LogLevel.Warning,
+        Message = "{Directory} is a copy from other addresses. "
+            + "It is restored as part of a cluster of its own, with the metadata of controller {Leader}"
+    )]
     private partial void LogCopyRestored(string directory, NodeId leader);
 }

@@ -15,14 +15,15 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// Formats the log directories of a node with the files of Kafka's <c>kafka-storage format</c>: the first feature levels, a snapshot with the first voters if
-/// they are given, and last <c>meta.properties</c>. So a directory is formatted completely or not at all. Existing files stay. A directory that lost its
-/// <c>meta.properties</c> is assigned to the node with its data, as in Kafka.
+/// Formats the log directories of a node with the files of Kafka's <c>kafka-storage format</c>: the first feature levels, a snapshot with
+/// the first voters if they are given, and last <c>meta.properties</c>. So a directory is formatted completely or not at all. Existing
+/// files stay. A directory that lost its <c>meta.properties</c> is assigned to the node with its data, as in Kafka.
 /// </summary>
 public static class DirectoryFormatter
 {
     /// <summary>
-    /// Returns a sentence for each directory. Throws <see cref="BrokerConfigurationException"/> or <see cref="IOException"/> with one plain sentence.
+    /// Returns a sentence for each directory. Throws <see cref="BrokerConfigurationException"/> or <see cref="IOException"/> with one plain
+    /// sentence.
     /// </summary>
     public static string Format(NodeConfig config, IDisk disk, Random random, string baseDirectory, FormatRequest request)
     {
@@ -37,8 +38,10 @@ public static class DirectoryFormatter
                 try
                 {
                     disk.CreateDirectoryDurably(directory);
-                    locks.Add(disk.TryLock(Path.Combine(directory, LogDirectory.LockFile))
-                        ?? throw new IOException($"{directory} is locked: another process uses it.", LogDirectory.LockedCode));
+                    locks.Add(
+                        disk.TryLock(Path.Combine(directory, LogDirectory.LockFile))
+                            ?? throw new IOException($"{directory} is locked: another process uses it.", LogDirectory.LockedCode)
+                    );
                     MetaProperties.Read(disk, directory);
                 }
                 catch (Exception e)
@@ -61,9 +64,20 @@ public static class DirectoryFormatter
     private static List<string> Format(NodeSettings settings, IDisk disk, Random random, FormatRequest request)
     {
         var formatted = settings.LogDirectories.Where(directory => MetaProperties.Read(disk, directory) is not null).ToList();
-        var named = request.InitialControllers is { } controllers ? Parse(settings, controllers).Find(settings.Self)?.Key.DirectoryId : null;
-        var sentences = formatted.Select(directory =>
-            Keep(directory, MetaProperties.Read(disk, directory)!, settings.Self, directory == settings.DataDirectory ? named : null, request)).ToList();
+        var named = request.InitialControllers is { } controllers
+            ? Parse(settings, controllers).Find(settings.Self)?.Key.DirectoryId
+            : null;
+        var sentences = formatted
+            .Select(directory =>
+                Keep(
+                    directory,
+                    MetaProperties.Read(disk, directory)!,
+                    settings.Self,
+                    directory == settings.DataDirectory ? named : null,
+                    request
+                )
+            )
+            .ToList();
         // The directory with the metadata log comes last: it completes the node.
         var voters = formatted.Contains(settings.DataDirectory) ? null : FirstVoters(settings, request, random);
         foreach (var directory in settings.LogDirectories.Reverse().Except(formatted, StringComparer.Ordinal))
@@ -71,7 +85,14 @@ public static class DirectoryFormatter
         return sentences;
     }
 
-    private static string Format(string directory, VoterSet? voters, NodeSettings settings, IDisk disk, Random random, FormatRequest request)
+    private static string Format(
+        string directory,
+        VoterSet? voters,
+        NodeSettings settings,
+        IDisk disk,
+        Random random,
+        FormatRequest request
+    )
     {
         var records = new QuorumRecords();
         var metadata = Path.Combine(directory, LogDirectory.MetadataTopic + "-0");
@@ -88,7 +109,8 @@ public static class DirectoryFormatter
 
     private static IReadOnlyList<(string Name, short Level)> LevelsOf(NodeSettings settings, FormatRequest request)
     {
-        var hasVotersInLog = settings.Quorum.StaticVoters.Count == 0
+        var hasVotersInLog =
+            settings.Quorum.StaticVoters.Count == 0
             && (!settings.Quorum.IsAlone || request.IsStandalone || request.InitialControllers is not null);
         return FirstLevels.Of(request.ReleaseVersion, request.Features, kraftVersion: (short)(hasVotersInLog ? 1 : 0));
     }
@@ -100,7 +122,8 @@ public static class DirectoryFormatter
         return QuorumBatches.ReadVoters(log, VoterSet.Empty, SnapshotStore.Open(disk, directory, records).Newest?.Voters, records).Latest;
     }
 
-    private static string Describe(VoterSet? voters) => voters is null or { Count: 0 } ? "" : $", first voters {string.Join(", ", voters.Keys.Select(key => key.Id))}";
+    private static string Describe(VoterSet? voters) =>
+        voters is null or { Count: 0 } ? "" : $", first voters {string.Join(", ", voters.Keys.Select(key => key.Id))}";
 
     /// <param name="named">The id of this directory among the initial controllers; null if it has none.</param>
     private static string Keep(string directory, MetaProperties formatted, NodeId self, Uuid? named, FormatRequest request)
@@ -110,23 +133,32 @@ public static class DirectoryFormatter
         if (formatted.ClusterId != request.ClusterId)
             throw new BrokerConfigurationException($"{directory} belongs to cluster {formatted.ClusterId}, not to {request.ClusterId}.");
         if (named is { } id && !formatted.DirectoryId.IsZero && formatted.DirectoryId != id)
-            throw new BrokerConfigurationException($"{directory} has the directory id {formatted.DirectoryId}, but --initial-controllers gives it {id}.");
+            throw new BrokerConfigurationException(
+                $"{directory} has the directory id {formatted.DirectoryId}, but --initial-controllers gives it {id}."
+            );
         return request.IgnoresFormatted
             ? $"{directory} is formatted already."
             : throw new BrokerConfigurationException($"{directory} is formatted already; --ignore-formatted leaves it as it is.");
     }
 
-    /// <summary>Null if the directory is to name no voters: on brokers, with voters in the configuration, and on controllers that join later.</summary>
+    /// <summary>
+    /// Null if the directory is to name no voters: on brokers, with voters in the configuration, and on controllers that join later.
+    /// </summary>
     private static VoterSet? FirstVoters(NodeSettings settings, FormatRequest request, Random random)
     {
-        var choices = (request.IsStandalone ? 1 : 0) + (request.InitialControllers is null ? 0 : 1) + (request.HasNoInitialControllers ? 1 : 0);
+        var choices =
+            (request.IsStandalone ? 1 : 0) + (request.InitialControllers is null ? 0 : 1) + (request.HasNoInitialControllers ? 1 : 0);
         if (choices > 1)
-            throw new BrokerConfigurationException("Only one of --standalone, --initial-controllers and --no-initial-controllers can be given.");
+            throw new BrokerConfigurationException(
+                "Only one of --standalone, --initial-controllers and --no-initial-controllers can be given."
+            );
         if (settings.Quorum.StaticVoters.Count > 0)
         {
             return choices == 0 || request.HasNoInitialControllers
                 ? null
-                : throw new BrokerConfigurationException("controller.quorum.voters names the voters already: neither --standalone nor --initial-controllers can be given.");
+                : throw new BrokerConfigurationException(
+                    "controller.quorum.voters names the voters already: neither --standalone nor --initial-controllers can be given."
+                );
         }
 
         // A single node is its own voter, and needs no controller listener.
@@ -135,27 +167,38 @@ public static class DirectoryFormatter
         if (!settings.IsController)
         {
             return request.IsStandalone
-                ? throw new BrokerConfigurationException("--standalone is for a controller, and process.roles has none.")
-                : request.InitialControllers is null ? null : Parse(settings, request.InitialControllers);
+                    ? throw new BrokerConfigurationException("--standalone is for a controller, and process.roles has none.")
+                : request.InitialControllers is null ? null
+                : Parse(settings, request.InitialControllers);
         }
 
         if (choices == 0)
-            throw new BrokerConfigurationException("controller.quorum.voters is not set, so a controller needs one of --standalone, --initial-controllers or --no-initial-controllers.");
+            throw new BrokerConfigurationException(
+                "controller.quorum.voters is not set, so a controller needs one of --standalone, "
+                    + "--initial-controllers or --no-initial-controllers."
+            );
         if (request.HasNoInitialControllers)
             return null;
         if (settings.ControllerListeners.Count == 0)
-            throw new BrokerConfigurationException("A controller that is to be a voter needs a listener of controller.listener.names among its listeners.");
-        return request.InitialControllers is { } named
-            ? Parse(settings, named)
-            : OnlyVoter(settings, Uuid.Random(random));
+            throw new BrokerConfigurationException(
+                "A controller that is to be a voter needs a listener of controller.listener.names among its listeners."
+            );
+        return request.InitialControllers is { } named ? Parse(settings, named) : OnlyVoter(settings, Uuid.Random(random));
     }
 
     private static VoterSet OnlyVoter(NodeSettings settings, Uuid directoryId) =>
         VoterSet.Of(new Voter(new ReplicaKey(settings.Self, directoryId), [.. settings.ControllerEndpoints]));
 
-    /// <summary>Makes this node the first voter of a new quorum, as <c>--standalone</c> does. Its data directory must have no metadata log.</summary>
+    /// <summary>
+    /// Makes this node the first voter of a new quorum, as <c>--standalone</c> does. Its data directory must have no metadata log.
+    /// </summary>
     internal static void WriteOnlyVoter(IDisk disk, NodeSettings settings, Uuid directoryId) =>
-        WriteVoters(disk, Path.Combine(settings.DataDirectory, LogDirectory.MetadataTopic + "-0"), OnlyVoter(settings, directoryId), new QuorumRecords());
+        WriteVoters(
+            disk,
+            Path.Combine(settings.DataDirectory, LogDirectory.MetadataTopic + "-0"),
+            OnlyVoter(settings, directoryId),
+            new QuorumRecords()
+        );
 
     private static VoterSet Parse(NodeSettings settings, string named) =>
         InitialControllers.Parse(named, settings.Quorum.ListenerNames is [var first, ..] ? first : "CONTROLLER");
@@ -180,8 +223,12 @@ public static class DirectoryFormatter
 /// <param name="HasNoInitialControllers">This controller is no voter at first; it joins later.</param>
 /// <param name="IgnoresFormatted">Accepts directories that are already formatted for this node and cluster.</param>
 public sealed record FormatRequest(
-    string ClusterId, string? InitialControllers = null, bool IsStandalone = false, bool HasNoInitialControllers = false,
-    bool IgnoresFormatted = false)
+    string ClusterId,
+    string? InitialControllers = null,
+    bool IsStandalone = false,
+    bool HasNoInitialControllers = false,
+    bool IgnoresFormatted = false
+)
 {
     /// <summary>The release of Kafka whose feature levels a new cluster gets; null when not given.</summary>
     public string? ReleaseVersion { get; init; }
@@ -190,11 +237,14 @@ public sealed record FormatRequest(
     public IReadOnlyList<string> Features { get; init; } = [];
 }
 
-/// <summary>The first voters of a quorum whose log names its voters (KIP-853): <c>ID@HOST:PORT:DIRECTORY-ID</c>, separated by commas.</summary>
+/// <summary>
+/// The first voters of a quorum whose log names its voters (KIP-853): <c>ID@HOST:PORT:DIRECTORY-ID</c>, separated by commas.
+/// </summary>
 internal static class InitialControllers
 {
     /// <summary>
-    /// Each voter gets one endpoint, for <paramref name="listener"/>. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.
+    /// Each voter gets one endpoint, for <paramref name="listener"/>. Throws <see cref="BrokerConfigurationException"/> with one plain
+    /// sentence.
     /// </summary>
     public static VoterSet Parse(string text, string listener)
     {
@@ -204,7 +254,10 @@ internal static class InitialControllers
             var voter = TryParse(entry, listener)
                 ?? throw new BrokerConfigurationException($"Invalid initial controller {entry}: expected ID@HOST:PORT:DIRECTORY-ID.");
             if (DirectoryIds.IsReserved(voter.Key.DirectoryId))
-                throw new BrokerConfigurationException($"The directory id {voter.Key.DirectoryId} of controller {voter.Key.Id} is reserved: controllers refuse a node with it. Use random ids.");
+                throw new BrokerConfigurationException(
+                    $"The directory id {voter.Key.DirectoryId} of controller {voter.Key.Id} is reserved: "
+                        + "controllers refuse a node with it. Use random ids."
+                );
             if (!voters.TryAdd(voter.Key.Id, voter))
                 throw new BrokerConfigurationException($"Controller {voter.Key.Id} is named twice among the initial controllers.");
         }
@@ -220,14 +273,21 @@ internal static class InitialControllers
             return null;
         var address = entry[(at + 1)..beforeDirectory];
         var beforePort = address.LastIndexOf(':');
-        if (beforePort <= 0 ||
-            !int.TryParse(entry.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out var id) ||
-            !ushort.TryParse(address.AsSpan(beforePort + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port) || port == 0 ||
-            !Uuid.TryParse(entry[(beforeDirectory + 1)..], out var directory) || directory.IsZero)
+        if (
+            beforePort <= 0
+            || !int.TryParse(entry.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out var id)
+            || !ushort.TryParse(address.AsSpan(beforePort + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
+            || port == 0
+            || !Uuid.TryParse(entry[(beforeDirectory + 1)..], out var directory)
+            || directory.IsZero
+        )
         {
             return null;
         }
 
-        return new Voter(new ReplicaKey(new NodeId(id), directory), [new VoterEndpoint(listener, address[..beforePort].Trim('[', ']'), port)]);
+        return new Voter(
+            new ReplicaKey(new NodeId(id), directory),
+            [new VoterEndpoint(listener, address[..beforePort].Trim('[', ']'), port)]
+        );
     }
 }

@@ -9,8 +9,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// Lets the simulator observe a node, and plant defects to prove that its checkers notice them. Production uses none of it. Each callback runs on the thread
-/// of what it watches or replaces.
+/// Lets the simulator observe a node, and plant defects to prove that its checkers notice them. Production uses none of it. Each callback
+/// runs on the thread of what it watches or replaces.
 /// </summary>
 internal sealed record NodeProbe
 {

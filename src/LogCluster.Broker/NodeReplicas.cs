@@ -19,8 +19,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// A stage of a node: what follows the cluster's metadata. That is its partitions, their replication and maintenance, and the groups that it
-/// coordinates. Empty until the first image arrives. Started only on a broker; stopped once.
+/// A stage of a node: what follows the cluster's metadata. That is its partitions, their replication and maintenance, and the groups that
+/// it coordinates. Empty until the first image arrives. Started only on a broker; stopped once.
 /// </summary>
 internal sealed partial class NodeReplicas : IDisposable
 {
@@ -68,10 +68,18 @@ internal sealed partial class NodeReplicas : IDisposable
             },
             Waiting = groupLogger.Report,
         };
-        Groups = new GroupCoordinator(
-            groupSettings, runtime.Time, runtime.OwnRandom(), (shard, reason) => runtime.Failures.Report(FailureDomain.Coordinator, shard.ToString(), reason));
+        Groups = new GroupCoordinator(groupSettings, runtime.Time, runtime.OwnRandom(), (shard, reason) =>
+            runtime.Failures.Report(FailureDomain.Coordinator, shard.ToString(), reason)
+        );
         Groups.IsAssigned = index => Leads(self, InternalTopic.Offsets.Name, index);
-        _groupLeadership = new CoordinatorLeadership(InternalTopic.Offsets.Name, Groups, self, Partitions, probe.CoordinatorLog, runtime.Time)
+        _groupLeadership = new CoordinatorLeadership(
+            InternalTopic.Offsets.Name,
+            Groups,
+            self,
+            Partitions,
+            probe.CoordinatorLog,
+            runtime.Time
+        )
         {
             Moved = groupLogger.LogGroupsMoved,
             Loaded = groupLogger.LogGroupsLoaded,
@@ -86,7 +94,8 @@ internal sealed partial class NodeReplicas : IDisposable
             config,
             () => Replication.Image.Features.GetValueOrDefault(FeatureLevels.TransactionVersionName),
             ProducerIds.TryNextAsync,
-            ended => _markerSender.Send(ended, Transactions!)) with
+            ended => _markerSender.Send(ended, Transactions!)
+        ) with
         {
             Ended = ended =>
             {
@@ -94,10 +103,18 @@ internal sealed partial class NodeReplicas : IDisposable
                 metrics?.Ended(ended);
             },
         };
-        Transactions = new TransactionCoordinator(
-            probe.Transactions(transactionSettings), runtime.Time, (shard, reason) => runtime.Failures.Report(FailureDomain.Coordinator, shard.ToString(), reason));
+        Transactions = new TransactionCoordinator(probe.Transactions(transactionSettings), runtime.Time, (shard, reason) =>
+            runtime.Failures.Report(FailureDomain.Coordinator, shard.ToString(), reason)
+        );
         Transactions.IsAssigned = index => Leads(self, InternalTopic.Transactions.Name, index);
-        _transactionLeadership = new CoordinatorLeadership(InternalTopic.Transactions.Name, Transactions, self, Partitions, probe.CoordinatorLog, runtime.Time)
+        _transactionLeadership = new CoordinatorLeadership(
+            InternalTopic.Transactions.Name,
+            Transactions,
+            self,
+            Partitions,
+            probe.CoordinatorLog,
+            runtime.Time
+        )
         {
             Moved = transactionLogger.LogTransactionsMoved,
             Loaded = transactionLogger.LogTransactionsLoaded,
@@ -137,7 +154,12 @@ internal sealed partial class NodeReplicas : IDisposable
         Replication.Apply(image);
         Partitions.Apply(_probe.Seen(image), touched);
         var coordinated = _probe.Coordinated(image);
-        if (touched.Where(id => coordinated.FindTopic(id) is null && _applied.FindTopic(id) is not null).ToDictionary(id => id, id => _applied.FindTopic(id)!.Name) is { Count: > 0 } deleted)
+        if (
+            touched
+                .Where(id => coordinated.FindTopic(id) is null && _applied.FindTopic(id) is not null)
+                .ToDictionary(id => id, id => _applied.FindTopic(id)!.Name) is
+            { Count: > 0 } deleted
+        )
             Groups.OnTopicsDeleted(new DeletedTopics(deleted));
         _applied = coordinated;
         _groupLeadership.Apply(coordinated, touched);
@@ -169,7 +191,9 @@ internal sealed partial class NodeReplicas : IDisposable
         });
     }
 
-    /// <summary>Closes the partitions, and ends whatever else a request may wait for: coordinators, other brokers, and the controller.</summary>
+    /// <summary>
+    /// Closes the partitions, and ends whatever else a request may wait for: coordinators, other brokers, and the controller.
+    /// </summary>
     public async Task AbortWaitsAsync()
     {
         Partitions.Close();
@@ -201,14 +225,27 @@ internal sealed partial class NodeReplicas : IDisposable
         _confirmationConnections.Dispose();
     }
 
-    [LoggerMessage(EventId = EventIds.OutdatedLogSetAside, Level = LogLevel.Warning, Message = "An outdated log of {Partition}, from a former topic or an earlier replica, was set aside: its directory now ends in -stray")]
+    [LoggerMessage(
+        EventId = EventIds.OutdatedLogSetAside,
+        Level = LogLevel.Warning,
+        Message = "An outdated log of {Partition}, from a former topic or an earlier replica, was set aside: "
+            + "its directory now ends in -stray"
+    )]
     private partial void LogOutdatedLogSetAside(TopicPartition partition);
 
-    [LoggerMessage(EventId = EventIds.DirectoryMissing, Level = LogLevel.Error, Message = "The only replica of {Partition} was in a log " +
-        "directory that is missing (id {Directory}), so it stays offline. Mount its disk or correct log.dirs. If it is lost, " +
-        "\"logctl partitions elect-leader --unclean\" goes on with an empty log")]
+    [LoggerMessage(
+        EventId = EventIds.DirectoryMissing,
+        Level = LogLevel.Error,
+        Message = "The only replica of {Partition} was in a log "
+            + "directory that is missing (id {Directory}), so it stays offline. Mount its disk or correct log.dirs. If it is lost, "
+            + "\"logctl partitions elect-leader --unclean\" goes on with an empty log"
+    )]
     private partial void LogDirectoryMissing(TopicPartition partition, Uuid directory);
 
-    [LoggerMessage(EventId = EventIds.StraySetAside, Level = LogLevel.Warning, Message = "The log of {Partition} is not in the metadata and was set aside")]
+    [LoggerMessage(
+        EventId = EventIds.StraySetAside,
+        Level = LogLevel.Warning,
+        Message = "The log of {Partition} is not in the metadata and was set aside"
+    )]
     private partial void LogStraySetAside(TopicPartition partition);
 }

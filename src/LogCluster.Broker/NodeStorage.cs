@@ -31,18 +31,22 @@ internal sealed partial class NodeStorage : IDisposable
         _logger = runtime.Logging.Of(LogArea.Storage);
         _space = new DirectorySpace(runtime.Time, _logger);
         var startedAt = runtime.Time.GetTimestamp();
-        Directories = LogDirectorySet.Open(runtime.Disk, settings.LogDirectories, new LogDirectoryOptions
-        {
-            NowMs = runtime.NowMs,
-            Random = runtime.OwnRandom(),
-            JournalBytesMax = settings.JournalBytesMax,
-            RecoveryThreads = settings.RecoveryThreads,
-            Failed = directory => _failed.TryPost(directory),
-            Full = _space.OnFull,
-            Opening = opening,
-            Damaged = ReportDamage,
-            Unopened = ReportUnopened,
-        });
+        Directories = LogDirectorySet.Open(
+            runtime.Disk,
+            settings.LogDirectories,
+            new LogDirectoryOptions
+            {
+                NowMs = runtime.NowMs,
+                Random = runtime.OwnRandom(),
+                JournalBytesMax = settings.JournalBytesMax,
+                RecoveryThreads = settings.RecoveryThreads,
+                Failed = directory => _failed.TryPost(directory),
+                Full = _space.OnFull,
+                Opening = opening,
+                Damaged = ReportDamage,
+                Unopened = ReportUnopened,
+            }
+        );
         Directories.KeepsMetadataApart = settings.KeepsMetadataApart;
         ReportRecovery(runtime.Time.GetElapsedTime(startedAt));
         _ = runtime.Loops.RunAsync("disk space", _space.RunAsync);
@@ -61,7 +65,9 @@ internal sealed partial class NodeStorage : IDisposable
     /// <summary>True if no directory says to which node and cluster it belongs, and none has data.</summary>
     public bool IsBlank => Directories.All.All(directory => directory.Meta is null && !directory.HasLogs);
 
-    /// <summary>Throws <see cref="IOException"/> with one plain sentence; then nothing stays open. <see cref="Format"/> comes next.</summary>
+    /// <summary>
+    /// Throws <see cref="IOException"/> with one plain sentence; then nothing stays open. <see cref="Format"/> comes next.
+    /// </summary>
     /// <param name="opening">Called before each log is opened.</param>
     public static NodeStorage Open(NodeRuntime runtime, NodeSettings settings, Action<RecoveryProgress> opening)
     {
@@ -82,40 +88,55 @@ internal sealed partial class NodeStorage : IDisposable
         foreach (var lost in Directories.All.Where(directory => directory.Meta is null && directory.HasLogs))
         {
             var reason =
-                $"{lost.Path} has data in it, but its {MetaProperties.FileName} is missing, so nothing says to which node and cluster it belongs. " +
-                "Restore that file, or run \"logcluster format\" with the --cluster-id that it had, which \"logctl cluster describe\" " +
-                "shows on another node, to give the data to this node.";
+                $"{lost.Path} has data in it, but its {MetaProperties.FileName} is missing, "
+                + "so nothing says to which node and cluster it belongs. "
+                + "Restore that file, or run \"logcluster format\" with the --cluster-id that it had, which \"logctl cluster describe\" "
+                + "shows on another node, to give the data to this node.";
             if (Directories.Metadata.Meta is null)
                 throw new InvalidDataException(reason);
             Exclude(lost, reason);
         }
 
         CheckPlaces(settings);
-        var clusterId = Directories.All.Select(directory => directory.Meta?.ClusterId).FirstOrDefault(id => id is not null) ?? discovered?.ClusterId;
+        var clusterId = Directories.All.Select(directory => directory.Meta?.ClusterId).FirstOrDefault(id => id is not null)
+            ?? discovered?.ClusterId;
         var choosesId = discovered is not null || settings.MakesItsOwnCluster || settings.IsItsOwnBootstrapServer;
         if (clusterId is null && configuredId is null && !choosesId)
         {
-            throw new InvalidDataException(settings.Quorum.StaticVoters.Count > 0
-                ? $"{settings.DataDirectory} is not formatted: give the cluster's id as logcluster.cluster.id, the same on each node. "
-                    + "Among the variables of a container image it is CLUSTER_ID."
-                : $"{settings.DataDirectory} is not formatted: set controller.quorum.auto.join.enable=true on each controller, and new ones create a cluster, or run \"logcluster format\" with this configuration.");
+            throw new InvalidDataException(
+                settings.Quorum.StaticVoters.Count > 0
+                    ? $"{settings.DataDirectory} is not formatted: give the cluster's id as logcluster.cluster.id, the same on each node. "
+                        + "Among the variables of a container image it is CLUSTER_ID."
+                    : $"{settings.DataDirectory} is not formatted: set controller.quorum.auto.join.enable=true on each controller, "
+                        + "and new ones create a cluster, or run \"logcluster format\" with this configuration."
+            );
         }
 
         clusterId ??= configuredId ?? Uuid.Random(_runtime.Random).ToString();
         if (configuredId is not null && configuredId != clusterId)
-            throw new InvalidDataException($"{settings.DataDirectory} belongs to cluster {clusterId}, but logcluster.cluster.id is {configuredId}.");
+            throw new InvalidDataException(
+                $"{settings.DataDirectory} belongs to cluster {clusterId}, but logcluster.cluster.id is {configuredId}."
+            );
         foreach (var directory in Directories.All)
         {
             if (directory.Meta is null)
                 LogDirectoryFormatted(directory.Path, clusterId);
             else if (directory.Meta.NodeId != settings.Self)
-                throw new InvalidDataException($"{directory.Path} belongs to node {directory.Meta.NodeId}, but node.id is {settings.Self}.");
+                throw new InvalidDataException(
+                    $"{directory.Path} belongs to node {directory.Meta.NodeId}, but node.id is {settings.Self}."
+                );
             else if (directory.Meta.ClusterId != clusterId)
-                throw new InvalidDataException($"{directory.Path} belongs to cluster {directory.Meta.ClusterId}, but {settings.DataDirectory} to {clusterId}.");
+                throw new InvalidDataException(
+                    $"{directory.Path} belongs to cluster {directory.Meta.ClusterId}, but {settings.DataDirectory} to {clusterId}."
+                );
             if (!directory.Id.IsZero)
                 continue;
             var id = Uuid.Random(_runtime.Random);
-            if (directory.Meta is null && directory == Directories.Metadata && (settings.IsItsOwnBootstrapServer || discovered is { IsNew: true }))
+            if (
+                directory.Meta is null
+                && directory == Directories.Metadata
+                && (settings.IsItsOwnBootstrapServer || discovered is { IsNew: true })
+            )
                 DirectoryFormatter.WriteOnlyVoter(_runtime.Disk, settings, id);
             try
             {
@@ -148,7 +169,8 @@ internal sealed partial class NodeStorage : IDisposable
         {
             throw new InvalidDataException(
                 $"The metadata log is in {former.Path}, but this configuration has it in {settings.DataDirectory}. "
-                    + "Set metadata.log.dir to the former.");
+                    + "Set metadata.log.dir to the former."
+            );
         }
 
         if (settings.KeepsMetadataApart && Directories.Metadata.Logs is [var log, ..])
@@ -164,8 +186,8 @@ internal sealed partial class NodeStorage : IDisposable
     }
 
     /// <summary>
-    /// Takes directories offline whose device fails (KIP-112, KIP-858): their partitions are no longer served, and the controller elects other leaders. Runs
-    /// until the storage is closed.
+    /// Takes directories offline whose device fails (KIP-112, KIP-858): their partitions are no longer served, and the controller elects
+    /// other leaders. Runs until the storage is closed.
     /// </summary>
     /// <param name="notifyController">Called after a directory went offline.</param>
     /// <param name="fail">Called with one sentence when the directory of the metadata log fails: the node cannot go on without it.</param>
@@ -179,7 +201,12 @@ internal sealed partial class NodeStorage : IDisposable
                 LogDirectoryFailed(directory.Path, directory.Fault!.Message);
                 if (directory == Directories.Metadata)
                 {
-                    fail(new IOException($"The log directory {directory.Path}, which has the metadata log, has failed: {directory.Fault!.Message}", directory.Fault));
+                    fail(
+                        new IOException(
+                            $"The log directory {directory.Path}, which has the metadata log, has failed: {directory.Fault!.Message}",
+                            directory.Fault
+                        )
+                    );
                     return;
                 }
 
@@ -220,7 +247,12 @@ internal sealed partial class NodeStorage : IDisposable
     {
         var logs = Directories.Logs.ToList();
         if (logs.Count > 0)
-            LogReplicasRecovered(new Duration(duration), Directories.All.All(directory => directory.WasCleanlyClosed) ? "a clean" : "an unclean", logs.Count, logs.Sum(log => log.RecoveryReport.BytesTruncated));
+            LogReplicasRecovered(
+                new Duration(duration),
+                Directories.All.All(directory => directory.WasCleanlyClosed) ? "a clean" : "an unclean",
+                logs.Count,
+                logs.Sum(log => log.RecoveryReport.BytesTruncated)
+            );
         foreach (var directory in Directories.All)
         {
             var report = directory.JournalReport;
@@ -244,40 +276,90 @@ internal sealed partial class NodeStorage : IDisposable
     {
         var report = log.RecoveryReport;
         if (report.DamagedFiles.Count > 0)
-            LogReplicaDamaged(log.Partition, log.LogEndOffset, report.BytesTruncated, string.Join(", ", report.DamagedFiles), log.Directory);
+            LogReplicaDamaged(
+                log.Partition,
+                log.LogEndOffset,
+                report.BytesTruncated,
+                string.Join(", ", report.DamagedFiles),
+                log.Directory
+            );
         else if (report.BytesTruncated > 0)
             LogRecoveryTruncated(log.Partition, log.LogEndOffset, report.BytesTruncated);
         if (report.HeadersCorrected > 0)
             LogHeadersCorrected(log.Partition, report.HeadersCorrected);
     }
 
-    [LoggerMessage(EventId = EventIds.DirectoryFormatted, Level = LogLevel.Information, Message = "Formatted {Directory} for cluster {ClusterId}")]
+    [LoggerMessage(
+        EventId = EventIds.DirectoryFormatted,
+        Level = LogLevel.Information,
+        Message = "Formatted {Directory} for cluster {ClusterId}"
+    )]
     private partial void LogDirectoryFormatted(string directory, string clusterId);
 
-    [LoggerMessage(EventId = EventIds.DirectoryUnopened, Level = LogLevel.Error, Message = "The log directory {Directory} could not be opened and is offline: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.DirectoryUnopened,
+        Level = LogLevel.Error,
+        Message = "The log directory {Directory} could not be opened and is offline: {Reason}"
+    )]
     private partial void LogDirectoryUnopened(string directory, string reason);
 
-    [LoggerMessage(EventId = EventIds.DirectoryFailed, Level = LogLevel.Error, Message = "The log directory {Directory} failed and is offline until the node is started again: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.DirectoryFailed,
+        Level = LogLevel.Error,
+        Message = "The log directory {Directory} failed and is offline until the node is started again: {Reason}"
+    )]
     private partial void LogDirectoryFailed(string directory, string reason);
 
-    [LoggerMessage(EventId = EventIds.ReplicasRecovered, Level = LogLevel.Information, Message = "Opened the log directories in {Duration} after {Reason} stop. Logs: {Count}, bytes truncated by recovery: {Bytes}")]
+    [LoggerMessage(
+        EventId = EventIds.ReplicasRecovered,
+        Level = LogLevel.Information,
+        Message = "Opened the log directories in {Duration} after {Reason} stop. Logs: {Count}, bytes truncated by recovery: {Bytes}"
+    )]
     private partial void LogReplicasRecovered(Duration duration, string reason, int count, long bytes);
 
-    [LoggerMessage(EventId = EventIds.JournalReplayed, Level = LogLevel.Information, Message = "The journal of {Directory} restored records that a crash had taken from the logs. Logs: {Count}, bytes: {Bytes}")]
+    [LoggerMessage(
+        EventId = EventIds.JournalReplayed,
+        Level = LogLevel.Information,
+        Message = "The journal of {Directory} restored records that a crash had taken from the logs. Logs: {Count}, bytes: {Bytes}"
+    )]
     private partial void LogJournalReplayed(string directory, int count, long bytes);
 
-    [LoggerMessage(EventId = EventIds.JournalDamaged, Level = LogLevel.Error, Message = "The journal of {Directory} could not restore all records. Damaged files: {Files}. Partitions that lack records here: {Partitions}. Other replicas, where there are any, still have them")]
+    [LoggerMessage(
+        EventId = EventIds.JournalDamaged,
+        Level = LogLevel.Error,
+        Message = "The journal of {Directory} could not restore all records. Damaged files: {Files}. "
+            + "Partitions that lack records here: {Partitions}. Other replicas, where there are any, still have them"
+    )]
     private partial void LogJournalDamaged(string directory, string files, string partitions);
 
-    [LoggerMessage(EventId = EventIds.ReplicaUnopened, Level = LogLevel.Error, Message = "The log of {Partition} could not be opened, and its replica here is offline until the node is started again: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.ReplicaUnopened,
+        Level = LogLevel.Error,
+        Message = "The log of {Partition} could not be opened, and its replica here is offline until the node is started again: {Reason}"
+    )]
     private partial void LogReplicaUnopened(TopicPartition partition, string reason);
 
-    [LoggerMessage(EventId = EventIds.RecoveryTruncated, Level = LogLevel.Warning, Message = "The log of {Partition} now ends at offset {Offset}: recovery removed its last {Bytes} bytes, which were an incomplete or damaged batch")]
+    [LoggerMessage(
+        EventId = EventIds.RecoveryTruncated,
+        Level = LogLevel.Warning,
+        Message = "The log of {Partition} now ends at offset {Offset}: "
+            + "recovery removed its last {Bytes} bytes, which were an incomplete or damaged batch"
+    )]
     private partial void LogRecoveryTruncated(TopicPartition partition, long offset, long bytes);
 
-    [LoggerMessage(EventId = EventIds.HeadersCorrected, Level = LogLevel.Warning, Message = "Corrected the offset or the leader epoch of {Count} batches of {Partition}, which the disk had changed; no record is lost")]
+    [LoggerMessage(
+        EventId = EventIds.HeadersCorrected,
+        Level = LogLevel.Warning,
+        Message = "Corrected the offset or the leader epoch of {Count} batches of {Partition}, which the disk had changed; "
+            + "no record is lost"
+    )]
     private partial void LogHeadersCorrected(TopicPartition partition, int count);
 
-    [LoggerMessage(EventId = EventIds.ReplicaDamaged, Level = LogLevel.Warning, Message = "The log of {Partition} was damaged and now ends at offset {Offset}. {Bytes} bytes behind the damage had sound records among them and were set aside as {Files} in {Directory}; other replicas, where there are any, still have them")]
+    [LoggerMessage(
+        EventId = EventIds.ReplicaDamaged,
+        Level = LogLevel.Warning,
+        Message = "The log of {Partition} was damaged and now ends at offset {Offset}. {Bytes} bytes behind the damage had sound "
+            + "records among them and were set aside as {Files} in {Directory}; other replicas, where there are any, still have them"
+    )]
     private partial void LogReplicaDamaged(TopicPartition partition, long offset, long bytes, string files, string directory);
 }

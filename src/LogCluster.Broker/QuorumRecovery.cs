@@ -13,12 +13,14 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker;
 
-/// <summary><c>logcluster recover-quorum</c>: makes a stopped controller the only one, after the majority of the controllers was lost for good.</summary>
+/// <summary>
+/// <c>logcluster recover-quorum</c>: makes a stopped controller the only one, after the majority of the controllers was lost for good.
+/// </summary>
 public static class QuorumRecovery
 {
     /// <summary>
-    /// Returns sentences for the operator. Throws <see cref="BrokerConfigurationException"/>, <see cref="IOException"/> or <see cref="InvalidDataException"/> with one
-    /// plain sentence, and then has changed nothing.
+    /// Returns sentences for the operator. Throws <see cref="BrokerConfigurationException"/>, <see cref="IOException"/> or
+    /// <see cref="InvalidDataException"/> with one plain sentence, and then has changed nothing.
     /// </summary>
     /// <param name="isExecuted">False only describes what this controller has.</param>
     public static string Run(NodeConfig config, IDisk disk, string baseDirectory, long nowMs, bool isExecuted)
@@ -28,36 +30,53 @@ public static class QuorumRecovery
         var settings = NodeSettings.From(config, baseDirectory);
         var metadata = Path.Combine(settings.DataDirectory, LogDirectory.MetadataTopic + "-0");
         if (!settings.IsController || settings.ControllerListeners.Count == 0)
-            throw new BrokerConfigurationException("Only a controller that others can reach can become the only one: process.roles and controller.listener.names decide that.");
+            throw new BrokerConfigurationException(
+                "Only a controller that others can reach can become the only one: process.roles and controller.listener.names decide that."
+            );
         if (!LogDirectory.HasMetadataLog(disk, settings.DataDirectory) || MetaProperties.Read(disk, settings.DataDirectory) is not { } meta)
             throw new InvalidDataException($"{settings.DataDirectory} has no metadata log.");
         if (meta.NodeId != settings.Self)
             throw new InvalidDataException($"{settings.DataDirectory} belongs to node {meta.NodeId}, but node.id is {settings.Self}.");
         using var processLock = disk.TryLock(Path.Combine(settings.DataDirectory, LogDirectory.LockFile))
             ?? throw new IOException($"{settings.DataDirectory} is locked: stop the node first.");
-        using var log = PartitionLog.Open(disk, metadata, new TopicPartition(LogDirectory.MetadataTopic, 0), LogConfig.Default, new LogOpenOptions { IsOnlyCopy = true, NowMs = nowMs });
+        using var log = PartitionLog.Open(
+            disk,
+            metadata,
+            new TopicPartition(LogDirectory.MetadataTopic, 0),
+            LogConfig.Default,
+            new LogOpenOptions { IsOnlyCopy = true, NowMs = nowMs }
+        );
         var records = new QuorumRecords();
         var snapshots = SnapshotStore.Open(disk, metadata, records);
         var remains = QuorumRemains.Read(log, snapshots, disk, records, nowMs);
         if (remains.Voters.KRaftVersion == 0)
-            throw new InvalidDataException($"The metadata log in {metadata} does not name the controllers, so no change of it is needed. Set controller.quorum.voters to this controller alone on every node, and process.roles to broker on the others.");
-        var found = $"Node {settings.Self} has the metadata up to offset {remains.End.Offset} of epoch {remains.End.Epoch}. The controllers are {string.Join(", ", remains.Voters.Keys.Select(voter => voter.Id))}.";
+            throw new InvalidDataException(
+                $"The metadata log in {metadata} does not name the controllers, so no change of it is needed. Set "
+                    + "controller.quorum.voters to this controller alone on every node, and process.roles to broker on the others."
+            );
+        var found =
+            $"Node {settings.Self} has the metadata up to offset {remains.End.Offset} of epoch {remains.End.Epoch}. "
+            + $"The controllers are {string.Join(", ", remains.Voters.Keys.Select(voter => voter.Id))}.";
         if (!isExecuted)
         {
-            return $"{found}\nRun this on each controller that is left, and continue on the one with the highest epoch, then offset. With --execute it becomes the only controller.\n" +
-                "Changes of topics, configurations and leaders that only the lost controllers had are lost then. Nothing was changed.";
+            return $"{found}\nRun this on each controller that is left, and continue on the one with the highest epoch, then offset. "
+                + "With --execute it becomes the only controller.\n"
+                + "Changes of topics, configurations and leaders that only the lost controllers had are lost then. Nothing was changed.";
         }
 
         var endpoints = remains.Voters.Find(settings.Self)?.Endpoints ?? [.. settings.ControllerEndpoints];
         var leap = MetadataImageRecords.AfterMetadataLoss(StoppedMetadata.Read(log, snapshots));
         remains.KeepOnly(
-            new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), endpoints), leap.Select(MetadataRecordCodec.Write), nowMs);
+            new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), endpoints),
+            leap.Select(MetadataRecordCodec.Write),
+            nowMs
+        );
         log.Close(nowMs);
-        return $"{found}\nNode {settings.Self} is the only controller now. Start it.\nBefore you start any other node, move its " +
-            $"{LogDirectory.MetadataTopic}-0 away: it then copies the metadata from node {settings.Self}.\n" +
-            "Start all brokers that are left: a partition waits for its replicas, and the one with the most records leads.\n" +
-            "If brokers are lost for good, \"logctl partitions elect-leader --all --unclean --execute\" goes on without them.\n" +
-            "Retention is as this controller knew it. If it was extended later, start the brokers with a long log.initial.task.delay.ms, " +
-            "and extend it again.";
+        return $"{found}\nNode {settings.Self} is the only controller now. Start it.\nBefore you start any other node, move its "
+            + $"{LogDirectory.MetadataTopic}-0 away: it then copies the metadata from node {settings.Self}.\n"
+            + "Start all brokers that are left: a partition waits for its replicas, and the one with the most records leads.\n"
+            + "If brokers are lost for good, \"logctl partitions elect-leader --all --unclean --execute\" goes on without them.\n"
+            + "Retention is as this controller knew it. If it was extended later, start the brokers with a long log.initial.task.delay.ms, "
+            + "and extend it again.";
     }
 }

@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Cli;
 
 /// <summary>
-/// Cancels the command on Ctrl-C or SIGTERM, and lets it end in order: a member leaves its group, and an unfinished file is deleted. Disposing restores the default
-/// actions.
+/// Cancels the command on Ctrl-C or SIGTERM, and lets it end in order: a member leaves its group, and an unfinished file is deleted.
+/// Disposing restores the default actions.
 /// </summary>
 internal sealed class Interruption : IDisposable
 {
@@ -16,7 +16,10 @@ internal sealed class Interruption : IDisposable
     private readonly PosixSignalRegistration[] _registrations;
 
     public Interruption() =>
-        _registrations = [PosixSignalRegistration.Create(PosixSignal.SIGINT, Handle), PosixSignalRegistration.Create(PosixSignal.SIGTERM, Handle)];
+        _registrations = [
+            PosixSignalRegistration.Create(PosixSignal.SIGINT, Handle),
+            PosixSignalRegistration.Create(PosixSignal.SIGTERM, Handle),
+        ];
 
     public CancellationToken Token => _cancellation.Token;
 

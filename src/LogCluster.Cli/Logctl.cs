@@ -43,8 +43,14 @@ internal static class Logctl
         {
             var command = parsed.CommandResult.Command;
             // For a word too many, the parser also reports other errors, which add nothing.
-            var extra = parsed.UnmatchedTokens.Count > 0 ? $"{TypedWords.PathOf(command)} does not take the word {parsed.UnmatchedTokens[0]}." : null;
-            await Console.Error.WriteLineAsync((MissingArgument(parsed) ?? extra ?? WrongValue.Describe(parsed.Errors[0]) ?? parsed.Errors[0].Message) + TypedWords.TryHelp(command));
+            var extra =
+                parsed.UnmatchedTokens.Count > 0
+                    ? $"{TypedWords.PathOf(command)} does not take the word {parsed.UnmatchedTokens[0]}."
+                    : null;
+            await Console.Error.WriteLineAsync(
+                (MissingArgument(parsed) ?? extra ?? WrongValue.Describe(parsed.Errors[0]) ?? parsed.Errors[0].Message)
+                    + TypedWords.TryHelp(command)
+            );
             return ExitCode.WrongCommandLine;
         }
 
@@ -52,7 +58,12 @@ internal static class Logctl
         {
             using var interruption = new Interruption();
             // On another thread, because some commands never wait.
-            var running = Task.Run(() => parsed.InvokeAsync(new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null }, interruption.Token));
+            var running = Task.Run(() =>
+                parsed.InvokeAsync(
+                    new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null },
+                    interruption.Token
+                )
+            );
             return await Task.WhenAny(running, interruption.Overdue) == running ? await running : throw new OperationCanceledException();
         }
         catch (Exception e) when (e is LogctlException or IOException or UnauthorizedAccessException or InvalidDataException)
@@ -72,8 +83,11 @@ internal static class Logctl
     {
         var command = parsed.CommandResult.Command;
         if (command.Subcommands.Count > 0 && parsed.UnmatchedTokens.Count == 0)
-            return $"{TypedWords.PathOf(command)}: add one of {string.Join(", ", command.Subcommands.Select(subcommand => subcommand.Name))}.";
-        var missing = command.Arguments.FirstOrDefault(argument => argument.Arity.MinimumNumberOfValues > 0 && parsed.GetResult(argument) is null or { Tokens.Count: 0 });
+            return $"{TypedWords.PathOf(command)}: "
+                + $"add one of {string.Join(", ", command.Subcommands.Select(subcommand => subcommand.Name))}.";
+        var missing = command.Arguments.FirstOrDefault(argument =>
+            argument.Arity.MinimumNumberOfValues > 0 && parsed.GetResult(argument) is null or { Tokens.Count: 0 }
+        );
         return missing is null || parsed.UnmatchedTokens.Count > 0 ? null : $"{TypedWords.PathOf(command)}: name the {missing.Name}.";
     }
 }

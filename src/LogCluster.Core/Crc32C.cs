@@ -5,8 +5,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Core;
 
 /// <summary>
-/// CRC-32C (Castagnoli), the checksum of record batches and producer snapshots, by the processor's instruction. Each instruction waits three cycles
-/// for the previous one, so long data is divided into three lanes that run in parallel. A table combines their checksums.
+/// CRC-32C (Castagnoli), the checksum of record batches and producer snapshots, by the processor's instruction. Each instruction waits
+/// three cycles for the previous one, so long data is divided into three lanes that run in parallel. A table combines their checksums.
 /// </summary>
 public static class Crc32C
 {
@@ -54,7 +54,10 @@ public static class Crc32C
         return Shift(shift, Shift(shift, crc) ^ second) ^ third;
     }
 
-    /// <summary>The checksum after the number of zero bytes that the table stands for. It is linear, so each byte is shifted alone and the results are xored.</summary>
+    /// <summary>
+    /// The checksum after the number of zero bytes that the table stands for. It is linear, so each byte is shifted alone and the results
+    /// are xored.
+    /// </summary>
     private static uint Shift(uint[] table, uint crc) =>
         table[crc & 0xff] ^ table[0x100 + ((crc >> 8) & 0xff)] ^ table[0x200 + ((crc >> 16) & 0xff)] ^ table[0x300 + (crc >> 24)];
 

@@ -144,18 +144,40 @@ public enum ErrorCode : short
 public static class ErrorCodes
 {
     /// <summary>Whether a client may retry the request and expect another result.</summary>
-    public static bool IsRetriable(this ErrorCode code) => code is
-        ErrorCode.CorruptMessage or ErrorCode.UnknownTopicOrPartition or ErrorCode.LeaderNotAvailable or
-        ErrorCode.NotLeaderOrFollower or ErrorCode.RequestTimedOut or ErrorCode.ReplicaNotAvailable or
-        ErrorCode.NetworkException or ErrorCode.CoordinatorLoadInProgress or ErrorCode.CoordinatorNotAvailable or
-        ErrorCode.NotCoordinator or ErrorCode.NotEnoughReplicas or ErrorCode.NotEnoughReplicasAfterAppend or
-        ErrorCode.NotController or ErrorCode.ConcurrentTransactions or ErrorCode.KafkaStorageError or
-        ErrorCode.FetchSessionIdNotFound or ErrorCode.InvalidFetchSessionEpoch or ErrorCode.ListenerNotFound or
-        ErrorCode.FencedLeaderEpoch or ErrorCode.UnknownLeaderEpoch or ErrorCode.OffsetNotAvailable or
-        ErrorCode.PreferredLeaderNotAvailable or ErrorCode.EligibleLeadersNotAvailable or ErrorCode.ElectionNotNeeded or
-        ErrorCode.UnstableOffsetCommit or ErrorCode.ThrottlingQuotaExceeded or ErrorCode.UnknownTopicId or
-        ErrorCode.InconsistentTopicId or ErrorCode.FetchSessionTopicIdError or ErrorCode.ShareSessionNotFound or
-        ErrorCode.InvalidShareSessionEpoch or ErrorCode.ShareSessionLimitReached;
+    public static bool IsRetriable(this ErrorCode code) =>
+        code
+            is ErrorCode.CorruptMessage
+                or ErrorCode.UnknownTopicOrPartition
+                or ErrorCode.LeaderNotAvailable
+                or ErrorCode.NotLeaderOrFollower
+                or ErrorCode.RequestTimedOut
+                or ErrorCode.ReplicaNotAvailable
+                or ErrorCode.NetworkException
+                or ErrorCode.CoordinatorLoadInProgress
+                or ErrorCode.CoordinatorNotAvailable
+                or ErrorCode.NotCoordinator
+                or ErrorCode.NotEnoughReplicas
+                or ErrorCode.NotEnoughReplicasAfterAppend
+                or ErrorCode.NotController
+                or ErrorCode.ConcurrentTransactions
+                or ErrorCode.KafkaStorageError
+                or ErrorCode.FetchSessionIdNotFound
+                or ErrorCode.InvalidFetchSessionEpoch
+                or ErrorCode.ListenerNotFound
+                or ErrorCode.FencedLeaderEpoch
+                or ErrorCode.UnknownLeaderEpoch
+                or ErrorCode.OffsetNotAvailable
+                or ErrorCode.PreferredLeaderNotAvailable
+                or ErrorCode.EligibleLeadersNotAvailable
+                or ErrorCode.ElectionNotNeeded
+                or ErrorCode.UnstableOffsetCommit
+                or ErrorCode.ThrottlingQuotaExceeded
+                or ErrorCode.UnknownTopicId
+                or ErrorCode.InconsistentTopicId
+                or ErrorCode.FetchSessionTopicIdError
+                or ErrorCode.ShareSessionNotFound
+                or ErrorCode.InvalidShareSessionEpoch
+                or ErrorCode.ShareSessionLimitReached;
 }
 
 /// <summary>The reason for rejecting a request, as the client receives it. The message is Kafka's where Kafka has one.</summary>

@@ -1,9 +1,9 @@
 namespace LogCluster.Core;
 
 /// <summary>
-/// The ids of all events that a node logs. An id never changes its meaning, and a removed one is not used again, so alerts may rely on them. The thousands
-/// are the area, which is also the name of the logger. A field has the same name and meaning in all events; <c>EventIdTests</c> has the list. In JSON, Duration
-/// is in milliseconds, and PartitionCount is the number of the Partitions.
+/// The ids of all events that a node logs. An id never changes its meaning, and a removed one is not used again, so alerts may rely on
+/// them. The thousands are the area, which is also the name of the logger. A field has the same name and meaning in all events;
+/// <c>EventIdTests</c> has the list. In JSON, Duration is in milliseconds, and PartitionCount is the number of the Partitions.
 /// </summary>
 public static class EventIds
 {

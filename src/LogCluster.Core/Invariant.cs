@@ -8,7 +8,9 @@ namespace LogCluster.Core;
 public static class Invariant
 {
     public static void Check(
-        [DoesNotReturnIf(false)] bool condition, [CallerArgumentExpression(nameof(condition))] string? expression = null)
+        [DoesNotReturnIf(false)] bool condition,
+        [CallerArgumentExpression(nameof(condition))] string? expression = null
+    )
     {
         if (!condition)
             Fail(expression);

@@ -1,6 +1,8 @@
 namespace LogCluster.Core;
 
-/// <summary>Finds the partition of the internal topic that holds a group or a transactional id. Kafka's brokers and tools compute the same one.</summary>
+/// <summary>
+/// Finds the partition of the internal topic that holds a group or a transactional id. Kafka's brokers and tools compute the same one.
+/// </summary>
 public static class KeyPartitioner
 {
     public static int PartitionOf(string key, int partitionCount)

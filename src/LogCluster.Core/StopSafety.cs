@@ -1,9 +1,9 @@
 namespace LogCluster.Core;
 
 /// <summary>
-/// Whether a node may stop now: the rule that the node and logctl share. A reason against it goes away with time, when replicas catch up or nodes return. Waiting
-/// does not help a partition that needs all of its replicas, or the only one: if that were a reason, no node of such a cluster could ever restart. It is an
-/// interruption instead. Immutable.
+/// Whether a node may stop now: the rule that the node and logctl share. A reason against it goes away with time, when replicas catch up or
+/// nodes return. Waiting does not help a partition that needs all of its replicas, or the only one: if that were a reason, no node of such
+/// a cluster could ever restart. It is an interruption instead. Immutable.
 /// </summary>
 /// <param name="Reasons">Why the node should go on running, a sentence each; empty if it may stop.</param>
 /// <param name="Interruptions">The parts of the cluster that stop working while the node is down, a sentence each.</param>
@@ -12,8 +12,8 @@ public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<str
     public bool IsSafe => Reasons.Count == 0;
 
     /// <summary>
-    /// True if no controller responds, or every other node that runs has announced its stop, too. If that lasts, the whole cluster stops, and nodes that wait for each
-    /// other wait in vain.
+    /// True if no controller responds, or every other node that runs has announced its stop, too. If that lasts, the whole cluster stops,
+    /// and nodes that wait for each other wait in vain.
     /// </summary>
     public bool IsClusterStopping { get; init; }
 
@@ -37,9 +37,14 @@ public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<str
         if (endangered.Count > 0)
             reasons.Add($"Without node {node}, {Count(endangered)} would have too few in-sync replicas: {Names(endangered)}.");
         if (only.Count > 0)
-            interruptions.Add($"While node {node} is down, {Count(only)} cannot be read or written, because no other node has a replica: {Names(only)}.");
+            interruptions.Add(
+                $"While node {node} is down, {Count(only)} cannot be read or written, because no other node has a replica: {Names(only)}."
+            );
         if (full.Count > 0)
-            interruptions.Add($"While node {node} is down, {Count(full)} cannot be written with acks=all, because min.insync.replicas requires all replicas: {Names(full)}.");
+            interruptions.Add(
+                $"While node {node} is down, {Count(full)} cannot be written with acks=all, "
+                    + $"because min.insync.replicas requires all replicas: {Names(full)}."
+            );
         if (voters.Any(voter => voter.Id == node))
             CheckVoters(node, voters, reasons, interruptions);
         return new StopSafety(reasons, interruptions);
@@ -51,12 +56,19 @@ public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<str
         var otherCount = voters.Count - 1;
         var silent = voters.Where(voter => voter.Id != node && !voter.KeepsUp).Select(voter => voter.Id).Order().ToList();
         if (otherCount - silent.Count < Math.Min(majority, otherCount))
-            reasons.Add($"Without node {node}, the {voters.Count} controllers would have no majority: {string.Join(", ", silent)} {(silent.Count == 1 ? "is" : "are")} down, behind or about to stop.");
+            reasons.Add(
+                $"Without node {node}, the {voters.Count} controllers would have no majority: "
+                    + $"{string.Join(", ", silent)} {(silent.Count == 1 ? "is" : "are")} down, behind or about to stop."
+            );
         else if (otherCount < majority)
-            interruptions.Add($"While node {node} is down, there is no active controller, because {(otherCount == 0 ? "no other node is a controller" : "two controllers have no majority without it")}.");
+            interruptions.Add(
+                $"While node {node} is down, there is no active controller, because "
+                    + $"{(otherCount == 0 ? "no other node is a controller" : "two controllers have no majority without it")}."
+            );
     }
 
-    private static string Count(List<TopicPartition> partitions) => partitions.Count == 1 ? "1 partition" : $"{partitions.Count} partitions";
+    private static string Count(List<TopicPartition> partitions) =>
+        partitions.Count == 1 ? "1 partition" : $"{partitions.Count} partitions";
 
     private static string Names(List<TopicPartition> partitions) => Excerpt.OfNames(partitions.ConvertAll(partition => $"{partition}"));
 }

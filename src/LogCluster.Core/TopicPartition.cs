@@ -65,7 +65,10 @@ public readonly record struct LeaderEpoch(int Value) : IComparable<LeaderEpoch>
 /// <summary>An offset and the leader epoch of the record there (KIP-101).</summary>
 public readonly record struct OffsetAndEpoch(long Offset, LeaderEpoch Epoch)
 {
-    /// <summary>Whether a log that ends here is as up to date as one that ends there: it ends in a later epoch, or in the same one and no earlier (Raft, 5.4.1).</summary>
+    /// <summary>
+    /// Whether a log that ends here is as up to date as one that ends there: it ends in a later epoch, or in the same one and no earlier
+    /// (Raft, 5.4.1).
+    /// </summary>
     public bool Reaches(OffsetAndEpoch other) => Epoch > other.Epoch || (Epoch == other.Epoch && Offset >= other.Offset);
 
     public override string ToString() => $"{Offset}@{Epoch}";

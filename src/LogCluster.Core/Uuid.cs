@@ -4,9 +4,9 @@ using System.Buffers.Text;
 namespace LogCluster.Core;
 
 /// <summary>
-/// A 128-bit identifier of a topic, a log directory or a client instance. As in Kafka its text is base64 with '-' and '_', 22 characters without
-/// padding, and its bytes are big-endian. It consists of two words instead of a <see cref="UInt128"/>, whose layout only the runtime knows: methods
-/// that use one cannot be compiled ahead of time, and the JIT compiler would slow down the start of the node.
+/// A 128-bit identifier of a topic, a log directory or a client instance. As in Kafka its text is base64 with '-' and '_', 22 characters
+/// without padding, and its bytes are big-endian. It consists of two words instead of a <see cref="UInt128"/>, whose layout only the
+/// runtime knows: methods that use one cannot be compiled ahead of time, and the JIT compiler would slow down the start of the node.
 /// </summary>
 /// <param name="High">The first eight bytes.</param>
 /// <param name="Low">The last eight bytes.</param>
@@ -25,9 +25,7 @@ public readonly record struct Uuid(ulong High, ulong Low) : IComparable<Uuid>
 
     /// <summary>An id with a small number, like the reserved ones.</summary>
     public Uuid(ulong value)
-        : this(0, value)
-    {
-    }
+        : this(0, value) { }
 
     public bool IsZero => (High | Low) == 0;
 

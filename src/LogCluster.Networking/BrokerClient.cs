@@ -6,9 +6,9 @@ using LogCluster.Protocol;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// A client's connection to a broker, with typed and pipelined requests. A broker responds in the order of the requests. Therefore a response that is
-/// late, malformed or out of order closes the connection, and all pending requests fail with <see cref="IOException"/>. The caller reconnects.
-/// Thread-safe; the owner disposes it.
+/// A client's connection to a broker, with typed and pipelined requests. A broker responds in the order of the requests. Therefore a
+/// response that is late, malformed or out of order closes the connection, and all pending requests fail with <see cref="IOException"/>.
+/// The caller reconnects. Thread-safe; the owner disposes it.
 /// </summary>
 public sealed class BrokerClient : IDisposable
 {
@@ -44,9 +44,17 @@ public sealed class BrokerClient : IDisposable
     /// <summary>True as soon as requests fail, which is a moment before <see cref="Closed"/> completes.</summary>
     public bool IsBroken => Volatile.Read(ref _broken) is not null;
 
-    /// <summary>Throws <see cref="IOException"/> when the broker cannot be reached within <paramref name="timeout"/>, or the caller gives up.</summary>
+    /// <summary>
+    /// Throws <see cref="IOException"/> when the broker cannot be reached within <paramref name="timeout"/>, or the caller gives up.
+    /// </summary>
     public static async Task<BrokerClient> ConnectAsync(
-        INetwork network, PeerAddress broker, string clientId, TimeProvider time, TimeSpan timeout, CancellationToken abandoned = default)
+        INetwork network,
+        PeerAddress broker,
+        string clientId,
+        TimeProvider time,
+        TimeSpan timeout,
+        CancellationToken abandoned = default
+    )
     {
         using var deadline = new CancellationTokenSource(timeout, time);
         using var end = abandoned.Register(deadline.Cancel);
@@ -61,25 +69,32 @@ public sealed class BrokerClient : IDisposable
     }
 
     /// <summary>
-    /// Sends a request and waits for its response. Requests are sent in the order of the calls. A timeout closes the connection, as the response may
-    /// still arrive. Throws <see cref="IOException"/>.
+    /// Sends a request and waits for its response. Requests are sent in the order of the calls. A timeout closes the connection, as the
+    /// response may still arrive. Throws <see cref="IOException"/>.
     /// </summary>
-    public async Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short version, TimeSpan timeout)
+    public async Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(
+        IRequest<TRequest, TResponse> request,
+        short version,
+        TimeSpan timeout
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
         var pending = new PendingRequest<TResponse>(TRequest.Key, version);
         await SendFrameAsync(TRequest.Key, request, version, pending);
         using var deadline = _time.CreateTimer(
-            _ => Break(new IOException($"{Remote} did not respond to {TRequest.Key} within {timeout.TotalMilliseconds} ms.")), null, timeout, Timeout.InfiniteTimeSpan);
+            _ => Break(new IOException($"{Remote} did not respond to {TRequest.Key} within {timeout.TotalMilliseconds} ms.")),
+            null,
+            timeout,
+            Timeout.InfiniteTimeSpan
+        );
         return await pending.Task;
     }
 
     /// <summary>Sends a request without a response: Produce with acks=0. Throws <see cref="IOException"/>.</summary>
     public Task SendWithoutResponseAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short version)
         where TRequest : IRequest<TRequest, TResponse>
-        where TResponse : IMessage<TResponse> =>
-        SendFrameAsync(TRequest.Key, request, version, null);
+        where TResponse : IMessage<TResponse> => SendFrameAsync(TRequest.Key, request, version, null);
 
     private async Task SendFrameAsync(ApiKey key, IMessage request, short version, PendingRequest? pending)
     {
@@ -188,7 +203,9 @@ public sealed class BrokerClient : IDisposable
     private sealed class PendingRequest<TResponse>(ApiKey key, short version) : PendingRequest
         where TResponse : IMessage<TResponse>
     {
-        private readonly TaskCompletionSource<BrokerResponse<TResponse>> _response = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        private readonly TaskCompletionSource<BrokerResponse<TResponse>> _response = new(
+            TaskCreationOptions.RunContinuationsAsynchronously
+        );
 
         public Task<BrokerResponse<TResponse>> Task => _response.Task;
 
@@ -205,9 +222,11 @@ public sealed class BrokerClient : IDisposable
             }
 
             frame.Dispose();
-            var fault = new InvalidFrameException(reader.Failed
-                ? $"{remote} sent a malformed response to {key} version {version}: {reader.Error}."
-                : $"{remote} responded to request {correlationId} instead of {CorrelationId}.");
+            var fault = new InvalidFrameException(
+                reader.Failed
+                    ? $"{remote} sent a malformed response to {key} version {version}: {reader.Error}."
+                    : $"{remote} responded to request {correlationId} instead of {CorrelationId}."
+            );
             Fail(fault);
             return fault;
         }
@@ -216,7 +235,9 @@ public sealed class BrokerClient : IDisposable
     }
 }
 
-/// <summary>A response with the frame that contains its records and bytes. The receiver must dispose it; they are invalid afterwards.</summary>
+/// <summary>
+/// A response with the frame that contains its records and bytes. The receiver must dispose it; they are invalid afterwards.
+/// </summary>
 public sealed class BrokerResponse<TResponse> : IDisposable
 {
     private readonly PooledBuffer _frame;

@@ -1,15 +1,15 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.Core.Wire;
 using LogCluster.Core.Waiting;
+using LogCluster.Core.Wire;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Networking;
 
 /// <summary>
-/// The connection of one client. One loop reads frames and starts requests; another sends the responses in the order of the requests. Owned by
-/// <see cref="ConnectionServer"/>. An invalid frame closes only this connection, with one log line. So does an unexpected failure of a request,
-/// which is also reported to <c>fail</c>.
+/// The connection of one client. One loop reads frames and starts requests; another sends the responses in the order of the requests. Owned
+/// by <see cref="ConnectionServer"/>. An invalid frame closes only this connection, with one log line. So does an unexpected failure of a
+/// request, which is also reported to <c>fail</c>.
 /// </summary>
 public sealed partial class Connection : IDisposable
 {
@@ -32,7 +32,14 @@ public sealed partial class Connection : IDisposable
     private volatile bool _isSending;
 
     internal Connection(
-        string listener, IFrameChannel channel, IRequestProcessor processor, ConnectionLimits limits, TimeProvider time, ILogger logger, Action<Exception> fail)
+        string listener,
+        IFrameChannel channel,
+        IRequestProcessor processor,
+        ConnectionLimits limits,
+        TimeProvider time,
+        ILogger logger,
+        Action<Exception> fail
+    )
     {
         Listener = listener;
         _channel = channel;
@@ -91,7 +98,9 @@ public sealed partial class Connection : IDisposable
         return _watch;
     }
 
-    /// <summary>From the next request on, the memory of this connection belongs to this budget, so that it does not wait for other clients.</summary>
+    /// <summary>
+    /// From the next request on, the memory of this connection belongs to this budget, so that it does not wait for other clients.
+    /// </summary>
     public void UseBudget(MemoryBudget budget)
     {
         _channel.UseReceiveBudget(budget);
@@ -156,7 +165,9 @@ public sealed partial class Connection : IDisposable
         }
     }
 
-    /// <summary>Delays a request while responses of other connections wait for memory, as its own response would have to wait too.</summary>
+    /// <summary>
+    /// Delays a request while responses of other connections wait for memory, as its own response would have to wait too.
+    /// </summary>
     private async ValueTask WaitForMemoryAsync(PooledBuffer frame)
     {
         try
@@ -186,8 +197,8 @@ public sealed partial class Connection : IDisposable
     }
 
     /// <summary>
-    /// Counts the memory of a response for this connection at once, but acquires it from the shared budget only after the previous response has: a
-    /// response that cannot be sent yet must not hold memory that the previous one needs.
+    /// Counts the memory of a response for this connection at once, but acquires it from the shared budget only after the previous response
+    /// has: a response that cannot be sent yet must not hold memory that the previous one needs.
     /// </summary>
     private async ValueTask<Response?> AcquireMemoryAsync(ValueTask<WireWriter?> response, ValueTask<Response?> previous)
     {
@@ -259,7 +270,10 @@ public sealed partial class Connection : IDisposable
         _isSending = true;
         try
         {
-            await _channel.SendAsync(response.Frame, hasMore: _responses.TryPeek(out var next) && next is { IsCompletedSuccessfully: true, Result: not null });
+            await _channel.SendAsync(
+                response.Frame,
+                hasMore: _responses.TryPeek(out var next) && next is { IsCompletedSuccessfully: true, Result: not null }
+            );
         }
         finally
         {

@@ -9,10 +9,14 @@ public sealed record ConnectionLimits
     /// <summary>The running requests of one connection. At the limit, its next frame is not read.</summary>
     public int InFlightMax { get; init; } = 256;
 
-    /// <summary>The memory of one connection's unsent responses. Above the limit, its next frame is not read. One response may be larger.</summary>
+    /// <summary>
+    /// The memory of one connection's unsent responses. Above the limit, its next frame is not read. One response may be larger.
+    /// </summary>
     public long UnsentBytesMax { get; init; } = 1024 * 1024;
 
-    /// <summary><c>connections.max.idle.ms</c>: how long a connection stays open without a frame in either direction, or with a stuck one.</summary>
+    /// <summary>
+    /// <c>connections.max.idle.ms</c>: how long a connection stays open without a frame in either direction, or with a stuck one.
+    /// </summary>
     public TimeSpan IdleMax { get; init; } = TimeSpan.FromMinutes(10);
 
     /// <summary><c>max.connections</c>.</summary>
@@ -44,7 +48,9 @@ public sealed record ConnectionLimits
     /// </summary>
     public TimeSpan StallMaxWhenShort { get; init; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>The memory of all received requests until they finish. The network acquires it, and the server watches whether it is exhausted.</summary>
+    /// <summary>
+    /// The memory of all received requests until they finish. The network acquires it, and the server watches whether it is exhausted.
+    /// </summary>
     public MemoryBudget RequestBudget { get; init; } = new("requests in memory", 512L * 1024 * 1024);
 
     /// <summary>The memory of all unsent responses, without file regions. A response waits for it before it is sent.</summary>

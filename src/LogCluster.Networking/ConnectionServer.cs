@@ -4,11 +4,17 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// Listens, accepts connections and tracks the open ones. Thread-safe. <see cref="StopAsync"/> closes everything and waits until all requests have
-/// finished. An unexpected failure of a request is reported to <paramref name="fail"/> and closes its connection.
+/// Listens, accepts connections and tracks the open ones. Thread-safe. <see cref="StopAsync"/> closes everything and waits until all
+/// requests have finished. An unexpected failure of a request is reported to <paramref name="fail"/> and closes its connection.
 /// </summary>
 public sealed partial class ConnectionServer(
-    INetwork network, IRequestProcessor processor, ConnectionLimits limits, TimeProvider time, ILogger logger, Action<Exception> fail)
+    INetwork network,
+    IRequestProcessor processor,
+    ConnectionLimits limits,
+    TimeProvider time,
+    ILogger logger,
+    Action<Exception> fail
+)
 {
     /// <summary>How often the server looks for idle and stuck connections.</summary>
     private static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(1);
@@ -193,13 +199,17 @@ public sealed partial class ConnectionServer(
     [LoggerMessage(EventId = EventIds.ConnectionClosed, Level = LogLevel.Warning, Message = "Closed the connection of {Remote}: {Reason}")]
     private partial void LogConnectionClosed(PeerAddress remote, string reason);
 
-    [LoggerMessage(EventId = EventIds.ConnectionRefused, Level = LogLevel.Warning, Message = "Refused the connection of {Remote}: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.ConnectionRefused,
+        Level = LogLevel.Warning,
+        Message = "Refused the connection of {Remote}: {Reason}"
+    )]
     private partial void LogConnectionRefused(PeerAddress remote, string reason);
 }
 
 /// <summary>
-/// Measures how long the current frame of a connection, an incoming request or an outgoing response, has made no progress. Updated by the sweep of
-/// <see cref="ConnectionServer"/>.
+/// Measures how long the current frame of a connection, an incoming request or an outgoing response, has made no progress. Updated by the
+/// sweep of <see cref="ConnectionServer"/>.
 /// </summary>
 internal sealed class FrameWatch(TimeProvider time)
 {

@@ -4,7 +4,9 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.Networking;
 
-/// <summary>The seam to other machines, which carries frames instead of bytes: <c>TcpNetwork</c>, or the network of the simulator.</summary>
+/// <summary>
+/// The seam to other machines, which carries frames instead of bytes: <c>TcpNetwork</c>, or the network of the simulator.
+/// </summary>
 public interface INetwork
 {
     /// <summary>The same network, whose received frames acquire their memory from this budget.</summary>
@@ -23,8 +25,8 @@ public interface INetwork
     ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation);
 
     /// <summary>
-    /// Runs code that mostly waits for frames on the event loop of the network, where a frame needs no second thread. It starts after this call has returned, or on
-    /// another thread.
+    /// Runs code that mostly waits for frames on the event loop of the network, where a frame needs no second thread. It starts after this
+    /// call has returned, or on another thread.
     /// </summary>
     async Task RunOnLoopAsync(Func<Task> work)
     {
@@ -44,8 +46,8 @@ public interface IFrameListener : IDisposable
 }
 
 /// <summary>
-/// One connection that carries frames (Kafka's int32 size, then that many bytes) in both directions. One reader and one writer at a time. Disposing
-/// closes the connection at once and ends a pending receive or send.
+/// One connection that carries frames (Kafka's int32 size, then that many bytes) in both directions. One reader and one writer at a time.
+/// Disposing closes the connection at once and ends a pending receive or send.
 /// </summary>
 public interface IFrameChannel : IDisposable
 {
@@ -80,8 +82,10 @@ public interface IFrameChannel : IDisposable
     ValueTask SendAsync(WireWriter frame, bool hasMore = false);
 }
 
-/// <summary>The progress of the frame that a channel is receiving. All zero between frames, and while the channel waits for memory, as that is not the
-/// peer's fault.</summary>
+/// <summary>
+/// The progress of the frame that a channel is receiving. All zero between frames, and while the channel waits for memory, as that is not
+/// the peer's fault.
+/// </summary>
 /// <param name="HeldBytes">The memory that the frame holds.</param>
 /// <param name="ReceivedBytes">The received bytes of its body.</param>
 public readonly record struct IncomingFrame(int HeldBytes, int ReceivedBytes);

@@ -22,7 +22,7 @@ public interface IRequestProcessor
 }
 
 /// <summary>
-/// A running request with two stages. The next request of the connection starts when <see cref="Ordered"/> completes. The response may come later;
-/// responses are sent in the order of the requests. A null response sends nothing (acks=0).
+/// A running request with two stages. The next request of the connection starts when <see cref="Ordered"/> completes. The response may come
+/// later; responses are sent in the order of the requests. A null response sends nothing (acks=0).
 /// </summary>
 public readonly record struct RequestRun(ValueTask Ordered, ValueTask<WireWriter?> Response);

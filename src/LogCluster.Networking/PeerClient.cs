@@ -4,8 +4,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// A connection to one other node for one purpose. It is opened when first needed, and again after it broke or the node's address changed. Responses come in
-/// the order of the requests, so a request that must not wait for a long poll needs another client. Thread-safe.
+/// A connection to one other node for one purpose. It is opened when first needed, and again after it broke or the node's address changed.
+/// Responses come in the order of the requests, so a request that must not wait for a long poll needs another client. Thread-safe.
 /// </summary>
 public sealed class PeerClient(INetwork network, string clientId, TimeProvider time) : IDisposable
 {
@@ -23,9 +23,15 @@ public sealed class PeerClient(INetwork network, string clientId, TimeProvider t
     /// <summary>Called when the connection broke, from any thread. The next request opens another.</summary>
     public Action? Broken { get; set; }
 
-    /// <summary>Throws <see cref="IOException"/> if no response comes within <paramref name="timeout"/>, and then closes the connection.</summary>
+    /// <summary>
+    /// Throws <see cref="IOException"/> if no response comes within <paramref name="timeout"/>, and then closes the connection.
+    /// </summary>
     public async Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(
-        PeerAddress address, IRequest<TRequest, TResponse> request, short version, TimeSpan timeout)
+        PeerAddress address,
+        IRequest<TRequest, TResponse> request,
+        short version,
+        TimeSpan timeout
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
@@ -49,7 +55,14 @@ public sealed class PeerClient(INetwork network, string clientId, TimeProvider t
         if (time.GetElapsedTime(startedAt) > ConnectTimeoutMax)
             throw new IOException($"Cannot connect to {address} within {ConnectTimeoutMax.TotalMilliseconds} ms.");
         _address = address;
-        var client = await BrokerClient.ConnectAsync(network, address, clientId, time, timeout < ConnectTimeoutMax ? timeout : ConnectTimeoutMax, abandoned);
+        var client = await BrokerClient.ConnectAsync(
+            network,
+            address,
+            clientId,
+            time,
+            timeout < ConnectTimeoutMax ? timeout : ConnectTimeoutMax,
+            abandoned
+        );
         _client = client;
         if (!_isDisposed)
         {
@@ -68,7 +81,9 @@ public sealed class PeerClient(INetwork network, string clientId, TimeProvider t
             Broken?.Invoke();
     }
 
-    /// <summary>Closes the connection if it is to this address, even while it is being opened. Pending requests fail with <see cref="IOException"/>.</summary>
+    /// <summary>
+    /// Closes the connection if it is to this address, even while it is being opened. Pending requests fail with <see cref="IOException"/>.
+    /// </summary>
     public void Disconnect(PeerAddress address)
     {
         if (_address != address)

@@ -1,6 +1,8 @@
 namespace LogCluster.Networking;
 
-/// <summary>A <see cref="PeerClient"/> for each key, created when first needed. Thread-safe: requests may still start while a node stops.</summary>
+/// <summary>
+/// A <see cref="PeerClient"/> for each key, created when first needed. Thread-safe: requests may still start while a node stops.
+/// </summary>
 public sealed class PeerClients<TKey>(INetwork network, string clientId, TimeProvider time) : IDisposable
     where TKey : notnull
 {

@@ -8,8 +8,8 @@ using Microsoft.CodeAnalysis.Text;
 namespace LogCluster.Protocol.Generator;
 
 /// <summary>
-/// Generates the message classes from all .kmsg files. Each file is a node of the pipeline, and its model compares by value. Therefore a change of one
-/// schema only runs the emitter for that schema, and moved lines run nothing.
+/// Generates the message classes from all .kmsg files. Each file is a node of the pipeline, and its model compares by value. Therefore a
+/// change of one schema only runs the emitter for that schema, and moved lines run nothing.
 /// </summary>
 [Generator(LanguageNames.CSharp)]
 public sealed class MessageGenerator : IIncrementalGenerator
@@ -19,30 +19,41 @@ public sealed class MessageGenerator : IIncrementalGenerator
     internal const string RecordsStep = "RecordTypes";
 
     private static readonly DiagnosticDescriptor SchemaFault = new(
-        "LCP001", "Fault in a message schema", "{0}", "Schema", DiagnosticSeverity.Error, isEnabledByDefault: true);
+        "LCP001",
+        "Fault in a message schema",
+        "{0}",
+        "Schema",
+        DiagnosticSeverity.Error,
+        isEnabledByDefault: true
+    );
 
     public void Initialize(IncrementalGeneratorInitializationContext context)
     {
-        var files = context.AdditionalTextsProvider
-            .Where(static file => file.Path.EndsWith(".kmsg", StringComparison.OrdinalIgnoreCase))
+        var files = context
+            .AdditionalTextsProvider.Where(static file => file.Path.EndsWith(".kmsg", StringComparison.OrdinalIgnoreCase))
             .Select(static (file, cancellation) => SchemaParser.Parse(file.Path, file.GetText(cancellation)?.ToString() ?? ""))
             .WithTrackingName(FilesStep);
         context.RegisterSourceOutput(files, EmitFile);
 
-        var apis = files.Collect()
-            .Select(static (all, _) => new EquatableArray<ApiSchema>(
-                all.Where(file => file.Api is not null).Select(file => file.Api!).OrderBy(api => api.Key)))
+        var apis = files
+            .Collect()
+            .Select(
+                static (all, _) =>
+                    new EquatableArray<ApiSchema>(all.Where(file => file.Api is not null).Select(file => file.Api!).OrderBy(api => api.Key))
+            )
             .WithTrackingName(ApisStep);
         context.RegisterSourceOutput(apis, EmitApis);
 
-        var records = files.Collect()
+        var records = files
+            .Collect()
             .Select(static (all, _) => new EquatableArray<RecordType>(RecordTypes(all).OrderBy(record => record.Type)))
             .WithTrackingName(RecordsStep);
         context.RegisterSourceOutput(records, EmitRecords);
     }
 
     private static IEnumerable<RecordType> RecordTypes(ImmutableArray<SchemaFile> files) =>
-        files.SelectMany(file => file.Messages)
+        files
+            .SelectMany(file => file.Messages)
             .Where(message => message.Kind is MessageKind.Metadata or MessageKind.GroupKey or MessageKind.GroupValue)
             .Select(message => new RecordType(message.Kind, message.Key ?? 0, message.Name));
 

@@ -17,14 +17,15 @@ public static partial class ApiVersions
 
     /// <summary>The stable versions that a listener announces in ApiVersions, by key.</summary>
     public static List<ApiVersionsResponse.ApiVersion> Advertised(ApiListeners listener) =>
-    [
-        .. All.Where(api => api.Listeners.HasFlag(listener)).Select(api => new ApiVersionsResponse.ApiVersion
-        {
-            ApiKey = (short)api.Key,
-            MinVersion = api.AdvertisedLowestVersion,
-            MaxVersion = api.HighestStableVersion,
-        }),
-    ];
+        [
+            .. All.Where(api => api.Listeners.HasFlag(listener))
+                .Select(api => new ApiVersionsResponse.ApiVersion
+                {
+                    ApiKey = (short)api.Key,
+                    MinVersion = api.AdvertisedLowestVersion,
+                    MaxVersion = api.HighestStableVersion,
+                }),
+        ];
 }
 
 /// <summary>The properties of one API. Immutable.</summary>
@@ -40,7 +41,9 @@ public sealed record ApiInfo(ApiKey Key, string Name)
     /// <summary>The newest version that ApiVersions announces.</summary>
     public required short HighestStableVersion { get; init; }
 
-    /// <summary>The oldest version that ApiVersions announces. For Produce it is lower than the oldest supported one (KAFKA-18659).</summary>
+    /// <summary>
+    /// The oldest version that ApiVersions announces. For Produce it is lower than the oldest supported one (KAFKA-18659).
+    /// </summary>
     public required short AdvertisedLowestVersion { get; init; }
 
     public required short FirstFlexibleRequestVersion { get; init; }

@@ -3,14 +3,14 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Protocol;
 
 /// <summary>
-/// A message of the Kafka protocol, generated from a schema. Plain mutable data for one thread at a time. Its bytes, records and unknown tags are
-/// slices of the buffer that it was read from, and are valid as long as that buffer.
+/// A message of the Kafka protocol, generated from a schema. Plain mutable data for one thread at a time. Its bytes, records and unknown
+/// tags are slices of the buffer that it was read from, and are valid as long as that buffer.
 /// </summary>
 public interface IMessage
 {
     /// <summary>
-    /// Writes the body in <paramref name="version"/>. An unknown version, a null that the version does not allow, and a field that it lacks and that is
-    /// not ignorable are programming errors.
+    /// Writes the body in <paramref name="version"/>. An unknown version, a null that the version does not allow, and a field that it lacks
+    /// and that is not ignorable are programming errors.
     /// </summary>
     void Write(WireWriter writer, short version);
 }

@@ -11,13 +11,16 @@ internal static class MessageRules
     public static void NoSuchVersion(string message, short version) => Invariant.Fail($"{message} has no version {version}");
 
     [DoesNotReturn]
-    public static void NotInVersion(string field, short version) => Invariant.Fail($"{field} is set, but version {version} does not have it");
+    public static void NotInVersion(string field, short version) =>
+        Invariant.Fail($"{field} is set, but version {version} does not have it");
 
     [DoesNotReturn]
-    public static void NullNotAllowed(string field, short version) => Invariant.Fail($"{field} is null, but not nullable in version {version}");
+    public static void NullNotAllowed(string field, short version) =>
+        Invariant.Fail($"{field} is null, but not nullable in version {version}");
 
     [return: NotNullIfNotNull(nameof(errorMessage))]
-    public static string? Shorten(string? errorMessage) => errorMessage is null ? null : Excerpt.OfBytes(errorMessage, WireLimits.StringBytesMax);
+    public static string? Shorten(string? errorMessage) =>
+        errorMessage is null ? null : Excerpt.OfBytes(errorMessage, WireLimits.StringBytesMax);
 
     public static T NotNull<T>(T? value, string field, short version)
         where T : class

@@ -5,8 +5,8 @@ namespace LogCluster.Protocol;
 public sealed partial class RequestHeader
 {
     /// <summary>
-    /// Reads the header, whose own version follows from the API key and the request's version in it. Fails for an unknown key, as its header version is
-    /// unknown too. The request's version may be unsupported.
+    /// Reads the header, whose own version follows from the API key and the request's version in it. Fails for an unknown key, as its
+    /// header version is unknown too. The request's version may be unsupported.
     /// </summary>
     public static RequestHeader Read(ref WireReader reader)
     {

@@ -3,8 +3,8 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Protocol;
 
 /// <summary>
-/// Messages that follow their own version (int16): keys of control records, transaction markers, and the consumers' data in the opaque fields of the
-/// classic group protocol.
+/// Messages that follow their own version (int16): keys of control records, transaction markers, and the consumers' data in the opaque
+/// fields of the classic group protocol.
 /// </summary>
 public static class VersionPrefix
 {

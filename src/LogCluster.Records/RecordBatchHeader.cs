@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace LogCluster.Records;
 
 /// <summary>
-/// The 61 bytes before the records of a batch, as numbers. A plain value that refers to no buffer, so it can be kept and used across awaits.
-/// Only sizes and magic are checked: counts and deltas may be wrong until a validator has checked them.
+/// The 61 bytes before the records of a batch, as numbers. A plain value that refers to no buffer, so it can be kept and used across
+/// awaits. Only sizes and magic are checked: counts and deltas may be wrong until a validator has checked them.
 /// </summary>
 public readonly struct RecordBatchHeader
 {
@@ -87,8 +87,8 @@ public readonly struct RecordBatchHeader
     public int LastSequence => HasSequence ? ProducerSequence.Add(BaseSequence, LastOffsetDelta) : -1;
 
     /// <summary>
-    /// Reads the header at the start of <paramref name="data"/>, which need not contain the records. Incomplete data is checked as far as possible,
-    /// to distinguish damage from a torn end.
+    /// Reads the header at the start of <paramref name="data"/>, which need not contain the records. Incomplete data is checked as far as
+    /// possible, to distinguish damage from a torn end.
     /// </summary>
     public static BatchReadStatus TryRead(ReadOnlySpan<byte> data, out RecordBatchHeader header)
     {

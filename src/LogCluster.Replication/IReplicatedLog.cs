@@ -6,8 +6,8 @@ using LogCluster.Replication.Snapshots;
 namespace LogCluster.Replication;
 
 /// <summary>
-/// A replicated log as a state machine sees it. Quorum logs (Raft) and in-sync logs (ISR) both implement it, so a state machine does not know which kind it
-/// runs on. Thread-safe.
+/// A replicated log as a state machine sees it. Quorum logs (Raft) and in-sync logs (ISR) both implement it, so a state machine does not
+/// know which kind it runs on. Thread-safe.
 /// </summary>
 public interface IReplicatedLog
 {
@@ -24,7 +24,9 @@ public interface IReplicatedLog
     /// </summary>
     bool TakesAppends => true;
 
-    /// <summary>False while this node leads and no other replica in sync has fetched for a while. Then another node may lead by now.</summary>
+    /// <summary>
+    /// False while this node leads and no other replica in sync has fetched for a while. Then another node may lead by now.
+    /// </summary>
     bool HasFollowerContact => true;
 
     long LogStartOffset { get; }
@@ -39,16 +41,16 @@ public interface IReplicatedLog
     int BatchBytesMax => int.MaxValue;
 
     /// <summary>
-    /// Appends one batch as leader, at the base offset that it was built for; its leader epoch is set in place. Returns the offset of its first
-    /// record, or null when this node no longer leads, or the log no longer ends where the batch begins. Throws <see cref="IOException"/> when the disk fails;
-    /// then nothing was appended.
+    /// Appends one batch as leader, at the base offset that it was built for; its leader epoch is set in place. Returns the offset of its
+    /// first record, or null when this node no longer leads, or the log no longer ends where the batch begins. Throws
+    /// <see cref="IOException"/> when the disk fails; then nothing was appended.
     /// </summary>
     long? TryAppend(Memory<byte> batch);
 
     /// <summary>
-    /// Reads whole batches from the one with <paramref name="offset"/> on: at least one, about <paramref name="bytesMax"/>. Null at the end of the log, and below
-    /// its start. The caller disposes the region. Throws <see cref="InvalidDataException"/> when the log is damaged, and <see cref="IOException"/> when the disk
-    /// fails.
+    /// Reads whole batches from the one with <paramref name="offset"/> on: at least one, about <paramref name="bytesMax"/>. Null at the end
+    /// of the log, and below its start. The caller disposes the region. Throws <see cref="InvalidDataException"/> when the log is damaged,
+    /// and <see cref="IOException"/> when the disk fails.
     /// </summary>
     IByteRegion? Read(long offset, int bytesMax);
 

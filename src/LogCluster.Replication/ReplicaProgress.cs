@@ -24,12 +24,15 @@ internal class ReplicaProgress
 
     public bool HasFetched => LastFetchMs != Never;
 
-    /// <summary>The replica is alive, but this request says nothing of its log: the log diverges, or the replica fetches a snapshot.</summary>
+    /// <summary>
+    /// The replica is alive, but this request says nothing of its log: the log diverges, or the replica fetches a snapshot.
+    /// </summary>
     public void OnContact(long nowMs) => LastFetchMs = nowMs;
 
     /// <summary>
-    /// Notes a fetch. The replica is caught up at this fetch if it asks for the end of the leader's log. It was caught up at its previous fetch if it
-    /// now asks for where the leader's log ended then. By this rule of Kafka's, a replica under a load that never pauses stays in sync.
+    /// Notes a fetch. The replica is caught up at this fetch if it asks for the end of the leader's log. It was caught up at its previous
+    /// fetch if it now asks for where the leader's log ended then. By this rule of Kafka's, a replica under a load that never pauses stays
+    /// in sync.
     /// </summary>
     public void OnFetch(long offset, long leaderEndOffset, long nowMs)
     {

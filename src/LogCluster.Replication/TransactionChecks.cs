@@ -8,9 +8,9 @@ using LogCluster.Storage.Producers;
 namespace LogCluster.Replication;
 
 /// <summary>
-/// Decides which parts of transactions a log accepts (KIP-890). Where the log does not know a transaction yet, its coordinator has to confirm it first: a transaction
-/// that the coordinator does not know would never end, and read_committed consumers would wait behind it. Thread-safe, but an answer only holds as long
-/// as the caller keeps others from appending.
+/// Decides which parts of transactions a log accepts (KIP-890). Where the log does not know a transaction yet, its coordinator has to
+/// confirm it first: a transaction that the coordinator does not know would never end, and read_committed consumers would wait behind it.
+/// Thread-safe, but an answer only holds as long as the caller keeps others from appending.
 /// </summary>
 public sealed class TransactionChecks(PartitionLog log)
 {
@@ -21,7 +21,8 @@ public sealed class TransactionChecks(PartitionLog log)
     private readonly ConcurrentDictionary<long, (short Epoch, int BaseSequence)> _awaited = new();
 
     /// <summary>
-    /// Null when this transaction is open in the log already. Otherwise the caller asks the coordinator, and then passes the guard to <see cref="Admit"/>.
+    /// Null when this transaction is open in the log already. Otherwise the caller asks the coordinator, and then passes the guard to
+    /// <see cref="Admit"/>.
     /// </summary>
     public TransactionGuard? GuardUnknown(long producerId, short producerEpoch)
     {
@@ -30,22 +31,22 @@ public sealed class TransactionChecks(PartitionLog log)
     }
 
     /// <summary>
-    /// The producer sends this first batch of a transaction again. A log without an earlier batch of the producer would take any sequence, so later batches must not begin the
-    /// transaction meanwhile.
+    /// The producer sends this first batch of a transaction again. A log without an earlier batch of the producer would take any sequence,
+    /// so later batches must not begin the transaction meanwhile.
     /// </summary>
     public void ExpectRetry(long producerId, short producerEpoch, int baseSequence)
     {
         if (_awaited.Count >= AwaitedMax)
             _awaited.Clear();
-        _awaited.AddOrUpdate(
-            producerId,
-            (producerEpoch, baseSequence),
-            (_, former) => former.Epoch == producerEpoch && former.BaseSequence < baseSequence ? former : (producerEpoch, baseSequence));
+        _awaited.AddOrUpdate(producerId, (producerEpoch, baseSequence), (_, former) =>
+            former.Epoch == producerEpoch && former.BaseSequence < baseSequence ? former : (producerEpoch, baseSequence)
+        );
     }
 
     /// <summary>
-    /// Whether the log accepts a part of this transaction. INVALID_PRODUCER_EPOCH after a newer transaction of the producer, INVALID_TXN_STATE when the transaction is neither
-    /// open nor confirmed, or ended after it was confirmed. OUT_OF_ORDER_SEQUENCE_NUMBER while it has to begin with an earlier batch.
+    /// Whether the log accepts a part of this transaction. INVALID_PRODUCER_EPOCH after a newer transaction of the producer,
+    /// INVALID_TXN_STATE when the transaction is neither open nor confirmed, or ended after it was confirmed. OUT_OF_ORDER_SEQUENCE_NUMBER
+    /// while it has to begin with an earlier batch.
     /// </summary>
     /// <param name="baseSequence">0 for a part without sequences.</param>
     public ErrorCode Admit(long producerId, short producerEpoch, TransactionGuard? confirmed, int baseSequence = 0)
@@ -57,15 +58,20 @@ public sealed class TransactionChecks(PartitionLog log)
             return ErrorCode.None;
         if (confirmed != GuardOf(known))
             return ErrorCode.InvalidTxnState;
-        if (known is null && _awaited.TryGetValue(producerId, out var awaited) && awaited.Epoch == producerEpoch && awaited.BaseSequence < baseSequence)
+        if (
+            known is null
+            && _awaited.TryGetValue(producerId, out var awaited)
+            && awaited.Epoch == producerEpoch
+            && awaited.BaseSequence < baseSequence
+        )
             return ErrorCode.OutOfOrderSequenceNumber;
         _awaited.TryRemove(producerId, out _);
         return ErrorCode.None;
     }
 
     /// <summary>
-    /// Whether the log accepts the marker. Where each transaction has an epoch of its own, a late marker cannot end the next transaction, and the log recognises a marker that it
-    /// has already: DUPLICATE_SEQUENCE_NUMBER.
+    /// Whether the log accepts the marker. Where each transaction has an epoch of its own, a late marker cannot end the next transaction,
+    /// and the log recognises a marker that it has already: DUPLICATE_SEQUENCE_NUMBER.
     /// </summary>
     public ErrorCode Check(TransactionMarker marker)
     {
@@ -81,11 +87,13 @@ public sealed class TransactionChecks(PartitionLog log)
 
     private static TransactionGuard GuardOf(ProducerState? known) => new(known?.EndedTransactionCount ?? 0);
 
-    private static bool IsOpen(ProducerState? known, short producerEpoch) => known?.TransactionFirstOffset is not null && known.Epoch == producerEpoch;
+    private static bool IsOpen(ProducerState? known, short producerEpoch) =>
+        known?.TransactionFirstOffset is not null && known.Epoch == producerEpoch;
 }
 
 /// <summary>
-/// Notices if a transaction of the producer ended in a log while its coordinator was asked. Without it a late batch would begin the transaction again, after its end.
+/// Notices if a transaction of the producer ended in a log while its coordinator was asked. Without it a late batch would begin the
+/// transaction again, after its end.
 /// </summary>
 public readonly record struct TransactionGuard(int EndedTransactionCount);
 

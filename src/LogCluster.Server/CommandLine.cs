@@ -114,7 +114,9 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
 
                     if (i > 0 || !Commands.Contains(name))
                     {
-                        fault = $"Unknown argument {args[i]}. Without a command the node runs, and each setting is --set NAME=VALUE. See logcluster help.";
+                        fault =
+                            $"Unknown argument {args[i]}. Without a command the node runs, and each setting is --set NAME=VALUE. "
+                            + "See logcluster help.";
                         return null;
                     }
 
@@ -123,23 +125,27 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
             }
         }
 
-        fault = command is "help" or "version" ? null
+        fault =
+            command is "help" or "version" ? null
             : isExecuted && command != RecoverQuorum ? $"--execute belongs to the command {RecoverQuorum}."
             : command != "format" ? (formatOption is null ? null : $"{formatOption} belongs to the command format.")
             : format.ClusterId.Length == 0 ? $"format needs --cluster-id, the same on every node. {FreshIdAdvice()}"
             : null;
-        return fault is null ? new CommandLine(command, file, assignments) { Format = command == "format" ? format : null, IsExecuted = isExecuted } : null;
+        return fault is null
+            ? new CommandLine(command, file, assignments) { Format = command == "format" ? format : null, IsExecuted = isExecuted }
+            : null;
     }
 
     private static string FreshIdAdvice() => $"For a new cluster you can use --cluster-id {Uuid.Random(new Random())}";
 
-    private static FormatRequest WithOption(FormatRequest format, string name, string value) => name switch
-    {
-        "--cluster-id" => format with { ClusterId = value },
-        "--release-version" => format with { ReleaseVersion = value },
-        "--feature" => format with { Features = [.. format.Features, value] },
-        _ => format with { InitialControllers = value },
-    };
+    private static FormatRequest WithOption(FormatRequest format, string name, string value) =>
+        name switch
+        {
+            "--cluster-id" => format with { ClusterId = value },
+            "--release-version" => format with { ReleaseVersion = value },
+            "--feature" => format with { Features = [.. format.Features, value] },
+            _ => format with { InitialControllers = value },
+        };
 
     private static bool IsFile(string arg) =>
         !arg.StartsWith('-') && (arg.EndsWith(".properties", StringComparison.Ordinal) || arg.Contains('/', StringComparison.Ordinal));
@@ -148,21 +154,25 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
     private static (string Name, string? Inline) SplitOption(string arg)
     {
         var equals = arg.IndexOf('=', StringComparison.Ordinal);
-        var (name, inline) = arg.StartsWith("--", StringComparison.Ordinal) && equals > 0 ? (arg[..equals], arg[(equals + 1)..]) : (arg, null);
-        return (name switch
-        {
-            "--override" => "--set",
-            "-c" => "--config",
-            "-t" => "--cluster-id",
-            "-f" => "--feature",
-            "-r" => "--release-version",
-            "-g" => "--ignore-formatted",
-            "-s" => "--standalone",
-            "-S" => "--add-scram",
-            "-I" => "--initial-controllers",
-            "-N" => "--no-initial-controllers",
-            _ => name,
-        }, inline);
+        var (name, inline) =
+            arg.StartsWith("--", StringComparison.Ordinal) && equals > 0 ? (arg[..equals], arg[(equals + 1)..]) : (arg, null);
+        return (
+            name switch
+            {
+                "--override" => "--set",
+                "-c" => "--config",
+                "-t" => "--cluster-id",
+                "-f" => "--feature",
+                "-r" => "--release-version",
+                "-g" => "--ignore-formatted",
+                "-s" => "--standalone",
+                "-S" => "--add-scram",
+                "-I" => "--initial-controllers",
+                "-N" => "--no-initial-controllers",
+                _ => name,
+            },
+            inline
+        );
     }
 }
 
@@ -170,5 +180,6 @@ internal static class ServerVersion
 {
     /// <summary>The version without the commit.</summary>
     public static string Text { get; } =
-        typeof(ServerVersion).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion.Split('+')[0] ?? "0";
+        typeof(ServerVersion).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion.Split('+')[0]
+        ?? "0";
 }

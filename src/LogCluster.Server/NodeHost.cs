@@ -11,7 +11,9 @@ namespace LogCluster.Server;
 /// <summary>Runs one node in this process until a signal or a failure ends it.</summary>
 internal static class NodeHost
 {
-    /// <summary>How long the process waits for a clean stop after a signal during the start. The recovery of logs after a crash may take minutes.</summary>
+    /// <summary>
+    /// How long the process waits for a clean stop after a signal during the start. The recovery of logs after a crash may take minutes.
+    /// </summary>
     private static readonly TimeSpan InterruptedStartMax = TimeSpan.FromSeconds(8);
 
     /// <summary>
@@ -25,7 +27,15 @@ internal static class NodeHost
         try
         {
             await using var http = HttpSide.Create(config, log);
-            var node = new BrokerNode(config, new PosixDisk(), new TcpNetwork(NetworkOptions(config)), TimeProvider.System, new Random(), log.Loggers, http?.Metrics)
+            var node = new BrokerNode(
+                config,
+                new PosixDisk(),
+                new TcpNetwork(NetworkOptions(config)),
+                TimeProvider.System,
+                new Random(),
+                log.Loggers,
+                http?.Metrics
+            )
             {
                 Limits = SystemLimits.Claim(),
             };
@@ -54,7 +64,11 @@ internal static class NodeHost
         // Do not wait until a node that failed to start has closed everything.
         if (await Task.WhenAny(start, node.Failed, signals.First) is var ended && ended == signals.First)
         {
-            await Task.WhenAny(Task.WhenAll(interruption.CancelAsync(), start), signals.Second, Task.Delay(InterruptedStartMax, CancellationToken.None));
+            await Task.WhenAny(
+                Task.WhenAll(interruption.CancelAsync(), start),
+                signals.Second,
+                Task.Delay(InterruptedStartMax, CancellationToken.None)
+            );
             if (start.IsFaulted)
                 await start;
             if (!start.IsCompletedSuccessfully)
@@ -94,11 +108,12 @@ internal static class NodeHost
         }
     }
 
-    internal static TcpNetworkOptions NetworkOptions(NodeConfig config) => new()
-    {
-        FrameBytesMax = config.Int("socket.request.max.bytes"),
-        Backlog = config.Int("socket.listen.backlog.size"),
-        SendBufferBytes = config.IsGiven("socket.send.buffer.bytes") ? config.Int("socket.send.buffer.bytes") : -1,
-        ReceiveBufferBytes = config.IsGiven("socket.receive.buffer.bytes") ? config.Int("socket.receive.buffer.bytes") : -1,
-    };
+    internal static TcpNetworkOptions NetworkOptions(NodeConfig config) =>
+        new()
+        {
+            FrameBytesMax = config.Int("socket.request.max.bytes"),
+            Backlog = config.Int("socket.listen.backlog.size"),
+            SendBufferBytes = config.IsGiven("socket.send.buffer.bytes") ? config.Int("socket.send.buffer.bytes") : -1,
+            ReceiveBufferBytes = config.IsGiven("socket.receive.buffer.bytes") ? config.Int("socket.receive.buffer.bytes") : -1,
+        };
 }

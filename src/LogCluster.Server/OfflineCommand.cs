@@ -2,7 +2,9 @@ using LogCluster.Broker.Settings;
 
 namespace LogCluster.Server;
 
-/// <summary>Runs a command that works on the data of a stopped node. Prints its sentences and returns 0, or prints one fault and returns 1.</summary>
+/// <summary>
+/// Runs a command that works on the data of a stopped node. Prints its sentences and returns 0, or prints one fault and returns 1.
+/// </summary>
 internal static class OfflineCommand
 {
     public static int Run(Func<string> command)

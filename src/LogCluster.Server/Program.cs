@@ -42,9 +42,19 @@ if (logging is not null)
 }
 
 if (commandLine.Format is { } format)
-    return OfflineCommand.Run(() => DirectoryFormatter.Format(config, PosixDisk.Instance, new Random(), Environment.CurrentDirectory, format));
+    return OfflineCommand.Run(() =>
+        DirectoryFormatter.Format(config, PosixDisk.Instance, new Random(), Environment.CurrentDirectory, format)
+    );
 if (commandLine.Command == CommandLine.RecoverQuorum)
-    return OfflineCommand.Run(() => QuorumRecovery.Run(config, PosixDisk.Instance, Environment.CurrentDirectory, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), commandLine.IsExecuted));
+    return OfflineCommand.Run(() =>
+        QuorumRecovery.Run(
+            config,
+            PosixDisk.Instance,
+            Environment.CurrentDirectory,
+            DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
+            commandLine.IsExecuted
+        )
+    );
 
 try
 {

@@ -3,7 +3,9 @@ using System.Runtime.InteropServices;
 
 namespace LogCluster.Server;
 
-/// <summary>Handles SIGTERM, SIGINT and SIGHUP, as Kafka does, from the start of the process. Disposing restores the default actions.</summary>
+/// <summary>
+/// Handles SIGTERM, SIGINT and SIGHUP, as Kafka does, from the start of the process. Disposing restores the default actions.
+/// </summary>
 internal sealed class StopSignals : IDisposable
 {
     /// <summary>A terminal and a supervisor may deliver the same request twice. Later signals count as a second request.</summary>

@@ -9,8 +9,8 @@ internal static partial class SystemLimits
     private const int OpenFilesResource = 7;
 
     /// <summary>
-    /// Raises the soft limit of open files to the hard one. Services start with 1,024, for the sake of select(2), and a thousand topics need more. In a
-    /// container the memory is the container's.
+    /// Raises the soft limit of open files to the hard one. Services start with 1,024, for the sake of select(2), and a thousand topics
+    /// need more. In a container the memory is the container's.
     /// </summary>
     public static ProcessLimits Claim() => new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes, RaiseOpenFiles());
 

@@ -37,7 +37,9 @@ internal static class DamageProbe
                 return false;
             var bytes = new byte[region.Length];
             region.CopyTo(0, bytes);
-            return RecordBatchView.TryRead(bytes, out var batch) == BatchReadStatus.Complete && batch.IsCrcValid() && batch.LastOffset >= offset;
+            return RecordBatchView.TryRead(bytes, out var batch) == BatchReadStatus.Complete
+                && batch.IsCrcValid()
+                && batch.LastOffset >= offset;
         }
         catch (InvalidDataException)
         {

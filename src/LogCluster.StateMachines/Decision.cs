@@ -17,15 +17,19 @@ public readonly record struct Decision<TReply>(IReadOnlyList<StateRecord> Record
     /// <summary>Set when a later command resolves the reply: the host then ignores <see cref="Reply"/>.</summary>
     public DeferredReply<TReply>? Deferred { get; init; }
 
-    /// <summary>Replies to earlier commands that this decision resolves, in order. They wait for the same offset as its own reply.</summary>
+    /// <summary>
+    /// Replies to earlier commands that this decision resolves, in order. They wait for the same offset as its own reply.
+    /// </summary>
     public IReadOnlyList<DeferredReply>? Resolved { get; init; }
 
-    /// <summary>The transaction that the records belong to, or that this decision ends. Only a command with a batch of its own may set it.</summary>
+    /// <summary>
+    /// The transaction that the records belong to, or that this decision ends. Only a command with a batch of its own may set it.
+    /// </summary>
     public TransactionPart? Transaction { get; init; }
 
     /// <summary>
-    /// Runs on the thread of the host after the reply, once everything that the reply depends on is committed. It does not run when leadership ends first: the next
-    /// leader finds the same work in the state, in <see cref="IStateMachine.OnLeading"/>.
+    /// Runs on the thread of the host after the reply, once everything that the reply depends on is committed. It does not run when
+    /// leadership ends first: the next leader finds the same work in the state, in <see cref="IStateMachine.OnLeading"/>.
     /// </summary>
     public Action? Committed { get; init; }
 
@@ -43,9 +47,13 @@ internal readonly record struct Decision(
     DeferredReply? Deferred,
     IReadOnlyList<DeferredReply>? Resolved,
     TransactionPart? Transaction,
-    Action? Committed);
+    Action? Committed
+);
 
-/// <summary>The part of a producer's transaction that a decision writes (KIP-98): records, which stay pending, or the marker that ends the transaction here.</summary>
+/// <summary>
+/// The part of a producer's transaction that a decision writes (KIP-98): records, which stay pending, or the marker that ends the
+/// transaction here.
+/// </summary>
 public readonly record struct TransactionPart(long ProducerId, short ProducerEpoch, EndTransactionMarker? Marker = null);
 
 /// <summary>A record that a command decides to write: a key and a value, either of which may be null.</summary>
@@ -67,7 +75,8 @@ public sealed class CommandFailedException(Exception reason) : Exception("The co
 /// <summary>
 /// A command decided more records than one batch can hold, because the client asked for too much at once. The host wrote none of them.
 /// </summary>
-public sealed class DecisionTooLargeException(long bytes, long bytesMax) : Exception($"The records of one request take {bytes} bytes, more than {bytesMax}.");
+public sealed class DecisionTooLargeException(long bytes, long bytesMax)
+    : Exception($"The records of one request take {bytes} bytes, more than {bytesMax}.");
 
 /// <summary>This node does not lead the log, or is stopping. The command was not carried out, or its result is unknown.</summary>
 public sealed class LeaderUnavailableException(string message) : Exception(message);

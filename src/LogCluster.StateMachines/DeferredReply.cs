@@ -8,9 +8,7 @@ namespace LogCluster.StateMachines;
 /// </summary>
 public abstract class DeferredReply
 {
-    private protected DeferredReply()
-    {
-    }
+    private protected DeferredReply() { }
 
     /// <summary>True as soon as a command has chosen the reply, even if the host has not sent it yet.</summary>
     public bool IsResolved { get; private protected set; }
@@ -22,7 +20,9 @@ public abstract class DeferredReply
     internal abstract void Complete(Exception? failure);
 }
 
-/// <summary>A command that has to wait creates one, the machine keeps it in its derived state, and a later command resolves it once.</summary>
+/// <summary>
+/// A command that has to wait creates one, the machine keeps it in its derived state, and a later command resolves it once.
+/// </summary>
 public sealed class DeferredReply<TReply> : DeferredReply
 {
     private readonly TaskCompletionSource<TReply> _done = new(TaskCreationOptions.RunContinuationsAsynchronously);

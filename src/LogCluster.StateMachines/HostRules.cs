@@ -15,5 +15,6 @@ public class HostRules
     public virtual bool MustApply(long nextOffset, long logEndOffset) => nextOffset < logEndOffset;
 
     /// <summary>At the end of a leadership the host drops derived state and uncommitted records, and reads the log again.</summary>
-    public virtual bool MustForget(bool hasDerivedState, long nextOffset, long committedOffset) => hasDerivedState || nextOffset > committedOffset;
+    public virtual bool MustForget(bool hasDerivedState, long nextOffset, long committedOffset) =>
+        hasDerivedState || nextOffset > committedOffset;
 }

@@ -92,10 +92,18 @@ public sealed class HostTimers : IDisposable
         if (dueMs == _alarmMs && !_hasAlarmFired)
             return;
         (_alarmMs, _hasAlarmFired) = (dueMs, false);
-        _alarm ??= _time.CreateTimer(static self => ((HostTimers)self!).OnAlarm(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _alarm ??= _time.CreateTimer(
+            static self => ((HostTimers)self!).OnAlarm(),
+            this,
+            Timeout.InfiniteTimeSpan,
+            Timeout.InfiniteTimeSpan
+        );
         // One millisecond more, because ElapsedMs is rounded down.
         var afterMs = Math.Min(dueMs - ElapsedMs + 1, int.MaxValue);
-        _alarm.Change(dueMs == long.MaxValue ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(Math.Max(afterMs, 0)), Timeout.InfiniteTimeSpan);
+        _alarm.Change(
+            dueMs == long.MaxValue ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(Math.Max(afterMs, 0)),
+            Timeout.InfiniteTimeSpan
+        );
     }
 
     private void OnAlarm()

@@ -17,11 +17,12 @@ public interface IStateMachine
     void Apply(AppliedRecord record);
 
     /// <summary>A transaction ended in this log: its pending records become valid now, or never do.</summary>
-    void ApplyTransactionEnd(TransactionEnd end)
-    {
-    }
+    void ApplyTransactionEnd(TransactionEnd end) { }
 
-    /// <summary>The host calls this after each batch, when every record below <paramref name="nextOffset"/> is applied. A good moment to publish a view.</summary>
+    /// <summary>
+    /// The host calls this after each batch, when every record below <paramref name="nextOffset"/> is applied. A good moment to publish a
+    /// view.
+    /// </summary>
     void OnApplied(long nextOffset);
 
     /// <summary>

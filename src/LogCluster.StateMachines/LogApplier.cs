@@ -83,12 +83,18 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
     {
         var from = Math.Max(NextOffset, log.LogStartOffset);
         var next = DamageProbe.NextReadable(log, from, upToOffset);
-        DamageReport!(new InvalidDataException($"{log.TopicPartition} is damaged: its records from offset {from} to {next - 1} were skipped. {damage.Message}", damage));
+        DamageReport!(
+            new InvalidDataException(
+                $"{log.TopicPartition} is damaged: its records from offset {from} to {next - 1} were skipped. {damage.Message}",
+                damage
+            )
+        );
         Advance(next);
     }
 
     /// <summary>An empty machine loads a snapshot because it is faster; a machine behind the log start offset has no other way.</summary>
-    private bool IsSnapshotNeeded(ILogSnapshots snapshots) => snapshots.Newest is { } newest && NextOffset < newest.Offset && (NextOffset == 0 || NextOffset < log.LogStartOffset);
+    private bool IsSnapshotNeeded(ILogSnapshots snapshots) =>
+        snapshots.Newest is { } newest && NextOffset < newest.Offset && (NextOffset == 0 || NextOffset < log.LogStartOffset);
 
     private void BeginLoad(ILogSnapshots snapshots)
     {
@@ -115,7 +121,9 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
         _load = null;
     }
 
-    /// <summary>Everything below <paramref name="nextOffset"/> has been applied: by <see cref="CatchUp"/>, or by a leader as it decided.</summary>
+    /// <summary>
+    /// Everything below <paramref name="nextOffset"/> has been applied: by <see cref="CatchUp"/>, or by a leader as it decided.
+    /// </summary>
     public void Advance(long nextOffset)
     {
         if (nextOffset <= NextOffset)
@@ -166,7 +174,12 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
             var record = records.Current;
             if (record.Offset < NextOffset)
                 continue;
-            machine.Apply(new AppliedRecord(record.Offset, record.TimestampMs, Copy(record.Key), Copy(record.Value)) { TransactionalProducerId = producerId });
+            machine.Apply(
+                new AppliedRecord(record.Offset, record.TimestampMs, Copy(record.Key), Copy(record.Value))
+                {
+                    TransactionalProducerId = producerId,
+                }
+            );
         }
 
         CheckFault(records.Fault, batch.BaseOffset);
@@ -188,7 +201,9 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
     {
         if (fault == RecordFault.None)
             return;
-        var damage = new InvalidDataException($"{log.TopicPartition} is damaged: a record of the batch at offset {baseOffset} cannot be read ({fault}).");
+        var damage = new InvalidDataException(
+            $"{log.TopicPartition} is damaged: a record of the batch at offset {baseOffset} cannot be read ({fault})."
+        );
         if (DamageReport is null)
             throw damage;
         DamageReport(damage);
@@ -206,7 +221,9 @@ internal sealed class SnapshotLoad(SnapshotReader reader, IStateMachine machine)
 
     public long LastLogTimestampMs => reader.LastLogTimestampMs;
 
-    /// <summary>Applies the next batch. True when there was none left. Throws <see cref="InvalidDataException"/> when the snapshot is damaged.</summary>
+    /// <summary>
+    /// Applies the next batch. True when there was none left. Throws <see cref="InvalidDataException"/> when the snapshot is damaged.
+    /// </summary>
     public bool ApplyNext()
     {
         if (!reader.MoveNext())
@@ -225,7 +242,9 @@ internal sealed class SnapshotLoad(SnapshotReader reader, IStateMachine machine)
     public void Dispose() => reader.Dispose();
 }
 
-/// <summary>How long a host waits after a failure before it reads its log again. The pause doubles with each failure. Used by the host's turn only.</summary>
+/// <summary>
+/// How long a host waits after a failure before it reads its log again. The pause doubles with each failure. Used by the host's turn only.
+/// </summary>
 internal sealed class ReloadBackoff
 {
     private const int FirstMs = 100;

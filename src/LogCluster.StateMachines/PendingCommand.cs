@@ -8,7 +8,9 @@ internal abstract class PendingCommand<TMachine>
     /// <summary>False for a command that only reads: the host runs it even while the log rejects appends.</summary>
     public bool MayWrite { get; init; } = true;
 
-    /// <summary>True for a command that may write a part of a transaction: the batch then belongs to its producer, and no other command shares it.</summary>
+    /// <summary>
+    /// True for a command that may write a part of a transaction: the batch then belongs to its producer, and no other command shares it.
+    /// </summary>
     public bool HasOwnBatch { get; init; }
 
     /// <summary>Decides on the current state and keeps the reply until <see cref="Complete"/>.</summary>
@@ -28,9 +30,14 @@ internal sealed class PendingCommand<TMachine, TReply>(Func<TMachine, long, Deci
     public Task<TReply> Task => _done.Task;
 
     /// <summary>Stops waiting after a time. The decision stands and may still be committed.</summary>
-    public void ExpireAfter(TimeSpan timeout, TimeProvider time) => _expiry = time.CreateTimer(
-        static self => ((TaskCompletionSource<TReply>)self!).TrySetException(new TimeoutException("The records were not committed in time.")),
-        _done, timeout, Timeout.InfiniteTimeSpan);
+    public void ExpireAfter(TimeSpan timeout, TimeProvider time) =>
+        _expiry = time.CreateTimer(
+            static self =>
+                ((TaskCompletionSource<TReply>)self!).TrySetException(new TimeoutException("The records were not committed in time.")),
+            _done,
+            timeout,
+            Timeout.InfiniteTimeSpan
+        );
 
     public override Decision Decide(TMachine machine, long nextOffset)
     {
@@ -75,7 +82,5 @@ internal sealed class OwnCommand<TMachine>(Func<Decision<NoReply>> decide) : Pen
     }
 
     /// <summary>It has no caller. If the turn failed, the reload schedules its work again.</summary>
-    public override void Complete(Exception? failure)
-    {
-    }
+    public override void Complete(Exception? failure) { }
 }

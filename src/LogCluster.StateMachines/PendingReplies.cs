@@ -16,7 +16,9 @@ internal sealed class PendingReplies
 
     public void Defer(DeferredReply reply) => reply.Node = _deferred.AddLast(reply);
 
-    /// <summary>Parks the reply to a command, unless it is deferred, every earlier reply that its decision resolved, and what follows the commit.</summary>
+    /// <summary>
+    /// Parks the reply to a command, unless it is deferred, every earlier reply that its decision resolved, and what follows the commit.
+    /// </summary>
     public void Park<TMachine>(PendingCommand<TMachine> command, in Decision decision, long afterOffset)
     {
         if (decision.Deferred is null)

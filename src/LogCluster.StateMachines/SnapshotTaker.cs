@@ -7,8 +7,14 @@ namespace LogCluster.StateMachines;
 /// Writes snapshots of a machine that follows a log, one piece in each turn. The machine hands out an immutable state once and continues
 /// while the taker writes it. Used by the host's turn only.
 /// </summary>
-internal sealed class SnapshotTaker(ILogSnapshots snapshots, IStateMachine machine, LogApplier applier, SnapshotPolicy policy, TimeProvider time, Action wake)
-    : IDisposable
+internal sealed class SnapshotTaker(
+    ILogSnapshots snapshots,
+    IStateMachine machine,
+    LogApplier applier,
+    SnapshotPolicy policy,
+    TimeProvider time,
+    Action wake
+) : IDisposable
 {
     /// <summary>The most that one turn writes, so that a large state does not block other work on the same thread.</summary>
     private static int WriteBytesMax => Knob.Of(1 << 20);
@@ -136,8 +142,12 @@ internal sealed class SnapshotTaker(ILogSnapshots snapshots, IStateMachine machi
 }
 
 /// <summary>When a host takes a snapshot of its machine, with Kafka's configuration keys.</summary>
-/// <param name="LogBytes"><c>metadata.log.max.record.bytes.between.snapshots</c>: how much of the log is applied between two snapshots.</param>
-/// <param name="IntervalMs"><c>metadata.log.max.snapshot.interval.ms</c>: how long a record may be missing from the newest snapshot; 0 for no limit.</param>
+/// <param name="LogBytes">
+/// <c>metadata.log.max.record.bytes.between.snapshots</c>: how much of the log is applied between two snapshots.
+/// </param>
+/// <param name="IntervalMs">
+/// <c>metadata.log.max.snapshot.interval.ms</c>: how long a record may be missing from the newest snapshot; 0 for no limit.
+/// </param>
 public sealed record SnapshotPolicy(long LogBytes, long IntervalMs)
 {
     /// <summary>How long the host waits before it tries again after the disk failed.</summary>

@@ -6,10 +6,11 @@ using LogCluster.Replication;
 namespace LogCluster.StateMachines;
 
 /// <summary>
-/// Runs a state machine over a replicated log. A leader applies the log to its end and accepts commands. A follower, which only the metadata log has,
-/// applies what is committed, so that it can take over at once. One loop does all of it, so the machine needs no locks. A turn of the loop takes the due
-/// timers and the waiting commands, applies what each decides, and appends all of it as one batch; only a part of a transaction has a batch of its own. Each reply
-/// waits until everything that it depends on is committed. <see cref="ExecuteAsync"/> and <see cref="Wake"/> may be called from any thread.
+/// Runs a state machine over a replicated log. A leader applies the log to its end and accepts commands. A follower, which only the
+/// metadata log has, applies what is committed, so that it can take over at once. One loop does all of it, so the machine needs no locks. A
+/// turn of the loop takes the due timers and the waiting commands, applies what each decides, and appends all of it as one batch; only a
+/// part of a transaction has a batch of its own. Each reply waits until everything that it depends on is committed.
+/// <see cref="ExecuteAsync"/> and <see cref="Wake"/> may be called from any thread.
 /// </summary>
 #pragma warning disable CA1001 // The loop disposes batch builder and timers when it ends.
 public sealed class StateMachineHost<TMachine>
@@ -79,7 +80,9 @@ public sealed class StateMachineHost<TMachine>
     /// <summary>For the simulator, which looks at the state between two turns.</summary>
     internal TMachine Machine => _machine;
 
-    /// <summary>The base sequence in the header of every batch. Kafka's coordinators write 0 there, although they have no producer id.</summary>
+    /// <summary>
+    /// The base sequence in the header of every batch. Kafka's coordinators write 0 there, although they have no producer id.
+    /// </summary>
     public int BaseSequence { get; init; } = -1;
 
     public HostRules Rules { get; init; } = HostRules.Right;
@@ -96,10 +99,16 @@ public sealed class StateMachineHost<TMachine>
         init => _applier.DamageReport = value ? failure => FailureReport?.Invoke(failure) : null;
     }
 
-    /// <summary>With a policy the host takes snapshots, but only while it follows: a leader may have applied records that are never committed.</summary>
+    /// <summary>
+    /// With a policy the host takes snapshots, but only while it follows: a leader may have applied records that are never committed.
+    /// </summary>
     public SnapshotPolicy? SnapshotPolicy
     {
-        init => _snapshots = value is not null && _log.Snapshots is { } snapshots ? new SnapshotTaker(snapshots, _machine, _applier, value, _time, Wake) : null;
+        init =>
+            _snapshots =
+                value is not null && _log.Snapshots is { } snapshots
+                    ? new SnapshotTaker(snapshots, _machine, _applier, value, _time, Wake)
+                    : null;
     }
 
     /// <summary>True while this node leads and has applied the whole log. Until then commands wait.</summary>
@@ -113,13 +122,19 @@ public sealed class StateMachineHost<TMachine>
 
     /// <summary>
     /// Runs a command on the state and the offset of the next record. The task completes when the decision is committed. Failures: <see
-    /// cref="LeaderUnavailableException"/> when this node does not lead the log; <see cref="IOException"/> when the log cannot be written; <see
-    /// cref="CommandFailedException"/> when the command throws; <see cref="TimeoutException"/> after <paramref name="timeout"/>.
+    /// cref="LeaderUnavailableException"/> when this node does not lead the log; <see cref="IOException"/> when the log cannot be written;
+    /// <see cref="CommandFailedException"/> when the command throws; <see cref="TimeoutException"/> after <paramref name="timeout"/>.
     /// </summary>
     /// <param name="mayWrite">False for a command that only reads: the host runs it even while the log rejects appends.</param>
-    /// <param name="hasOwnBatch">True for a command that may write a part of a transaction. Nothing else is appended while it decides.</param>
+    /// <param name="hasOwnBatch">
+    /// True for a command that may write a part of a transaction. Nothing else is appended while it decides.
+    /// </param>
     public Task<TReply> ExecuteAsync<TReply>(
-        Func<TMachine, long, Decision<TReply>> decide, TimeSpan? timeout = null, bool mayWrite = true, bool hasOwnBatch = false)
+        Func<TMachine, long, Decision<TReply>> decide,
+        TimeSpan? timeout = null,
+        bool mayWrite = true,
+        bool hasOwnBatch = false
+    )
     {
         var command = new PendingCommand<TMachine, TReply>(decide) { MayWrite = mayWrite, HasOwnBatch = hasOwnBatch };
         if (timeout is { } limit)
@@ -152,8 +167,7 @@ public sealed class StateMachineHost<TMachine>
                 if (_log.HighWatermark.IsClosed)
                     break;
                 TryRunTurn();
-            }
-            while ((_hasMore && !_isStopping) || await _mailbox.WaitAsync());
+            } while ((_hasMore && !_isStopping) || await _mailbox.WaitAsync());
         }
         finally
         {
@@ -230,7 +244,9 @@ public sealed class StateMachineHost<TMachine>
 
     private bool HasLostLeadership => _parkedEpoch is { } epoch && (!_log.IsLeader || _log.LeaderEpoch != epoch);
 
-    /// <summary>The high watermark confirms replies only while this node leads. Afterwards another leader's records may stand at those offsets.</summary>
+    /// <summary>
+    /// The high watermark confirms replies only while this node leads. Afterwards another leader's records may stand at those offsets.
+    /// </summary>
     private void ReleaseReplies()
     {
         var committed = _log.HighWatermark.Current;
@@ -289,7 +305,11 @@ public sealed class StateMachineHost<TMachine>
         }
 
         // Timers run last, so that a waiting heartbeat comes before the end of its session.
-        for (var i = 0; !_rejectsAppends && i < TimersPerTurnMax && _batch.PlainSizeBytes < bytesMax && _timers.TryDequeueDue(out var timer); i++)
+        for (
+            var i = 0;
+            !_rejectsAppends && i < TimersPerTurnMax && _batch.PlainSizeBytes < bytesMax && _timers.TryDequeueDue(out var timer);
+            i++
+        )
         {
             if (!TryDecide(new OwnCommand<TMachine>(timer.OnDue)))
                 _timers.Rearm(timer, FailedTimerPauseMs);
@@ -319,7 +339,9 @@ public sealed class StateMachineHost<TMachine>
         (_batch.ProducerId, _batch.ProducerEpoch, _batch.IsTransactional, _batch.IsControl) = (-1, -1, false, false);
     }
 
-    /// <summary>Appends what the commands decided, and parks their replies. If that fails, all of them fail, and the host reads its log again.</summary>
+    /// <summary>
+    /// Appends what the commands decided, and parks their replies. If that fails, all of them fail, and the host reads its log again.
+    /// </summary>
     private bool TryAppendBatch()
     {
         if (!_batch.IsEmpty && AppendBatch() is { } failure)
@@ -390,7 +412,9 @@ public sealed class StateMachineHost<TMachine>
         {
             var offset = _baseOffset + _batch.RecordCount;
             _batch.Append(_timers.NowMs, record.Key, record.Value);
-            _machine.Apply(new AppliedRecord(offset, _timers.NowMs, record.Key, record.Value) { TransactionalProducerId = _batch.ProducerId });
+            _machine.Apply(
+                new AppliedRecord(offset, _timers.NowMs, record.Key, record.Value) { TransactionalProducerId = _batch.ProducerId }
+            );
         }
 
         if (decision.Transaction is { Marker: { } marker } ended)

@@ -3,8 +3,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Looks for damage in the batches of a leased segment, one by one: a wrong checksum, an offset or a leader epoch that does not fit its <see cref="BatchNeighbours"/>,
-/// or a part that the disk cannot read. Not thread-safe; disposing returns the buffer.
+/// Looks for damage in the batches of a leased segment, one by one: a wrong checksum, an offset or a leader epoch that does not fit its
+/// <see cref="BatchNeighbours"/>, or a part that the disk cannot read. Not thread-safe; disposing returns the buffer.
 /// </summary>
 /// <param name="offset">Where the first batch should start; null if its place was checked before.</param>
 internal sealed class BatchChecker(LogView view, int index, int position, long? offset, LeaderEpochHistory epochs) : IDisposable

@@ -3,8 +3,9 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Reads for clients and other replicas. Disks change old data without an error, so each batch is checked before this process serves it for the first time, unless the process wrote it.
-/// Later reads rely on that, because a check costs more than the read. <see cref="LogScrub"/> finds what a disk changes afterwards.
+/// Reads for clients and other replicas. Disks change old data without an error, so each batch is checked before this process serves it for
+/// the first time, unless the process wrote it. Later reads rely on that, because a check costs more than the read. <see cref="LogScrub"/>
+/// finds what a disk changes afterwards.
 /// </summary>
 public static class CheckedReads
 {
@@ -12,16 +13,25 @@ public static class CheckedReads
     private const int SkippedReadsMax = 64;
 
     /// <summary>
-    /// As <see cref="PartitionLog.Read"/>, but ends before the first damaged batch. CORRUPT_MESSAGE if that is the first one; the result then has the next offset that may be
-    /// readable, or -1.
+    /// As <see cref="PartitionLog.Read"/>, but ends before the first damaged batch. CORRUPT_MESSAGE if that is the first one; the result
+    /// then has the next offset that may be readable, or -1.
     /// </summary>
     public static ReadResult ReadChecked(
-        this PartitionLog log, long offset, int maxBytes, long upToOffset = long.MaxValue, bool minOneBatch = true, bool committedOnly = false)
+        this PartitionLog log,
+        long offset,
+        int maxBytes,
+        long upToOffset = long.MaxValue,
+        bool minOneBatch = true,
+        bool committedOnly = false
+    )
     {
         while (true)
         {
             var read = log.Read(offset, maxBytes, upToOffset, minOneBatch, committedOnly);
-            if (read.Slice is not { Segment: { } segment } slice || (segment.BaseOffset <= offset && segment.IsChecked(slice.Position, slice.Position + slice.Length)))
+            if (
+                read.Slice is not { Segment: { } segment } slice
+                || (segment.BaseOffset <= offset && segment.IsChecked(slice.Position, slice.Position + slice.Length))
+            )
                 return read;
             try
             {
@@ -43,7 +53,14 @@ public static class CheckedReads
     /// As <see cref="ReadChecked"/>, but skips batches without records that would be the whole result, if more follows. Compaction leaves
     /// one for each segment and producer, and a simple client takes a response without records for the end of the log.
     /// </summary>
-    public static ReadResult ReadForConsumer(this PartitionLog log, long offset, int maxBytes, long upToOffset, bool minOneBatch, bool committedOnly)
+    public static ReadResult ReadForConsumer(
+        this PartitionLog log,
+        long offset,
+        int maxBytes,
+        long upToOffset,
+        bool minOneBatch,
+        bool committedOnly
+    )
     {
         var read = log.ReadChecked(offset, maxBytes, upToOffset, minOneBatch, committedOnly);
         for (var skipped = 0; skipped < SkippedReadsMax && read.Slice is { } slice; skipped++)
@@ -102,9 +119,7 @@ public static class CheckedReads
 
         var end = slice.Position + slice.Length;
         using var checker = new BatchChecker(view, index, slice.Position, null, log.LeaderEpochs);
-        while (checker.Position < end && checker.MoveNext())
-        {
-        }
+        while (checker.Position < end && checker.MoveNext()) { }
 
         if (checker.IsDamaged && !log.Contains(segment))
             return false;
@@ -130,7 +145,8 @@ public static class CheckedReads
     }
 
     /// <summary>
-    /// Whether a segment may end before the next one starts, at this offset. Only Kafka's compaction leaves such gaps; elsewhere the segment has lost its end, or a segment is missing.
+    /// Whether a segment may end before the next one starts, at this offset. Only Kafka's compaction leaves such gaps; elsewhere the
+    /// segment has lost its end, or a segment is missing.
     /// </summary>
     internal static bool MayHaveGapBefore(PartitionLog log, long offset) => log.Config.Compacts || offset <= (log.CompactedOffset ?? 0);
 }

@@ -3,12 +3,14 @@ using LogCluster.Storage.Journals;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// What the journal of the log directory has of one log (flush.policy=group). Everything below the log end offset is durable in the segments, or has an
-/// entry in the journal. A log that joins with more than that is flushed first. Under the log's lock.
+/// What the journal of the log directory has of one log (flush.policy=group). Everything below the log end offset is durable in the
+/// segments, or has an entry in the journal. A log that joins with more than that is flushed first. Under the log's lock.
 /// </summary>
 internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, UnflushedParts unflushed)
 {
-    /// <summary>The frames that may not be durable yet, each with the end of the log before its first entry. Hardly ever more than two.</summary>
+    /// <summary>
+    /// The frames that may not be durable yet, each with the end of the log before its first entry. Hardly ever more than two.
+    /// </summary>
     private readonly List<(long Frame, long From)> _unsynced = [];
 
     /// <summary>The state of the log when it joined, until that is durable.</summary>
@@ -34,8 +36,8 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
     }
 
     /// <summary>
-    /// Called before the log is truncated. The entry is durable when this returns, unless the disk is full: no crash may bring the truncated batches back
-    /// behind newer ones.
+    /// Called before the log is truncated. The entry is durable when this returns, unless the disk is full: no crash may bring the
+    /// truncated batches back behind newer ones.
     /// </summary>
     public void Truncate(long offset)
     {
@@ -50,8 +52,8 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
             journal.Join(log);
     }
 
-    private bool MustBeFlushed(long logEndOffset) => _joinedAt is var (end, names) &&
-        (unflushed.RecoveryPoint < Math.Min(end, logEndOffset) || unflushed.FlushedNameChanges < names);
+    private bool MustBeFlushed(long logEndOffset) =>
+        _joinedAt is var (end, names) && (unflushed.RecoveryPoint < Math.Min(end, logEndOffset) || unflushed.FlushedNameChanges < names);
 
     /// <summary>Everything below this offset is durable, or was there before the log joined.</summary>
     public long AcknowledgeableOffset(long logEndOffset)

@@ -3,10 +3,10 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// The start offset of each leader epoch in one log (KIP-101, KIP-279). The log changes it under its lock; entries and look-ups can be read from
-/// any thread, as each change replaces the immutable list. A change is written at once, except that of an epoch without records: that waits
-/// for the next append, so elections and starts write no file for idle partitions. The next flush of the log makes the file durable, before
-/// the recovery point passes it.
+/// The start offset of each leader epoch in one log (KIP-101, KIP-279). The log changes it under its lock; entries and look-ups can be read
+/// from any thread, as each change replaces the immutable list. A change is written at once, except that of an epoch without records: that
+/// waits for the next append, so elections and starts write no file for idle partitions. The next flush of the log makes the file durable,
+/// before the recovery point passes it.
 /// </summary>
 public sealed class LeaderEpochHistory
 {
@@ -33,8 +33,8 @@ public sealed class LeaderEpochHistory
     public LeaderEpoch Latest => _entries is [.., var last] ? last.Epoch : LeaderEpoch.None;
 
     /// <summary>
-    /// Adds <paramref name="epoch"/>, which starts at <paramref name="startOffset"/>. Removes the entries that contradict it: equal and later
-    /// epochs, and epochs that start at or above that offset, as none of their records remain.
+    /// Adds <paramref name="epoch"/>, which starts at <paramref name="startOffset"/>. Removes the entries that contradict it: equal and
+    /// later epochs, and epochs that start at or above that offset, as none of their records remain.
     /// </summary>
     internal void Assign(LeaderEpoch epoch, long startOffset)
     {
@@ -80,8 +80,8 @@ public sealed class LeaderEpochHistory
     }
 
     /// <summary>
-    /// The end offset of <paramref name="epoch"/>, with the largest known epoch that is not above it. The end is the start offset of the next
-    /// epoch, or <paramref name="logEndOffset"/> for the latest. Both are -1 for an epoch that the log does not know.
+    /// The end offset of <paramref name="epoch"/>, with the largest known epoch that is not above it. The end is the start offset of the
+    /// next epoch, or <paramref name="logEndOffset"/> for the latest. Both are -1 for an epoch that the log does not know.
     /// </summary>
     public OffsetAndEpoch EndOffsetFor(LeaderEpoch epoch, long logEndOffset) => EndOffsetFor(_entries, epoch, logEndOffset);
 
@@ -114,8 +114,8 @@ public sealed class LeaderEpochHistory
     }
 
     /// <summary>
-    /// Removes epochs outside the log while it is being opened. A full disk must not prevent that: the file then keeps entries that the next
-    /// start removes again.
+    /// Removes epochs outside the log while it is being opened. A full disk must not prevent that: the file then keeps entries that the
+    /// next start removes again.
     /// </summary>
     internal void TrimTo(long logStartOffset, long logEndOffset)
     {
@@ -139,8 +139,8 @@ public sealed class LeaderEpochHistory
     }
 
     /// <summary>
-    /// Removes epochs that end below the new log start offset. The epoch that contains it then starts there. A full disk must not prevent that, because
-    /// deleting records is what frees it; see <see cref="TrimTo"/>.
+    /// Removes epochs that end below the new log start offset. The epoch that contains it then starts there. A full disk must not prevent
+    /// that, because deleting records is what frees it; see <see cref="TrimTo"/>.
     /// </summary>
     internal void TruncateFromStart(long logStartOffset)
     {
@@ -155,7 +155,9 @@ public sealed class LeaderEpochHistory
         _mayStayStale = false;
     }
 
-    /// <summary>Takes over the entries of another log with the same records, which also knows the epochs of leaders that appended nothing.</summary>
+    /// <summary>
+    /// Takes over the entries of another log with the same records, which also knows the epochs of leaders that appended nothing.
+    /// </summary>
     internal void CopyFrom(LeaderEpochHistory other)
     {
         if (!_entries.SequenceEqual(other._entries))

@@ -3,8 +3,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// The settings of a topic that its logs need, with Kafka's names and defaults. Immutable: a log accepts a new value at any time and applies it
-/// from the next append on.
+/// The settings of a topic that its logs need, with Kafka's names and defaults. Immutable: a log accepts a new value at any time and
+/// applies it from the next append on.
 /// </summary>
 public sealed record LogConfig
 {
@@ -13,7 +13,9 @@ public sealed record LogConfig
     /// <summary>segment.bytes</summary>
     public int SegmentBytes { get; init; } = 1 << 30;
 
-    /// <summary>segment.ms: the next batch starts a new segment when its timestamp is this much later than that of the segment's first batch.</summary>
+    /// <summary>
+    /// segment.ms: the next batch starts a new segment when its timestamp is this much later than that of the segment's first batch.
+    /// </summary>
     public long SegmentMs { get; init; } = 7L * 24 * 3600 * 1000;
 
     /// <summary>segment.jitter.ms: a segment rolls earlier by up to this time, so that not all logs roll at once.</summary>

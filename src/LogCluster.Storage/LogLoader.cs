@@ -6,9 +6,9 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Opens a partition directory. After a clean stop it reads names, sizes and the tail of the last segment. After a crash it also recovers the
-/// segments from the recovery point on: it checks every batch, truncates the log before the first one that is torn, damaged or out of order,
-/// removes all later segments, and rebuilds indexes, producer state and leader epochs. Below the recovery point it only checks the
+/// Opens a partition directory. After a clean stop it reads names, sizes and the tail of the last segment. After a crash it also recovers
+/// the segments from the recovery point on: it checks every batch, truncates the log before the first one that is torn, damaged or out of
+/// order, removes all later segments, and rebuilds indexes, producer state and leader epochs. Below the recovery point it only checks the
 /// indexes, and rebuilds those that contradict themselves or the log. Used once, by one thread.
 /// </summary>
 internal sealed class LogLoader
@@ -75,7 +75,18 @@ internal sealed class LogLoader
         _snapshots.DeleteStray(segments.Select(segment => segment.BaseOffset).ToHashSet());
         segments.ForEach(segment => segment.CloseIdleFiles());
         var recoveryPoint = Math.Min(_options.WasCleanlyClosed ? logEndOffset : _options.RecoveryPoint, logEndOffset);
-        return new LoadedLog(segments, _unflushed, logStartOffset, logEndOffset, recoveryPoint, _producers, _snapshots, _transactionIndexChecksums, _epochs, _report);
+        return new LoadedLog(
+            segments,
+            _unflushed,
+            logStartOffset,
+            logEndOffset,
+            recoveryPoint,
+            _producers,
+            _snapshots,
+            _transactionIndexChecksums,
+            _epochs,
+            _report
+        );
     }
 
     private LogSegment OpenSegment(long baseOffset)
@@ -165,8 +176,12 @@ internal sealed class LogLoader
         try
         {
             // The transaction index is checked even after a clean stop: a lost entry would expose aborted records.
-            return segment.SizeBytes == 0 || (_files.HasIndexes(segment.BaseOffset) && _transactionIndexChecksums.MatchesOrIsUnknown(segment) &&
-                (_options.WasCleanlyClosed || AreEntriesSound(segment, nextOffset)));
+            return segment.SizeBytes == 0
+                || (
+                    _files.HasIndexes(segment.BaseOffset)
+                    && _transactionIndexChecksums.MatchesOrIsUnknown(segment)
+                    && (_options.WasCleanlyClosed || AreEntriesSound(segment, nextOffset))
+                );
         }
         catch (IOException fault) when (!DeviceFault.Is(fault))
         {
@@ -176,8 +191,10 @@ internal sealed class LogLoader
     }
 
     private bool AreEntriesSound(LogSegment segment, long nextOffset) =>
-        IsWhole(segment.Offsets.File, OffsetIndex.EntryBytes) && IsWhole(segment.Times.File, TimeIndex.EntryBytes) &&
-        segment.Offsets.AreEntriesSound(segment.SizeBytes) && segment.Times.AreEntriesSound(nextOffset);
+        IsWhole(segment.Offsets.File, OffsetIndex.EntryBytes)
+        && IsWhole(segment.Times.File, TimeIndex.EntryBytes)
+        && segment.Offsets.AreEntriesSound(segment.SizeBytes)
+        && segment.Times.AreEntriesSound(nextOffset);
 
     private bool IsWhole(IndexFile file, int entryBytes) => _disk.Stat(file.Path).LengthBytes % entryBytes == 0;
 
@@ -205,7 +222,11 @@ internal sealed class LogLoader
             }
 
             // The node wrote the recovery point when it closed the log. Another end means that the disk has changed an offset.
-            if (walker.NextPosition == segment.SizeBytes && largest.TimestampMs < long.MaxValue && (_options.RecoveryPoint == 0 || _options.RecoveryPoint == endOffset))
+            if (
+                walker.NextPosition == segment.SizeBytes
+                && largest.TimestampMs < long.MaxValue
+                && (_options.RecoveryPoint == 0 || _options.RecoveryPoint == endOffset)
+            )
             {
                 segment.SetLargestTimestamp(largest);
                 return (endOffset, false);
@@ -241,7 +262,9 @@ internal sealed class LogLoader
         });
         var endOffset = scan.EndOffset;
         // Their markers are in a part that cannot be read. Without these entries their records would look committed.
-        foreach (var transaction in knownAborts.Where(transaction => transaction.LastOffset >= endOffset && transaction.LastOffset < nextBase))
+        foreach (
+            var transaction in knownAborts.Where(transaction => transaction.LastOffset >= endOffset && transaction.LastOffset < nextBase)
+        )
             segment.Transactions.Add(transaction);
         if (mayTruncate)
             segment.Transactions.WriteUnlessFull();
@@ -290,10 +313,15 @@ internal sealed class LogLoader
     {
         if (OldMessageSets.IsAt(segment.File, segment.SizeBytes))
             throw PartitionFiles.OldFormat(segment.Path);
-        if (_options.IsOnlyCopy && (_options.WasCleanlyClosed || DamagedData.HasSoundBatch(segment, segment.SizeBytes, fileBytes, endOffset)))
+        if (
+            _options.IsOnlyCopy
+            && (_options.WasCleanlyClosed || DamagedData.HasSoundBatch(segment, segment.SizeBytes, fileBytes, endOffset))
+        )
         {
             throw new InvalidDataException(
-                $"{segment.Path} is damaged at offset {endOffset}, and no other node has its records. Restore the directory {_directory} from a backup.");
+                $"{segment.Path} is damaged at offset {endOffset}, and no other node has its records. "
+                    + $"Restore the directory {_directory} from a backup."
+            );
         }
 
         if (segment.SizeBytes < fileBytes && _damaged.SaveTail(segment, segment.SizeBytes, fileBytes, endOffset) is { } copy)
@@ -304,7 +332,8 @@ internal sealed class LogLoader
     }
 
     /// <summary>
-    /// The epoch file has no checksum. If it contradicts a batch it is damaged: a follower would ask its leader for an epoch that never existed.
+    /// The epoch file has no checksum. If it contradicts a batch it is damaged: a follower would ask its leader for an epoch that never
+    /// existed.
     /// </summary>
     private void CheckEpoch(LeaderEpoch epoch, long baseOffset)
     {
@@ -347,7 +376,9 @@ internal sealed class LogLoader
     }
 }
 
-/// <summary>What the log directory's checkpoints say about a log that is being opened. The defaults are safe for any log, but slow.</summary>
+/// <summary>
+/// What the log directory's checkpoints say about a log that is being opened. The defaults are safe for any log, but slow.
+/// </summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct LogOpenOptions
 {
@@ -361,8 +392,8 @@ public readonly record struct LogOpenOptions
     public long HighWatermark { get; init; }
 
     /// <summary>
-    /// Below it the log was compacted, so segments may have lost their last batches. A gap between two later segments means that the first one lost its end in a crash. Null for a log that
-    /// was never compacted.
+    /// Below it the log was compacted, so segments may have lost their last batches. A gap between two later segments means that the first
+    /// one lost its end in a crash. Null for a log that was never compacted.
     /// </summary>
     public long? CompactedOffset { get; init; }
 
@@ -419,4 +450,5 @@ internal sealed record LoadedLog(
     ProducerSnapshotFiles Snapshots,
     TransactionIndexChecksums Checksums,
     LeaderEpochHistory Epochs,
-    LogRecoveryReport Report);
+    LogRecoveryReport Report
+);

@@ -4,8 +4,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Finds batches by offset in the views of a log, without its lock, from any thread. A view is outdated once one of its segments was retired:
-/// the reader then continues with the log's next view.
+/// Finds batches by offset in the views of a log, without its lock, from any thread. A view is outdated once one of its segments was
+/// retired: the reader then continues with the log's next view.
 /// </summary>
 internal static class LogReader
 {
@@ -93,7 +93,10 @@ internal static class LogReader
         return ReadResult.Empty(offset);
     }
 
-    /// <summary>When a reader enters a piece of a segment, the disk reads the next one. So later fetches of a reader that catches up do not wait for it.</summary>
+    /// <summary>
+    /// When a reader enters a piece of a segment, the disk reads the next one. So later fetches of a reader that catches up do not wait for
+    /// it.
+    /// </summary>
     private static void PrefetchAfter(LogView view, int index, in SegmentRange range)
     {
         var piece = (range.Position + range.Length) / PrefetchBytes;
@@ -143,7 +146,13 @@ internal static class LogReader
     }
 
     private static SegmentRange LimitToWholeBatches(
-        LogSegment segment, int position, int end, int maxBytes, bool minOneBatch, Span<byte> buffer)
+        LogSegment segment,
+        int position,
+        int end,
+        int maxBytes,
+        bool minOneBatch,
+        Span<byte> buffer
+    )
     {
         // Starts near the limit, where the index points to. If that finds no batch, the walk starts at the first batch.
         var near = maxBytes <= BatchWalker.BufferBytes ? position : Math.Max(position, segment.BatchPositionAtMost(position + maxBytes));
@@ -170,8 +179,8 @@ internal static class LogReader
     }
 
     /// <summary>
-    /// The first batch that ends at or above <paramref name="offset"/>. CORRUPT_MESSAGE when it is damaged; wrong base offsets, which no checksum covers, mislead only the readers of their own
-    /// records.
+    /// The first batch that ends at or above <paramref name="offset"/>. CORRUPT_MESSAGE when it is damaged; wrong base offsets, which no
+    /// checksum covers, mislead only the readers of their own records.
     /// </summary>
     /// <param name="endOffset">Where the next segment starts, or the log end offset.</param>
     public static SegmentRange FindBatch(LogSegment segment, int sizeBytes, long offset, Span<byte> buffer, long endOffset = long.MaxValue)
@@ -187,9 +196,10 @@ internal static class LogReader
             while (!misled && walker.MoveNext())
             {
                 var batch = walker.Current;
-                var isInPlace = expected < 0
-                    ? batch.LastOffset == entry.Offset || segment.Confirms(entry)
-                    : batch.BaseOffset == expected || IsInPlace(ref walker, sizeBytes, expected, endOffset);
+                var isInPlace =
+                    expected < 0
+                        ? batch.LastOffset == entry.Offset || segment.Confirms(entry)
+                        : batch.BaseOffset == expected || IsInPlace(ref walker, sizeBytes, expected, endOffset);
                 if (isInPlace && batch.LastOffset >= offset)
                     return new SegmentRange(walker.Position, batch.SizeBytes, batch.NextOffset);
                 // A damaged index points to no batch, to one of another segment, or to one beyond the offset.
@@ -213,7 +223,10 @@ internal static class LogReader
         return new BatchNeighbours(previousEnd, null, nextOffset, null).HavePlaceFor(walker.Current);
     }
 
-    /// <summary>The aborted transactions with offsets from <paramref name="offset"/> to below <paramref name="endOffset"/>; null when the view is outdated.</summary>
+    /// <summary>
+    /// The aborted transactions with offsets from <paramref name="offset"/> to below <paramref name="endOffset"/>; null when the view is
+    /// outdated.
+    /// </summary>
     private static List<AbortedTransaction>? TryCollectAborted(LogView view, int firstSegment, long offset, long endOffset)
     {
         var found = new List<AbortedTransaction>();
@@ -244,7 +257,12 @@ internal static class LogReader
 /// byte limit. The first batch may start below the requested offset.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
-public readonly record struct ReadResult(ErrorCode Error, LogSlice? Slice, long NextOffset, IReadOnlyList<AbortedTransaction>? AbortedTransactions)
+public readonly record struct ReadResult(
+    ErrorCode Error,
+    LogSlice? Slice,
+    long NextOffset,
+    IReadOnlyList<AbortedTransaction>? AbortedTransactions
+)
 {
     public int LengthBytes => Slice?.Length ?? 0;
 

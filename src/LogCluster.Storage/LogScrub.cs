@@ -1,9 +1,14 @@
 namespace LogCluster.Storage;
 
-/// <summary>Looks for damage in the sealed segments of a log, so that another replica can replace it before the others lose the same records.</summary>
+/// <summary>
+/// Looks for damage in the sealed segments of a log, so that another replica can replace it before the others lose the same records.
+/// </summary>
 public static class LogScrub
 {
-    /// <summary>Yields the size of each batch after its check, so that the caller may pause. Throws <see cref="IOException"/> when the files cannot be opened.</summary>
+    /// <summary>
+    /// Yields the size of each batch after its check, so that the caller may pause. Throws <see cref="IOException"/> when the files cannot
+    /// be opened.
+    /// </summary>
     /// <param name="damaged">Receives the offset of the first damaged batch of a segment. The log serves that batch no more.</param>
     public static IEnumerable<int> Run(PartitionLog log, Action<long> damaged)
     {

@@ -3,15 +3,22 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// What a reader can see of a log at one moment: its offsets and its segments. Immutable. The log publishes a new view with each change, so a
-/// reader never waits for an append and never sees half of one.
+/// What a reader can see of a log at one moment: its offsets and its segments. Immutable. The log publishes a new view with each change, so
+/// a reader never waits for an append and never sees half of one.
 /// </summary>
 public sealed class LogView
 {
     /// <summary>Means that no transaction is open.</summary>
     public const long NoOffset = long.MaxValue;
 
-    internal LogView(LogSegment[] segments, long logStartOffset, long logEndOffset, long firstUnstableOffset, long lastAppendOffset, int lastAppendPosition)
+    internal LogView(
+        LogSegment[] segments,
+        long logStartOffset,
+        long logEndOffset,
+        long firstUnstableOffset,
+        long lastAppendOffset,
+        int lastAppendPosition
+    )
     {
         Segments = segments;
         LogStartOffset = logStartOffset;
@@ -29,7 +36,9 @@ public sealed class LogView
     /// <summary>The offset of the next record.</summary>
     public long LogEndOffset { get; }
 
-    /// <summary>The first offset of the oldest transaction that is open or whose marker is not replicated; <see cref="NoOffset"/> if there is none.</summary>
+    /// <summary>
+    /// The first offset of the oldest transaction that is open or whose marker is not replicated; <see cref="NoOffset"/> if there is none.
+    /// </summary>
     public long FirstUnstableOffset { get; }
 
     /// <summary>The first offset that read_committed may not pass (KIP-98).</summary>

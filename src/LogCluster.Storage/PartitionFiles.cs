@@ -28,10 +28,16 @@ internal sealed class PartitionFiles
     private bool Has(long baseOffset, string extension) => _names.Contains($"{baseOffset:D20}{extension}");
 
     private static List<long> Offsets(IEnumerable<string> names, string extension) =>
-        [.. names.Where(name => SegmentFile.TryParse(name, extension, out _)).Select(name => long.Parse(name.AsSpan(0, SegmentFile.OffsetDigits))).Order()];
+        [
+            .. names
+                .Where(name => SegmentFile.TryParse(name, extension, out _))
+                .Select(name => long.Parse(name.AsSpan(0, SegmentFile.OffsetDigits)))
+                .Order(),
+        ];
 
     /// <summary>
-    /// Throws <see cref="IOException"/>, and changes nothing, for a log with message sets of an old format. As for any file that could not be opened, the replica then keeps the log.
+    /// Throws <see cref="IOException"/>, and changes nothing, for a log with message sets of an old format. As for any file that could not
+    /// be opened, the replica then keeps the log.
     /// </summary>
     public static PartitionFiles CleanUp(IDisk disk, string directory)
     {
@@ -49,21 +55,27 @@ internal sealed class PartitionFiles
     }
 
     public static IOException OldFormat(string path) =>
-        new($"{path} has messages of an old format (magic 0 or 1), which only Kafka can read. The log stays unchanged; let Kafka copy its records to a new topic.");
+        new(
+            $"{path} has messages of an old format (magic 0 or 1), which only Kafka can read. The log stays unchanged; "
+                + "let Kafka copy its records to a new topic."
+        );
 
     private static bool IsLeftover(string name) =>
-        name.EndsWith(SegmentFile.Deleted, StringComparison.Ordinal) || name.EndsWith(SegmentFile.Cleaned, StringComparison.Ordinal) ||
-        name.EndsWith(".tmp", StringComparison.Ordinal);
+        name.EndsWith(SegmentFile.Deleted, StringComparison.Ordinal)
+        || name.EndsWith(SegmentFile.Cleaned, StringComparison.Ordinal)
+        || name.EndsWith(".tmp", StringComparison.Ordinal);
 
     /// <summary>An index without its log file.</summary>
     private static bool IsOrphan(HashSet<string> names, string name) =>
-        (name.EndsWith(SegmentFile.OffsetIndex, StringComparison.Ordinal) || name.EndsWith(SegmentFile.TimeIndex, StringComparison.Ordinal) ||
-         name.EndsWith(SegmentFile.TransactionIndex, StringComparison.Ordinal)) &&
-        !names.Contains(Path.ChangeExtension(name, SegmentFile.Log));
+        (
+            name.EndsWith(SegmentFile.OffsetIndex, StringComparison.Ordinal)
+            || name.EndsWith(SegmentFile.TimeIndex, StringComparison.Ordinal)
+            || name.EndsWith(SegmentFile.TransactionIndex, StringComparison.Ordinal)
+        ) && !names.Contains(Path.ChangeExtension(name, SegmentFile.Log));
 
     /// <summary>
-    /// A <c>.log.swap</c> is a complete compacted segment that replaces the segments in its offset range. If a <c>.cleaned</c> file exists at or
-    /// below its offset, the replacement had not started, and the swap file is deleted.
+    /// A <c>.log.swap</c> is a complete compacted segment that replaces the segments in its offset range. If a <c>.cleaned</c> file exists
+    /// at or below its offset, the replacement had not started, and the swap file is deleted.
     /// </summary>
     private static bool FinishSwaps(IDisk disk, string directory, IReadOnlyList<string> names)
     {
@@ -71,7 +83,11 @@ internal sealed class PartitionFiles
         var swaps = names.Where(name => name.EndsWith(SegmentFile.Swap, StringComparison.Ordinal)).ToList();
         if (swaps.Count == 0)
             return false;
-        var cleaned = names.Where(name => name.EndsWith(SegmentFile.Cleaned, StringComparison.Ordinal)).Select(OffsetOf).DefaultIfEmpty(long.MaxValue).Min();
+        var cleaned = names
+            .Where(name => name.EndsWith(SegmentFile.Cleaned, StringComparison.Ordinal))
+            .Select(OffsetOf)
+            .DefaultIfEmpty(long.MaxValue)
+            .Min();
         foreach (var name in swaps.Where(name => OffsetOf(name) >= cleaned))
             disk.DeleteFile(Path.Combine(directory, name));
         foreach (var name in swaps.Where(name => OffsetOf(name) < cleaned && name.EndsWith(LogSwap, StringComparison.Ordinal)))
@@ -90,7 +106,9 @@ internal sealed class PartitionFiles
     }
 
     private static long OffsetOf(string name) =>
-        name.Length > SegmentFile.OffsetDigits && long.TryParse(name.AsSpan(0, SegmentFile.OffsetDigits), out var offset) ? offset : long.MaxValue;
+        name.Length > SegmentFile.OffsetDigits && long.TryParse(name.AsSpan(0, SegmentFile.OffsetDigits), out var offset)
+            ? offset
+            : long.MaxValue;
 
     private static long EndOffsetOf(IDisk disk, string path, long baseOffset)
     {

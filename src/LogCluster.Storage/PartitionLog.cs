@@ -8,9 +8,10 @@ namespace LogCluster.Storage;
 /// Reads take no lock: they use the newest <see cref="View"/> and lease segments, so they neither wait for appends nor see half of one.
 /// The log reads no clock: callers pass the time, in milliseconds since 1970.
 /// <para>
-/// When the write of an append throws an IOException, the log does not contain its batches; when only its flush does, it does, and they may be
-/// committed. A log fails (<see cref="IsFailed"/>) when a flush fails, or when its files may differ from its state in memory. A failed log can be read but refuses changes: appends return KAFKA_STORAGE_ERROR, other
-/// changes throw. Opening the log again repairs it. A failed flush is never retried.
+/// When the write of an append throws an IOException, the log does not contain its batches; when only its flush does, it does, and they may
+/// be committed. A log fails (<see cref="IsFailed"/>) when a flush fails, or when its files may differ from its state in memory. A failed
+/// log can be read but refuses changes: appends return KAFKA_STORAGE_ERROR, other changes throw. Opening the log again repairs it. A failed
+/// flush is never retried.
 /// </para>
 /// The owner calls <see cref="Close"/>; otherwise the next open treats the log as crashed.
 /// </summary>
@@ -48,10 +49,19 @@ public sealed partial class PartitionLog : IDisposable
         _changed = loaded.Report.HasChanges || loaded.LogEndOffset == loaded.Segments[0].BaseOffset;
         _unflushed = UnflushedParts.Of(disk, directory, loaded, _changed, nowMs);
         _segmentChanges = new SegmentChanges(disk, directory, _producers, _snapshots, _unflushed);
-        _view = new LogView([.. loaded.Segments], loaded.LogStartOffset, loaded.LogEndOffset, _producers.FirstUnstableOffset ?? LogView.NoOffset, -1, 0);
+        _view = new LogView(
+            [.. loaded.Segments],
+            loaded.LogStartOffset,
+            loaded.LogEndOffset,
+            _producers.FirstUnstableOffset ?? LogView.NoOffset,
+            -1,
+            0
+        );
     }
 
-    /// <summary>Opens the log in an existing directory. In an empty directory the log starts at the log start offset of the options.</summary>
+    /// <summary>
+    /// Opens the log in an existing directory. In an empty directory the log starts at the log start offset of the options.
+    /// </summary>
     public static PartitionLog Open(IDisk disk, string directory, TopicPartition partition, LogConfig config, LogOpenOptions options)
     {
         var loaded = LogLoader.Load(disk, directory, config, options);
@@ -107,15 +117,18 @@ public sealed partial class PartitionLog : IDisposable
             if (batches.Length > Config.SegmentBytes)
                 return AppendResult.Refused(ErrorCode.RecordListTooLarge);
             var staged = StagedAppend.AsLeader(batches, _view.LogEndOffset, epoch, origin, _producers);
-            if (staged.Result.Error == ErrorCode.OutOfOrderSequenceNumber && ProducerHistory.TryFindEarlierBatches(_producers, _view.Segments, batches.Span))
+            if (
+                staged.Result.Error == ErrorCode.OutOfOrderSequenceNumber
+                && ProducerHistory.TryFindEarlierBatches(_producers, _view.Segments, batches.Span)
+            )
                 staged = StagedAppend.AsLeader(batches, _view.LogEndOffset, epoch, origin, _producers);
             return Append(batches, staged, nowMs);
         }
     }
 
     /// <summary>
-    /// Appends batches from another replica's log and keeps their offsets and epochs. Ends before the first damaged batch, and refuses it if nothing
-    /// precedes it (CORRUPT_MESSAGE). Refuses batches below the log end offset (OFFSET_OUT_OF_RANGE).
+    /// Appends batches from another replica's log and keeps their offsets and epochs. Ends before the first damaged batch, and refuses it
+    /// if nothing precedes it (CORRUPT_MESSAGE). Refuses batches below the log end offset (OFFSET_OUT_OF_RANGE).
     /// </summary>
     public AppendResult AppendAsFollower(ReadOnlyMemory<byte> batches, long nowMs)
     {
@@ -240,7 +253,14 @@ public sealed partial class PartitionLog : IDisposable
     private void Publish(LogSegment[] segments, long logStartOffset, long logEndOffset, long lastAppendOffset, int lastAppendPosition)
     {
         _changed = true;
-        _view = new LogView(segments, logStartOffset, logEndOffset, _producers.FirstUnstableOffset ?? LogView.NoOffset, lastAppendOffset, lastAppendPosition);
+        _view = new LogView(
+            segments,
+            logStartOffset,
+            logEndOffset,
+            _producers.FirstUnstableOffset ?? LogView.NoOffset,
+            lastAppendOffset,
+            lastAppendPosition
+        );
     }
 
     private void PublishWith(long logStartOffset, LogSegment[]? segments = null) =>
@@ -250,17 +270,23 @@ public sealed partial class PartitionLog : IDisposable
     /// Reads whole batches from one segment, starting with the batch that contains <paramref name="offset"/>: as many as fit into
     /// <paramref name="maxBytes"/> and end below <paramref name="upToOffset"/>. With <paramref name="minOneBatch"/> the first batch may be
     /// larger (KIP-74). With <paramref name="committedOnly"/> the result lists the aborted transactions in that range; the caller limits
-    /// <paramref name="upToOffset"/> to <see cref="LogView.LastStableOffset"/>. Errors: OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE for damaged data,
-    /// and KAFKA_STORAGE_ERROR when the log is closed meanwhile.
+    /// <paramref name="upToOffset"/> to <see cref="LogView.LastStableOffset"/>. Errors: OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE for damaged
+    /// data, and KAFKA_STORAGE_ERROR when the log is closed meanwhile.
     /// </summary>
-    public ReadResult Read(long offset, int maxBytes, long upToOffset = long.MaxValue, bool minOneBatch = true, bool committedOnly = false) =>
-        LogReader.Read(this, offset, maxBytes, upToOffset, minOneBatch, committedOnly);
+    public ReadResult Read(
+        long offset,
+        int maxBytes,
+        long upToOffset = long.MaxValue,
+        bool minOneBatch = true,
+        bool committedOnly = false
+    ) => LogReader.Read(this, offset, maxBytes, upToOffset, minOneBatch, committedOnly);
 
     /// <summary>
     /// The first record with this timestamp or a larger one (ListOffsets by time); null when there is none. Looks into batches, so it costs
     /// more than a read.
     /// </summary>
-    public FoundRecord? FindByTimestamp(long timestampMs) => TimestampLookup.Find(this, view => TimestampLookup.TryFindByTimestamp(view, timestampMs));
+    public FoundRecord? FindByTimestamp(long timestampMs) =>
+        TimestampLookup.Find(this, view => TimestampLookup.TryFindByTimestamp(view, timestampMs));
 
     /// <summary>The first record with the largest timestamp of the log (KIP-734); null in an empty log.</summary>
     public FoundRecord? FindMaxTimestamp() => TimestampLookup.Find(this, TimestampLookup.TryFindMaxTimestamp);
@@ -306,8 +332,14 @@ public sealed partial class PartitionLog : IDisposable
     {
         lock (_sync)
         {
-            return !IsUsable ? LogUpkeep.None : new LogUpkeep(
-                _unflushed.DueMs(_view.LogEndOffset, Config.FlushMs, nowMs), Retention.DueMs(_view, Config), _segmentChanges.NextPurgeMs, _producers.Count > 0);
+            return !IsUsable
+                ? LogUpkeep.None
+                : new LogUpkeep(
+                    _unflushed.DueMs(_view.LogEndOffset, Config.FlushMs, nowMs),
+                    Retention.DueMs(_view, Config),
+                    _segmentChanges.NextPurgeMs,
+                    _producers.Count > 0
+                );
         }
     }
 
@@ -324,7 +356,7 @@ public sealed partial class PartitionLog : IDisposable
     /// </summary>
     public int DeleteOldSegments(long highWatermark, long nowMs)
     {
-        for (var deleted = 0; ;)
+        for (var deleted = 0; ; )
         {
             var count = DeleteSomeOldSegments(highWatermark, nowMs);
             deleted += count;
@@ -374,8 +406,8 @@ public sealed partial class PartitionLog : IDisposable
     }
 
     /// <summary>
-    /// Unlinks the files of segments that were deleted file.delete.delay.ms ago and have no readers; returns how many segments. Appends continue meanwhile,
-    /// because the system takes long to free a large file.
+    /// Unlinks the files of segments that were deleted file.delete.delay.ms ago and have no readers; returns how many segments. Appends
+    /// continue meanwhile, because the system takes long to free a large file.
     /// </summary>
     public int PurgeDeleted(long nowMs)
     {
@@ -398,8 +430,9 @@ public sealed partial class PartitionLog : IDisposable
     }
 
     /// <summary>
-    /// Hides all records below the offset (DeleteRecords, KIP-107); the next <see cref="DeleteOldSegments"/> deletes their segments. Only the
-    /// log start checkpoint keeps them hidden after a crash. OFFSET_OUT_OF_RANGE above the log end offset; no effect below the log start offset.
+    /// Hides all records below the offset (DeleteRecords, KIP-107); the next <see cref="DeleteOldSegments"/> deletes their segments. Only
+    /// the log start checkpoint keeps them hidden after a crash. OFFSET_OUT_OF_RANGE above the log end offset; no effect below the log
+    /// start offset.
     /// </summary>
     public ErrorCode AdvanceLogStartOffset(long offset)
     {
@@ -437,7 +470,9 @@ public sealed partial class PartitionLog : IDisposable
         return _view.LogEndOffset;
     }
 
-    /// <summary>Removes all records and starts the log at the offset, as a follower does when its leader's log starts above its own end.</summary>
+    /// <summary>
+    /// Removes all records and starts the log at the offset, as a follower does when its leader's log starts above its own end.
+    /// </summary>
     public void TruncateFullyAndStartAt(long offset, long nowMs)
     {
         Invariant.Check(offset >= 0);
@@ -495,7 +530,9 @@ public sealed partial class PartitionLog : IDisposable
         Publish(segments, logStartOffset, logEndOffset, -1, 0);
     }
 
-    /// <summary>Writes and flushes everything, indexes and producer state included, and closes the log. The next open needs no recovery.</summary>
+    /// <summary>
+    /// Writes and flushes everything, indexes and producer state included, and closes the log. The next open needs no recovery.
+    /// </summary>
     public void Close(long nowMs)
     {
         lock (_sync)
@@ -509,7 +546,9 @@ public sealed partial class PartitionLog : IDisposable
         }
     }
 
-    /// <summary>Writes what is only in memory. The caller then flushes and calls <see cref="CloseFlushed"/>, without an append in between.</summary>
+    /// <summary>
+    /// Writes what is only in memory. The caller then flushes and calls <see cref="CloseFlushed"/>, without an append in between.
+    /// </summary>
     internal void Save()
     {
         lock (_sync)

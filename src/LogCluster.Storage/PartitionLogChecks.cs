@@ -6,8 +6,8 @@ namespace LogCluster.Storage;
 public sealed partial class PartitionLog
 {
     /// <summary>
-    /// Whether the log still has this segment. Unlike <see cref="View"/> it waits for a truncation, which removes leader epochs before readers see the shorter log: the removed batches then
-    /// look damaged.
+    /// Whether the log still has this segment. Unlike <see cref="View"/> it waits for a truncation, which removes leader epochs before
+    /// readers see the shorter log: the removed batches then look damaged.
     /// </summary>
     internal bool Contains(LogSegment segment)
     {

@@ -24,7 +24,9 @@ public sealed partial class PartitionLog
         }
     }
 
-    /// <summary>Everything below the offset is compacted now, unless the log was truncated again since it had this number of truncations.</summary>
+    /// <summary>
+    /// Everything below the offset is compacted now, unless the log was truncated again since it had this number of truncations.
+    /// </summary>
     internal void OnCompacted(long offset, int truncations)
     {
         lock (_sync)
@@ -35,7 +37,10 @@ public sealed partial class PartitionLog
     }
 
     /// <summary>Puts a compacted segment into the place of others. False when the log has changed there meanwhile.</summary>
-    /// <param name="truncations">For a compaction: false also if the log has had another number of truncations, moves, or is compacted no more. Null if only truncations of these segments matter.</param>
+    /// <param name="truncations">
+    /// For a compaction: false also if the log has had another number of truncations, moves, or is compacted no more. Null if only
+    /// truncations of these segments matter.
+    /// </param>
     internal bool TryReplace(IReadOnlyList<LogSegment> old, LogSegment merged, long nowMs, int? truncations = null)
     {
         lock (_sync)

@@ -3,7 +3,9 @@ namespace LogCluster.Storage;
 /// <content>Flushes. They are planned under the lock of the log, and wait for the disk without it.</content>
 public sealed partial class PartitionLog
 {
-    /// <summary>Makes all appended batches durable and advances the recovery point. Appends continue meanwhile. A failure fails the log.</summary>
+    /// <summary>
+    /// Makes all appended batches durable and advances the recovery point. Appends continue meanwhile. A failure fails the log.
+    /// </summary>
     public void Flush(long nowMs) => FinishFlush(BeginFlush(nowMs));
 
     internal FlushPlan BeginFlush(long nowMs)
@@ -52,7 +54,9 @@ public sealed partial class PartitionLog
         }
     }
 
-    /// <summary>Flushes when the oldest unflushed append may be older than flush.ms, or segments were sealed since the last flush.</summary>
+    /// <summary>
+    /// Flushes when the oldest unflushed append may be older than flush.ms, or segments were sealed since the last flush.
+    /// </summary>
     public bool FlushIfDue(long nowMs)
     {
         lock (_sync)

@@ -27,8 +27,8 @@ public sealed partial class PartitionLog : IJournaledLog
     }
 
     /// <summary>
-    /// Everything below this offset may be acknowledged, and counts for the high watermark. With flush.policy=group it is durable. Otherwise it is the log
-    /// end offset.
+    /// Everything below this offset may be acknowledged, and counts for the high watermark. With flush.policy=group it is durable.
+    /// Otherwise it is the log end offset.
     /// </summary>
     public long AcknowledgeableOffset
     {

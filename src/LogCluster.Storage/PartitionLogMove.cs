@@ -9,7 +9,8 @@ public sealed partial class PartitionLog
     private volatile bool _isMoving;
 
     /// <summary>
-    /// A copy in another log directory follows this log. Compaction has to wait: it could remove a tombstone that was not copied yet, while the copy already has the records that it deletes.
+    /// A copy in another log directory follows this log. Compaction has to wait: it could remove a tombstone that was not copied yet, while
+    /// the copy already has the records that it deletes.
     /// </summary>
     public bool IsMoving
     {
@@ -22,10 +23,14 @@ public sealed partial class PartitionLog
     }
 
     /// <summary>
-    /// Continues with the files of a copy in another directory. Readers notice nothing, and changes wait. Returns the files that the log leaves behind; null if it cannot move now.
+    /// Continues with the files of a copy in another directory. Readers notice nothing, and changes wait. Returns the files that the log
+    /// leaves behind; null if it cannot move now.
     /// </summary>
     /// <param name="complete">Gives the copy the last records, while nothing changes this log. Returns false if it cannot.</param>
-    /// <param name="promote">Gives the copy its final name and opens it. If that throws, this log fails: the next start may use either copy, so neither may get more records.</param>
+    /// <param name="promote">
+    /// Gives the copy its final name and opens it. If that throws, this log fails: the next start may use either copy, so neither may get
+    /// more records.
+    /// </param>
     internal FormerFiles? TryMove(Func<bool> complete, Func<PartitionLog> promote, LogJournal journal)
     {
         lock (_sync)

@@ -3,7 +3,9 @@ using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;
 
-/// <summary>Decides which segments a log can delete: by time, by size, and below the log start offset. Pure, except that it reads the log.</summary>
+/// <summary>
+/// Decides which segments a log can delete: by time, by size, and below the log start offset. Pure, except that it reads the log.
+/// </summary>
 internal static class Retention
 {
     /// <summary>A step keeps all files of its segments open for their readers, and appends wait for it.</summary>
@@ -18,7 +20,8 @@ internal static class Retention
         var count = 0;
         if (config.DeletesByRetention && config.RetentionMs >= 0)
             count = CountWhile(view, 0, highWatermark, index =>
-                nowMs - view.NewestMsOf(index) > config.RetentionMs && nowMs - ConfirmedLastUseMs(view, index) > config.RetentionMs);
+                nowMs - view.NewestMsOf(index) > config.RetentionMs && nowMs - ConfirmedLastUseMs(view, index) > config.RetentionMs
+            );
         if (config.DeletesByRetention && config.RetentionBytes >= 0)
         {
             var excessBytes = SizeBytes(view, count) - config.RetentionBytes;
@@ -29,8 +32,8 @@ internal static class Retention
     }
 
     /// <summary>
-    /// When the first segment can be deleted by time; 0 if size or log start offset already allow it; <see cref="LogUpkeep.Never"/> if nothing
-    /// ever will.
+    /// When the first segment can be deleted by time; 0 if size or log start offset already allow it; <see cref="LogUpkeep.Never"/> if
+    /// nothing ever will.
     /// </summary>
     public static long DueMs(LogView view, LogConfig config)
     {
@@ -48,8 +51,12 @@ internal static class Retention
     private static int CountWhile(LogView view, int from, long highWatermark, Predicate<int> isDeletable)
     {
         var count = from;
-        while (count < Math.Min(view.Segments.Length, SegmentsPerStepMax) && view.SizeOf(count) + (view.Segments.Length - 1 - count) > 0 &&
-            view.EndOffsetOf(count) <= highWatermark && isDeletable(count))
+        while (
+            count < Math.Min(view.Segments.Length, SegmentsPerStepMax)
+            && view.SizeOf(count) + (view.Segments.Length - 1 - count) > 0
+            && view.EndOffsetOf(count) <= highWatermark
+            && isDeletable(count)
+        )
         {
             count++;
         }

@@ -4,11 +4,17 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Rolls, truncates and deletes the segments of one log, with their snapshots and pending flushes. A change returns the new list of segments
-/// for the log to publish. Files of deleted segments stay under another name for <c>file.delete.delay.ms</c>, and until their last reader is
-/// done. The next start deletes those that remain after a stop. Under the log's lock.
+/// Rolls, truncates and deletes the segments of one log, with their snapshots and pending flushes. A change returns the new list of
+/// segments for the log to publish. Files of deleted segments stay under another name for <c>file.delete.delay.ms</c>, and until their last
+/// reader is done. The next start deletes those that remain after a stop. Under the log's lock.
 /// </summary>
-internal sealed class SegmentChanges(IDisk disk, string directory, ProducerStateTable producers, ProducerSnapshotFiles snapshots, UnflushedParts unflushed)
+internal sealed class SegmentChanges(
+    IDisk disk,
+    string directory,
+    ProducerStateTable producers,
+    ProducerSnapshotFiles snapshots,
+    UnflushedParts unflushed
+)
 {
     private readonly LinkedList<(LogSegment Segment, long DueMs)> _deleted = [];
 
@@ -70,13 +76,15 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
     }
 
     /// <summary>
-    /// Gives the files of a compacted segment their second name, <c>.swap</c>. From now on a crash makes the next start complete the replacement; while one file is still named
-    /// <c>.cleaned</c>, it undoes it. When this throws, nothing has changed.
+    /// Gives the files of a compacted segment their second name, <c>.swap</c>. From now on a crash makes the next start complete the
+    /// replacement; while one file is still named <c>.cleaned</c>, it undoes it. When this throws, nothing has changed.
     /// </summary>
     public void PrepareReplacement(LogSegment merged)
     {
         // Without the log file the first rename throws. The old segments must not be replaced by nothing.
-        var extensions = SegmentFile.Extensions.Where(extension => extension == SegmentFile.Log || disk.FileExists(merged.NameOf(extension).Path)).ToList();
+        var extensions = SegmentFile
+            .Extensions.Where(extension => extension == SegmentFile.Log || disk.FileExists(merged.NameOf(extension).Path))
+            .ToList();
         try
         {
             foreach (var extension in extensions)
@@ -95,7 +103,11 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
     public LogSegment Replace(IReadOnlyList<LogSegment> old, LogSegment merged, LogConfig config, long nowMs)
     {
         Delete([.. old], config, nowMs, keptSnapshot: merged.BaseOffset);
-        foreach (var name in SegmentFile.Extensions.Select(extension => NameOf(merged, extension)).Where(name => disk.FileExists(name + SegmentFile.Swap)))
+        foreach (
+            var name in SegmentFile
+                .Extensions.Select(extension => NameOf(merged, extension))
+                .Where(name => disk.FileExists(name + SegmentFile.Swap))
+        )
             disk.Rename(name + SegmentFile.Swap, name);
         disk.FlushDirectory(directory);
         return new LogSegment(disk, directory, merged.BaseOffset, config.Indexes, merged.SizeBytes, merged.Transactions.Exists)
@@ -136,7 +148,9 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
         }
     }
 
-    /// <summary>Removes and returns a deleted segment that is due and has no readers, or null. If unlinking fails, the next start retries.</summary>
+    /// <summary>
+    /// Removes and returns a deleted segment that is due and has no readers, or null. If unlinking fails, the next start retries.
+    /// </summary>
     public LogSegment? TakePurgeable(long nowMs)
     {
         for (var node = _deleted.First; node is not null; node = node.Next)
@@ -154,14 +168,23 @@ internal sealed class SegmentChanges(IDisk disk, string directory, ProducerState
 /// <summary>Decides when the next append starts a new segment. Pure.</summary>
 internal static class RollPolicy
 {
-    public static bool ShouldRoll(LogSegment active, LogConfig config, TopicPartition partition, int appendBytes, in AppendResult append, long nowMs)
+    public static bool ShouldRoll(
+        LogSegment active,
+        LogConfig config,
+        TopicPartition partition,
+        int appendBytes,
+        in AppendResult append,
+        long nowMs
+    )
     {
         if (!active.CanHold(append.LastOffset))
             return true;
         if (active.SizeBytes == 0)
             return false;
-        return (long)active.SizeBytes + appendBytes > config.SegmentBytes || active.Offsets.IsFull || active.Times.IsFull ||
-            AgeMs(active, append.MaxTimestampMs, nowMs) > config.SegmentMs - JitterMs(config, partition, active.BaseOffset);
+        return (long)active.SizeBytes + appendBytes > config.SegmentBytes
+            || active.Offsets.IsFull
+            || active.Times.IsFull
+            || AgeMs(active, append.MaxTimestampMs, nowMs) > config.SegmentMs - JitterMs(config, partition, active.BaseOffset);
     }
 
     /// <summary>

@@ -3,8 +3,9 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Replaces a damaged segment of a log by the same records from another replica. They go to files beside the segment, which then take its place in one step, as in a compaction. The log
-/// can be read and grows meanwhile. Used by one caller; disposing an unfinished repair leaves the log as it was.
+/// Replaces a damaged segment of a log by the same records from another replica. They go to files beside the segment, which then take its
+/// place in one step, as in a compaction. The log can be read and grows meanwhile. Used by one caller; disposing an unfinished repair
+/// leaves the log as it was.
 /// </summary>
 public sealed class SegmentRepair : IDisposable
 {
@@ -29,7 +30,8 @@ public sealed class SegmentRepair : IDisposable
     public long EndOffset { get; }
 
     /// <summary>
-    /// Begins to repair the segment with this offset. Null for a log that was compacted: its replicas have different batches, so it has to be copied as a whole. Throws <see cref="IOException"/>.
+    /// Begins to repair the segment with this offset. Null for a log that was compacted: its replicas have different batches, so it has to
+    /// be copied as a whole. Throws <see cref="IOException"/>.
     /// </summary>
     public static SegmentRepair? Begin(PartitionLog log, long offset, long nowMs)
     {
@@ -40,12 +42,14 @@ public sealed class SegmentRepair : IDisposable
             log.Roll(nowMs);
         var view = log.View;
         var index = view.IndexOf(offset);
-        return index < 0 || index == view.Segments.Length - 1 ? null : new SegmentRepair(log, view.Segments[index], view.EndOffsetOf(index), nowMs);
+        return index < 0 || index == view.Segments.Length - 1
+            ? null
+            : new SegmentRepair(log, view.Segments[index], view.EndOffsetOf(index), nowMs);
     }
 
     /// <summary>
-    /// Appends the sound batches that belong to the segment; there may be none. False if they do not continue this log exactly, so that the replicas have diverged. Throws
-    /// <see cref="IOException"/>.
+    /// Appends the sound batches that belong to the segment; there may be none. False if they do not continue this log exactly, so that the
+    /// replicas have diverged. Throws <see cref="IOException"/>.
     /// </summary>
     public bool TryAppend(ReadOnlySpan<byte> batches)
     {
@@ -55,7 +59,11 @@ public sealed class SegmentRepair : IDisposable
             if (NextOffset >= EndOffset || !batch.IsCrcValid())
                 break;
             var epoch = _log.LeaderEpochs.EpochAt(batch.BaseOffset);
-            if (batch.BaseOffset != NextOffset || batch.Header.NextOffset > EndOffset || (epoch != LeaderEpoch.None && epoch != batch.Header.LeaderEpoch))
+            if (
+                batch.BaseOffset != NextOffset
+                || batch.Header.NextOffset > EndOffset
+                || (epoch != LeaderEpoch.None && epoch != batch.Header.LeaderEpoch)
+            )
                 return false;
             if (IsAbort(batch))
                 _aborts.Add(batch.Header.LastOffset);
@@ -85,9 +93,9 @@ public sealed class SegmentRepair : IDisposable
     }
 
     /// <summary>
-    /// Puts the copy into the place of the segment. False if the log has changed there meanwhile, or if the transaction index lacks an aborted transaction, whose records would look
-    /// committed: then the log has to be copied as a whole. Throws <see cref="IOException"/>, also if the file of the copy lacks what was
-    /// appended.
+    /// Puts the copy into the place of the segment. False if the log has changed there meanwhile, or if the transaction index lacks an
+    /// aborted transaction, whose records would look committed: then the log has to be copied as a whole. Throws <see cref="IOException"/>,
+    /// also if the file of the copy lacks what was appended.
     /// </summary>
     public bool TryFinish(long nowMs)
     {

@@ -4,8 +4,8 @@ using LogCluster.Storage.Producers;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// The checked batches of one append, before anything is written: they have their offsets, and the producer state has accepted or refused them.
-/// After an error or for a duplicate nothing must be written.
+/// The checked batches of one append, before anything is written: they have their offsets, and the producer state has accepted or refused
+/// them. After an error or for a duplicate nothing must be written.
 /// </summary>
 /// <param name="SizeBytes">How many of the bytes to write: those before the first damaged batch.</param>
 [StructLayout(LayoutKind.Auto)]
@@ -15,11 +15,16 @@ internal readonly record struct StagedAppend(AppendResult Result, LeaderEpoch La
 
     /// <summary>Writes offsets from <paramref name="nextOffset"/> on and the epoch into the batches; the checksum covers neither.</summary>
     public static StagedAppend AsLeader(
-        Memory<byte> batches, long nextOffset, LeaderEpoch epoch, AppendOrigin origin, ProducerStateTable producers)
+        Memory<byte> batches,
+        long nextOffset,
+        LeaderEpoch epoch,
+        AppendOrigin origin,
+        ProducerStateTable producers
+    )
     {
         var baseOffset = nextOffset;
         var maxTimestampMs = -1L;
-        for (var rest = batches.Span; !rest.IsEmpty;)
+        for (var rest = batches.Span; !rest.IsEmpty; )
         {
             if (!TryReadWhole(rest, out _))
                 return Refused(ErrorCode.CorruptMessage);
@@ -29,7 +34,10 @@ internal readonly record struct StagedAppend(AppendResult Result, LeaderEpoch La
 
             var verdict = producers.Stage(batch, origin);
             if (verdict.DuplicateOf is { } first)
-                return new StagedAppend(new AppendResult(ErrorCode.None, first.BaseOffset, first.LastOffset, first.TimestampMs, IsDuplicate: true), epoch);
+                return new StagedAppend(
+                    new AppendResult(ErrorCode.None, first.BaseOffset, first.LastOffset, first.TimestampMs, IsDuplicate: true),
+                    epoch
+                );
             if (!verdict.IsAccepted)
                 return Refused(verdict.Error);
             maxTimestampMs = Math.Max(maxTimestampMs, batch.Header.MaxTimestampMs);
@@ -37,12 +45,16 @@ internal readonly record struct StagedAppend(AppendResult Result, LeaderEpoch La
             rest = rest[batch.SizeBytes..];
         }
 
-        return new StagedAppend(new AppendResult(ErrorCode.None, baseOffset, nextOffset - 1, maxTimestampMs, IsDuplicate: false), epoch, batches.Length);
+        return new StagedAppend(
+            new AppendResult(ErrorCode.None, baseOffset, nextOffset - 1, maxTimestampMs, IsDuplicate: false),
+            epoch,
+            batches.Length
+        );
     }
 
     /// <summary>
-    /// Checks the checksums, and that offsets ascend from <paramref name="nextOffset"/> on. A compacted log may have gaps. Accepts the batches before
-    /// the first damaged one, so that the log then ends where the damage is.
+    /// Checks the checksums, and that offsets ascend from <paramref name="nextOffset"/> on. A compacted log may have gaps. Accepts the
+    /// batches before the first damaged one, so that the log then ends where the damage is.
     /// </summary>
     public static StagedAppend AsFollower(ReadOnlyMemory<byte> batches, long nextOffset, ProducerStateTable producers)
     {
@@ -69,7 +81,11 @@ internal readonly record struct StagedAppend(AppendResult Result, LeaderEpoch La
             sizeBytes += batch.SizeBytes;
         }
 
-        return new StagedAppend(new AppendResult(ErrorCode.None, baseOffset, nextOffset - 1, maxTimestampMs, IsDuplicate: false), epoch, sizeBytes);
+        return new StagedAppend(
+            new AppendResult(ErrorCode.None, baseOffset, nextOffset - 1, maxTimestampMs, IsDuplicate: false),
+            epoch,
+            sizeBytes
+        );
     }
 
     private static bool TryReadWhole(ReadOnlySpan<byte> bytes, out RecordBatchView batch) =>
@@ -79,8 +95,8 @@ internal readonly record struct StagedAppend(AppendResult Result, LeaderEpoch La
 }
 
 /// <summary>
-/// The result of an append. With an <see cref="Error"/> nothing was written. A duplicate counts as success, with the offsets and the timestamp of
-/// the first append.
+/// The result of an append. With an <see cref="Error"/> nothing was written. A duplicate counts as success, with the offsets and the
+/// timestamp of the first append.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct AppendResult(ErrorCode Error, long BaseOffset, long LastOffset, long MaxTimestampMs, bool IsDuplicate)

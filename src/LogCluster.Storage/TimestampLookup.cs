@@ -4,8 +4,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Finds records by timestamp in a view of a log, without its lock. The result may be that the view is outdated, see <see cref="LogReader"/>.
-/// A batch whose records cannot be read is skipped.
+/// Finds records by timestamp in a view of a log, without its lock. The result may be that the view is outdated, see
+/// <see cref="LogReader"/>. A batch whose records cannot be read is skipped.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewOutdated)
@@ -70,7 +70,10 @@ internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewO
             return Outdated;
         try
         {
-            return new TimestampLookup(Search(segment, view.SizeOf(bestIndex), best.Offset, best.TimestampMs, view.LogStartOffset), IsViewOutdated: false);
+            return new TimestampLookup(
+                Search(segment, view.SizeOf(bestIndex), best.Offset, best.TimestampMs, view.LogStartOffset),
+                IsViewOutdated: false
+            );
         }
         finally
         {

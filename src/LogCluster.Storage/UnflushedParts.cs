@@ -7,9 +7,9 @@ namespace LogCluster.Storage;
 /// Tracks which parts of a log are not durable yet, and the recovery point below which everything is. Used under the log's lock, except
 /// <see cref="RecoveryPoint"/>.
 /// <para>
-/// The log plans a flush under its lock, runs it without, and then reports it. Until then all its parts count as unflushed, so a second flush
-/// includes them too: the recovery point never passes data that only the first flush covers. A flush that was planned before a truncation does
-/// not move the recovery point, as it did not cover the records appended since.
+/// The log plans a flush under its lock, runs it without, and then reports it. Until then all its parts count as unflushed, so a second
+/// flush includes them too: the recovery point never passes data that only the first flush covers. A flush that was planned before a
+/// truncation does not move the recovery point, as it did not cover the records appended since.
 /// </para>
 /// </summary>
 internal sealed class UnflushedParts(IDisk disk, string directory, long recoveryPoint, long nowMs)
@@ -63,7 +63,9 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
         OnNamesChanged();
     }
 
-    /// <summary>The segment's indexes must become durable: no recovery rebuilds them once the recovery point has passed the segment.</summary>
+    /// <summary>
+    /// The segment's indexes must become durable: no recovery rebuilds them once the recovery point has passed the segment.
+    /// </summary>
     public void OnSealed(LogSegment segment) => _sealed.Add(segment);
 
     public void OnRemoved(LogSegment segment) => _sealed.Remove(segment);
@@ -124,7 +126,9 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
 }
 
 /// <summary>One flush of a log: the files to flush, and what is durable afterwards. Runs once.</summary>
-/// <param name="nameChanges">How many names in the directory had changed when the flush was planned; null when all changes are durable.</param>
+/// <param name="nameChanges">
+/// How many names in the directory had changed when the flush was planned; null when all changes are durable.
+/// </param>
 internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, int truncations, long? nameChanges)
 {
     private readonly List<(LogSegment Segment, bool IsSealed)> _segments = [];

@@ -9,16 +9,26 @@ public sealed partial class DocumentationTests
     private static readonly string[] CreatedFolders = ["artifacts/", "data/"];
 
     /// <summary>The names in each source file.</summary>
-    private static readonly Lazy<List<HashSet<string>>> Sources = new(() => [.. Repository.Files.Where(file => Path.GetExtension(file) is ".cs" or ".kmsg").Select(NamesIn)]);
+    private static readonly Lazy<List<HashSet<string>>> Sources = new(() =>
+        [.. Repository.Files.Where(file => Path.GetExtension(file) is ".cs" or ".kmsg").Select(NamesIn)]
+    );
 
     /// <summary>A line for each file of the repository.</summary>
-    private static readonly Lazy<string> Paths = new(() => string.Concat(Repository.Files.Select(file => $"/{Repository.Relative(file)}\n")));
+    private static readonly Lazy<string> Paths = new(() =>
+        string.Concat(Repository.Files.Select(file => $"/{Repository.Relative(file)}\n"))
+    );
 
     public static TheoryData<string> Documents =>
-    [
-        "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md",
-        .. Repository.Files.Select(Repository.Relative).Where(file => file.EndsWith("/README.md", StringComparison.Ordinal) && file.Split('/')[0] is "src" or "tests" or "chaos-tests"),
-    ];
+        [
+            "README.md",
+            "ARCHITECTURE.md",
+            "CONTRIBUTING.md",
+            .. Repository
+                .Files.Select(Repository.Relative)
+                .Where(file =>
+                    file.EndsWith("/README.md", StringComparison.Ordinal) && file.Split('/')[0] is "src" or "tests" or "chaos-tests"
+                ),
+        ];
 
     [Theory]
     [MemberData(nameof(Documents))]
@@ -32,7 +42,8 @@ public sealed partial class DocumentationTests
     [MemberData(nameof(Documents))]
     public void Paths_in_backticks_exist(string document)
     {
-        var missing = CodeSpans(document).Where(span => RelativePath().IsMatch(span) && !CreatedFolders.Any(span.StartsWith) && !IsFile(span));
+        var missing = CodeSpans(document)
+            .Where(span => RelativePath().IsMatch(span) && !CreatedFolders.Any(span.StartsWith) && !IsFile(span));
         Assert.True(!missing.Any(), $"{document} names files that do not exist: {string.Join(", ", missing)}");
     }
 
@@ -41,19 +52,29 @@ public sealed partial class DocumentationTests
     public void Links_lead_to_files(string document)
     {
         var folder = Path.GetDirectoryName(Path.Combine(Repository.Root, document))!;
-        var missing = Link().Matches(Read(document)).Select(link => link.Groups["target"].Value).Where(target => !Path.Exists(Path.Combine(folder, target)));
+        var missing = Link()
+            .Matches(Read(document))
+            .Select(link => link.Groups["target"].Value)
+            .Where(target => !Path.Exists(Path.Combine(folder, target)));
         Assert.True(!missing.Any(), $"{document} has links to files that do not exist: {string.Join(", ", missing)}");
     }
 
     private static string Read(string document) => File.ReadAllText(Path.Combine(Repository.Root, document));
 
     private static IEnumerable<string> CodeSpans(string document) =>
-        CodeSpan().Matches(Read(document)).Select(span => span.Groups["code"].Value).Where(span => !Placeholder().IsMatch(span)).Distinct(StringComparer.Ordinal);
+        CodeSpan()
+            .Matches(Read(document))
+            .Select(span => span.Groups["code"].Value)
+            .Where(span => !Placeholder().IsMatch(span))
+            .Distinct(StringComparer.Ordinal);
 
     /// <summary>Leaves comments out, because they may still have an old name.</summary>
     private static HashSet<string> NamesIn(string file) =>
-        File.ReadLines(file).Where(line => !line.TrimStart().StartsWith('#'))
-            .SelectMany(line => Word().Matches(line.Split("//")[0])).Select(word => word.Value).ToHashSet(StringComparer.Ordinal);
+        File.ReadLines(file)
+            .Where(line => !line.TrimStart().StartsWith('#'))
+            .SelectMany(line => Word().Matches(line.Split("//")[0]))
+            .Select(word => word.Value)
+            .ToHashSet(StringComparer.Ordinal);
 
     /// <summary>True if one source file has all parts of the name, such as a type and its member.</summary>
     private static bool IsInSources(string name)

@@ -6,16 +6,53 @@ namespace LogCluster.Architecture.Tests;
 public sealed partial class EventIdTests
 {
     private static readonly List<(string Name, string Id)> Ids =
-        [.. Constant().Matches(File.ReadAllText(Path.Combine(Repository.Root, "src/LogCluster.Core/EventIds.cs"))).Select(match => (match.Groups["name"].Value, match.Groups["id"].Value))];
+    [
+        .. Constant()
+            .Matches(File.ReadAllText(Path.Combine(Repository.Root, "src/LogCluster.Core/EventIds.cs")))
+            .Select(match => (match.Groups["name"].Value, match.Groups["id"].Value)),
+    ];
 
     /// <summary>
-    /// The fields of all events. Programs that read JSON lines rely on them, so a new event uses these names where they fit. The names that every line has, such as
-    /// Event and Message, cannot be among them.
+    /// The fields of all events. Programs that read JSON lines rely on them, so a new event uses these names where they fit. The names that
+    /// every line has, such as Event and Message, cannot be among them.
     /// </summary>
     private static readonly string[] Fields =
     [
-        "Broker", "Bytes", "ClusterId", "Controller", "Controllers", "Count", "Directory", "Domain", "Duration", "Endpoint", "Epoch", "Files", "First", "From", "Group", "Keys", "Last", "Latest",
-        "Leader", "LeftOut", "Listeners", "Logger", "Missing", "Names", "NewLevel", "Node", "Offset", "Partition", "Partitions", "Reason", "Remaining", "Remote", "Transaction", "Unit", "Voters",
+        "Broker",
+        "Bytes",
+        "ClusterId",
+        "Controller",
+        "Controllers",
+        "Count",
+        "Directory",
+        "Domain",
+        "Duration",
+        "Endpoint",
+        "Epoch",
+        "Files",
+        "First",
+        "From",
+        "Group",
+        "Keys",
+        "Last",
+        "Latest",
+        "Leader",
+        "LeftOut",
+        "Listeners",
+        "Logger",
+        "Missing",
+        "Names",
+        "NewLevel",
+        "Node",
+        "Offset",
+        "Partition",
+        "Partitions",
+        "Reason",
+        "Remaining",
+        "Remote",
+        "Transaction",
+        "Unit",
+        "Voters",
     ];
 
     [Fact]
@@ -30,7 +67,10 @@ public sealed partial class EventIdTests
             foreach (var match in LogMethod().Matches(File.ReadAllText(file)).AsEnumerable())
             {
                 var name = match.Groups["method"].Value;
-                Assert.True(match.Groups["event"].Value == name, $"{file}: Log{name} needs EventId = EventIds.{name}, see src/LogCluster.Core/EventIds.cs");
+                Assert.True(
+                    match.Groups["event"].Value == name,
+                    $"{file}: Log{name} needs EventId = EventIds.{name}, see src/LogCluster.Core/EventIds.cs"
+                );
                 events.Add(name);
             }
         }
@@ -42,7 +82,9 @@ public sealed partial class EventIdTests
     public void Events_have_the_same_fields_for_the_same_things()
     {
         var used = new SortedSet<string>(StringComparer.Ordinal);
-        foreach (var message in Repository.Code("src").SelectMany(file => Message().Matches(File.ReadAllText(file))).Select(match => match.Value))
+        foreach (
+            var message in Repository.Code("src").SelectMany(file => Message().Matches(File.ReadAllText(file))).Select(match => match.Value)
+        )
         {
             var fields = Field().Matches(message).Select(match => match.Groups["name"].Value).ToList();
             Assert.True(fields.Distinct().Count() == fields.Count, $"{message} has a field twice");
@@ -55,7 +97,10 @@ public sealed partial class EventIdTests
     [GeneratedRegex(@"const int (?<name>\w+) = (?<id>\d+);", RegexOptions.ExplicitCapture)]
     private static partial Regex Constant();
 
-    [GeneratedRegex(@"\[LoggerMessage\((EventId = EventIds\.(?<event>\w+))?.*?partial void Log(?<method>\w+)\(", RegexOptions.ExplicitCapture | RegexOptions.Singleline)]
+    [GeneratedRegex(
+        @"\[LoggerMessage\((EventId = EventIds\.(?<event>\w+))?.*?partial void Log(?<method>\w+)\(",
+        RegexOptions.ExplicitCapture | RegexOptions.Singleline
+    )]
     private static partial Regex LogMethod();
 
     [GeneratedRegex(@"(?<=\[LoggerMessage\([^""]*Message = "")([^""\\]|\\.)*", RegexOptions.ExplicitCapture)]

@@ -3,8 +3,9 @@ using System.Text.RegularExpressions;
 namespace LogCluster.Architecture.Tests;
 
 /// <summary>
-/// Which folders of a project use types of which others. Works on names: a <c>using</c> line says too little, as code sees the types of parent namespaces
-/// without one. A folder counts with all folders below it; the files beside the project file count as a folder of their own.
+/// Which folders of a project use types of which others. Works on names: a <c>using</c> line says too little, as code sees the types of
+/// parent namespaces without one. A folder counts with all folders below it; the files beside the project file count as a folder of their
+/// own.
 /// </summary>
 internal sealed partial class FolderReferences
 {
@@ -16,8 +17,12 @@ internal sealed partial class FolderReferences
     /// <param name="project">The project's directory, relative to the root.</param>
     public FolderReferences(string project)
     {
-        var files = Repository.Code(project).Select(file => (Name: Path.GetFileName(file), Folder: FolderOf(project, file), Code: WithoutTexts(File.ReadAllText(file)))).ToList();
-        var foldersByType = files.SelectMany(file => Declaration().Matches(file.Code).Select(match => (Type: match.Groups["name"].Value, file.Folder)))
+        var files = Repository
+            .Code(project)
+            .Select(file => (Name: Path.GetFileName(file), Folder: FolderOf(project, file), Code: WithoutTexts(File.ReadAllText(file))))
+            .ToList();
+        var foldersByType = files
+            .SelectMany(file => Declaration().Matches(file.Code).Select(match => (Type: match.Groups["name"].Value, file.Folder)))
             .ToLookup(type => type.Type, type => type.Folder, StringComparer.Ordinal);
         foreach (var (name, folder, code) in files)
         {
@@ -37,9 +42,7 @@ internal sealed partial class FolderReferences
     {
         // Folders that use nothing but removed ones are removed; what stays at the end has a circle.
         var left = _references.Keys.ToHashSet(StringComparer.Ordinal);
-        while (left.RemoveWhere(folder => !_references[folder].Keys.Any(left.Contains)) > 0)
-        {
-        }
+        while (left.RemoveWhere(folder => !_references[folder].Keys.Any(left.Contains)) > 0) { }
 
         if (left.Count == 0)
             return [];
@@ -69,16 +72,25 @@ internal sealed partial class FolderReferences
 
     /// <summary>Without comments and strings, but with the expressions in interpolated strings.</summary>
     private static string WithoutTexts(string code) =>
-        Text().Replace(code, match => match.Value.StartsWith('$') ? string.Join(' ', Hole().Matches(match.Value).Select(hole => hole.Value)) : " ");
+        Text()
+            .Replace(code, match =>
+                match.Value.StartsWith('$') ? string.Join(' ', Hole().Matches(match.Value).Select(hole => hole.Value)) : " "
+            );
 
-    [GeneratedRegex("""//[^\n]*|/\*.*?\*/|\$?\"{3}.*?\"{3}|\$?"(\\.|[^"\\\n])*"|'(\\.|[^'\\\n])+'""", RegexOptions.Singleline | RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(
+        """//[^\n]*|/\*.*?\*/|\$?\"{3}.*?\"{3}|\$?"(\\.|[^"\\\n])*"|'(\\.|[^'\\\n])+'""",
+        RegexOptions.Singleline | RegexOptions.ExplicitCapture
+    )]
     private static partial Regex Text();
 
     [GeneratedRegex(@"\{[^{}]*\}")]
     private static partial Regex Hole();
 
     /// <summary>A type that is not nested in another stands at the beginning of its line.</summary>
-    [GeneratedRegex(@"^(?:[a-z]+ )*(?:class|struct|interface|enum|record|delegate [\w<>?,\[\] ]+) (?<name>[A-Z]\w*)", RegexOptions.Multiline)]
+    [GeneratedRegex(
+        @"^(?:[a-z]+ )*(?:class|struct|interface|enum|record|delegate [\w<>?,\[\] ]+) (?<name>[A-Z]\w*)",
+        RegexOptions.Multiline
+    )]
     private static partial Regex Declaration();
 
     /// <summary>Not behind a dot, where a member stands.</summary>

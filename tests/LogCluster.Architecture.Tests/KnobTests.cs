@@ -10,8 +10,12 @@ public sealed partial class KnobTests
     [Fact]
     public void The_simulator_can_draw_every_size_of_a_buffer_a_chunk_or_a_turn()
     {
-        var constants = Repository.Code("src").Where(file => !Outside.Any(Repository.Relative(file).StartsWith))
-            .SelectMany(file => SizeConstant().Matches(File.ReadAllText(file)).Select(match => $"{Repository.Relative(file)}: {match.Value}"))
+        var constants = Repository
+            .Code("src")
+            .Where(file => !Outside.Any(Repository.Relative(file).StartsWith))
+            .SelectMany(file =>
+                SizeConstant().Matches(File.ReadAllText(file)).Select(match => $"{Repository.Relative(file)}: {match.Value}")
+            )
             .ToList();
         Assert.True(constants.Count == 0, $"Use Knob.Of, so that small data crosses this boundary too:\n{string.Join('\n', constants)}");
     }

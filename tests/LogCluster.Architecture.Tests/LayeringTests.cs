@@ -29,7 +29,8 @@ public sealed class LayeringTests
     public static TheoryData<string> Projects => [.. Repository.SourceProjects.Select(NameOf)];
 
     [Fact]
-    public void Every_project_has_a_layer() => Assert.Equal(Allowed.Keys, Repository.SourceProjects.Select(NameOf).Order(StringComparer.Ordinal));
+    public void Every_project_has_a_layer() =>
+        Assert.Equal(Allowed.Keys, Repository.SourceProjects.Select(NameOf).Order(StringComparer.Ordinal));
 
     [Theory]
     [MemberData(nameof(Projects))]
@@ -68,7 +69,9 @@ public sealed class LayeringTests
     [Theory]
     [MemberData(nameof(Projects))]
     public void Test_projects_do_not_reach_into_production(string project) =>
-        Assert.DoesNotContain(Load(project).Descendants("ProjectReference"), reference => reference.Attribute("Include")!.Value.Contains("tests/", StringComparison.Ordinal));
+        Assert.DoesNotContain(Load(project).Descendants("ProjectReference"), reference =>
+            reference.Attribute("Include")!.Value.Contains("tests/", StringComparison.Ordinal)
+        );
 
     private static HashSet<string> Reachable(string project)
     {
@@ -87,7 +90,10 @@ public sealed class LayeringTests
 
     /// <summary>The longest project name that the namespace begins with.</summary>
     private static string ProjectOf(string usedNamespace) =>
-        Allowed.Keys.Where(name => usedNamespace == name || usedNamespace.StartsWith(name + ".", StringComparison.Ordinal)).MaxBy(name => name.Length) ?? usedNamespace;
+        Allowed
+            .Keys.Where(name => usedNamespace == name || usedNamespace.StartsWith(name + ".", StringComparison.Ordinal))
+            .MaxBy(name => name.Length)
+        ?? usedNamespace;
 
     private static IEnumerable<string> ReferencesOf(string project) =>
         Load(project).Descendants("ProjectReference").Select(reference => NameOf(reference.Attribute("Include")!.Value.Replace('\\', '/')));

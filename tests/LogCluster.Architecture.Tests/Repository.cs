@@ -7,7 +7,19 @@ internal static class Repository
 {
     /// <summary>Folders that git ignores: made by git, editors, builds and runs.</summary>
     public static readonly string[] Ignored =
-        [".git", "artifacts", "data", ".vs", ".idea", "BenchmarkDotNet.Artifacts", "TestResults", "obj", "bin", "node_modules", "__pycache__"];
+    [
+        ".git",
+        "artifacts",
+        "data",
+        ".vs",
+        ".idea",
+        "BenchmarkDotNet.Artifacts",
+        "TestResults",
+        "obj",
+        "bin",
+        "node_modules",
+        "__pycache__",
+    ];
 
     public static string Root { get; } = FindRoot();
 
@@ -16,7 +28,8 @@ internal static class Repository
 
     /// <summary>Hand-written C# below a folder of the root.</summary>
     public static IEnumerable<string> Code(string folder) =>
-        Directory.EnumerateFiles(Path.Combine(Root, folder), "*.cs", SearchOption.AllDirectories)
+        Directory
+            .EnumerateFiles(Path.Combine(Root, folder), "*.cs", SearchOption.AllDirectories)
             .Where(file => !file.Contains("/obj/", StringComparison.Ordinal) && !file.Contains("/node_modules/", StringComparison.Ordinal));
 
     /// <summary>All files except those that git ignores: folders of git, builds, runs and packages.</summary>
@@ -26,8 +39,12 @@ internal static class Repository
     public static string Relative(string file) => Path.GetRelativePath(Root, file);
 
     private static IEnumerable<string> FilesIn(DirectoryInfo folder) =>
-        folder.EnumerateFiles().Select(file => file.FullName)
-            .Concat(folder.EnumerateDirectories().Where(inner => !Ignored.Contains(inner.Name, StringComparer.Ordinal)).SelectMany(FilesIn));
+        folder
+            .EnumerateFiles()
+            .Select(file => file.FullName)
+            .Concat(
+                folder.EnumerateDirectories().Where(inner => !Ignored.Contains(inner.Name, StringComparer.Ordinal)).SelectMany(FilesIn)
+            );
 
     private static string FindRoot([CallerFilePath] string here = "")
     {

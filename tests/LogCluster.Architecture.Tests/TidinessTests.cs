@@ -2,25 +2,54 @@ using System.Text.RegularExpressions;
 
 namespace LogCluster.Architecture.Tests;
 
-/// <summary>Keeps the repository readable: a README for each project, files of a limited length, a fixed top level, and plain English.</summary>
+/// <summary>
+/// Keeps the repository readable: a README for each project, files of a limited length, a fixed top level, and plain English.
+/// </summary>
 public sealed class TidinessTests
 {
     private const int LinesMax = 600;
 
     private static readonly string[] TopLevel =
     [
-        ".ci", ".csharpierignore", ".editorconfig", ".gitignore", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "Directory.Build.props", "Directory.Build.targets",
-        "Directory.Packages.props", "LICENSE", "LogCluster.sln", "Makefile", "README.md", "bench", "chaos-tests", "global.json", "helm", "src", "tests",
+        ".ci",
+        ".csharpierignore",
+        ".editorconfig",
+        ".gitignore",
+        "ARCHITECTURE.md",
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "Directory.Build.props",
+        "Directory.Build.targets",
+        "Directory.Packages.props",
+        "LICENSE",
+        "LogCluster.sln",
+        "Makefile",
+        "README.md",
+        "bench",
+        "chaos-tests",
+        "global.json",
+        "helm",
+        "src",
+        "tests",
     ];
 
     /// <summary>
-    /// Phrases of translated English. A space also stands for a line break in a comment. Each phrase is written in two parts, so that this file does
-    /// not find itself.
+    /// Phrases of translated English. A space also stands for a line break in a comment. Each phrase is written in two parts, so that this
+    /// file does not find itself.
     /// </summary>
     private static readonly string[] TranslatedPhrases =
     [
-        "who" + "ever", "a" + "new", "for " + "ever", "as " + "ever", "no" + "body [a-z]+", "looked at " + "again", "told " + "of",
-        "is no " + "member", "(?:to|for|from|by|costs) " + "who", "of " + "before", "to be " + "had",
+        "who" + "ever",
+        "a" + "new",
+        "for " + "ever",
+        "as " + "ever",
+        "no" + "body [a-z]+",
+        "looked at " + "again",
+        "told " + "of",
+        "is no " + "member",
+        "(?:to|for|from|by|costs) " + "who",
+        "of " + "before",
+        "to be " + "had",
     ];
 
     /// <summary>Verbs that make "What ..." a sentence without a subject.</summary>
@@ -31,8 +60,7 @@ public sealed class TidinessTests
     private static readonly string[] TextExtensions = [".cs", ".md", ".kmsg", ".txt", ".py", ".cjs", ".mjs", ".props", ".targets", ""];
 
     /// <summary>CONTRIBUTING.md has a glossary with words to avoid. The others are not yet in plain English.</summary>
-    private static readonly string[] WithTranslatedPhrases =
-        ["CONTRIBUTING.md", "tests/setup/ci"];
+    private static readonly string[] WithTranslatedPhrases = ["CONTRIBUTING.md", "tests/setup/ci"];
 
     [Fact]
     public void The_top_level_is_fixed()
@@ -42,16 +70,20 @@ public sealed class TidinessTests
     }
 
     [Fact]
-    public void Every_project_says_what_it_is_for() => Assert.All(
-        Repository.SourceProjects, project => Assert.True(File.Exists(Path.Combine(Path.GetDirectoryName(project)!, "README.md")), $"{project} has no README.md beside it"));
+    public void Every_project_says_what_it_is_for() =>
+        Assert.All(Repository.SourceProjects, project =>
+            Assert.True(File.Exists(Path.Combine(Path.GetDirectoryName(project)!, "README.md")), $"{project} has no README.md beside it")
+        );
 
     [Theory]
     [InlineData("src")]
     [InlineData("tests")]
     [InlineData("bench")]
     [InlineData("chaos-tests")]
-    public void No_file_is_too_long(string folder) => Assert.All(
-        Repository.Code(folder), file => Assert.True(File.ReadLines(file).Count() <= LinesMax, $"{file} has more than {LinesMax} lines: split it by concept"));
+    public void No_file_is_too_long(string folder) =>
+        Assert.All(Repository.Code(folder), file =>
+            Assert.True(File.ReadLines(file).Count() <= LinesMax, $"{file} has more than {LinesMax} lines: split it by concept")
+        );
 
     [Theory]
     [InlineData("src")]
@@ -75,7 +107,11 @@ public sealed class TidinessTests
             if (WithTranslatedPhrases.Any(name.StartsWith))
                 continue;
             var text = File.ReadAllText(file);
-            found.AddRange(TranslatedEnglish.SelectMany(pattern => pattern.Matches(text)).Select(match => $"{name}:{text.AsSpan(0, match.Index).Count('\n') + 1}: {match.Value}"));
+            found.AddRange(
+                TranslatedEnglish
+                    .SelectMany(pattern => pattern.Matches(text))
+                    .Select(match => $"{name}:{text.AsSpan(0, match.Index).Count('\n') + 1}: {match.Value}")
+            );
         }
 
         Assert.True(found.Count == 0, $"Say it in plain English, as CONTRIBUTING.md explains:\n{string.Join('\n', found)}");

@@ -36,5 +36,6 @@ public sealed class BacklogTests
         Assert.Equal(!isCommitted, _backlog.IsEmpty);
     }
 
-    private void Write(long offset, string? transaction = null) => _backlog.Note(new Produced("p", "t-0", "p.1/0", 0, 0, Outcome.Ok, offset, transaction));
+    private void Write(long offset, string? transaction = null) =>
+        _backlog.Note(new Produced("p", "t-0", "p.1/0", 0, 0, Outcome.Ok, offset, transaction));
 }

@@ -47,18 +47,50 @@ public sealed class CheckerTests
 
     [Theory]
     [InlineData("lost write", "\"endMs\":40,\"outcome\":\"ok\",\"offset\":1", "\"endMs\":40,\"outcome\":\"ok\",\"offset\":7")]
-    [InlineData("read above the high watermark", "\"offset\":1,\"value\":\"p.1/1\",\"atMs\":45", "\"offset\":1,\"value\":\"p.1/9\",\"atMs\":45")]
-    [InlineData("committed offset went back", "{\"event\":\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":2", "{\"event\":\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":1")]
+    [InlineData(
+        "read above the high watermark",
+        "\"offset\":1,\"value\":\"p.1/1\",\"atMs\":45",
+        "\"offset\":1,\"value\":\"p.1/9\",\"atMs\":45"
+    )]
+    [InlineData(
+        "committed offset went back",
+        "{\"event\":\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":2",
+        "{\"event\":\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":1"
+    )]
     [InlineData("committed offset went back", "\"atMs\":90,\"assignedMs\":80", "\"atMs\":90,\"assignedMs\":115")]
     [InlineData("unavailability", "\"startMs\":30,\"endMs\":40", "\"startMs\":30,\"endMs\":1900")]
     [InlineData("non-convergence", "{\"event\":\"inSync\",\"atMs\":1000}", "{\"event\":\"inSync\",\"atMs\":9000}")]
-    [InlineData("non-convergence", "{\"event\":\"inSync\",\"atMs\":1000}", "{\"event\":\"interrupted\",\"atMs\":1000,\"reason\":\"node 1 did not become ready\"}")]
-    [InlineData("non-convergence", "\"node\":2,\"partition\":\"t-0\",\"checksum\":\"aa\"", "\"node\":2,\"partition\":\"t-0\",\"checksum\":\"bb\"")]
-    [InlineData("non-convergence", "{\"event\":\"logEnd\",\"partition\":\"t-0\",\"offset\":2}", "{\"event\":\"logEnd\",\"partition\":\"t-0\",\"offset\":3}")]
+    [InlineData(
+        "non-convergence",
+        "{\"event\":\"inSync\",\"atMs\":1000}",
+        "{\"event\":\"interrupted\",\"atMs\":1000,\"reason\":\"node 1 did not become ready\"}"
+    )]
+    [InlineData(
+        "non-convergence",
+        "\"node\":2,\"partition\":\"t-0\",\"checksum\":\"aa\"",
+        "\"node\":2,\"partition\":\"t-0\",\"checksum\":\"bb\""
+    )]
+    [InlineData(
+        "non-convergence",
+        "{\"event\":\"logEnd\",\"partition\":\"t-0\",\"offset\":2}",
+        "{\"event\":\"logEnd\",\"partition\":\"t-0\",\"offset\":3}"
+    )]
     [InlineData("non-convergence", "\"exitCode\":0,\"output\":\"\"", "\"exitCode\":1,\"output\":\"a snapshot is missing\"")]
-    [InlineData("node ended", "{\"event\":\"clientsStopped\"", "{\"event\":\"nodeEnded\",\"node\":1,\"atMs\":160,\"exitCode\":1}\n{\"event\":\"clientsStopped\"")]
-    [InlineData("client ended", "{\"event\":\"clientsStopped\"", "{\"event\":\"clientEnded\",\"client\":\"r\",\"atMs\":160,\"reason\":\"an error\"}\n{\"event\":\"clientsStopped\"")]
-    [InlineData("unexpected failure", "{\"event\":\"clientsStopped\"", "{\"event\":\"failure\",\"node\":1,\"atMs\":160,\"line\":\"Unexpected failure\"}\n{\"event\":\"clientsStopped\"")]
+    [InlineData(
+        "node ended",
+        "{\"event\":\"clientsStopped\"",
+        "{\"event\":\"nodeEnded\",\"node\":1,\"atMs\":160,\"exitCode\":1}\n{\"event\":\"clientsStopped\""
+    )]
+    [InlineData(
+        "client ended",
+        "{\"event\":\"clientsStopped\"",
+        "{\"event\":\"clientEnded\",\"client\":\"r\",\"atMs\":160,\"reason\":\"an error\"}\n{\"event\":\"clientsStopped\""
+    )]
+    [InlineData(
+        "unexpected failure",
+        "{\"event\":\"clientsStopped\"",
+        "{\"event\":\"failure\",\"node\":1,\"atMs\":160,\"line\":\"Unexpected failure\"}\n{\"event\":\"clientsStopped\""
+    )]
     [InlineData("aborted read", "\"endMs\":40,\"outcome\":\"ok\",\"offset\":1", "\"endMs\":40,\"outcome\":\"failed\"")]
     public void One_different_event_is_one_violation(string rule, string before, string after)
     {
@@ -68,7 +100,10 @@ public sealed class CheckerTests
 
     [Fact]
     public void A_missing_record_is_lost() =>
-        Assert.Equal(["lost write", "read above the high watermark", "non-convergence"], Check(Without(Sound, "{\"event\":\"stored\",\"partition\":\"t-0\",\"offset\":1")));
+        Assert.Equal(
+            ["lost write", "read above the high watermark", "non-convergence"],
+            Check(Without(Sound, "{\"event\":\"stored\",\"partition\":\"t-0\",\"offset\":1"))
+        );
 
     [Theory]
     [InlineData("a", "a")]
@@ -112,15 +147,28 @@ public sealed class CheckerTests
 
     [Fact]
     public void A_hole_in_a_log_is_a_gap() =>
-        Assert.Equal(["gap"], Check(WithThird("p.1/2").Replace("\"offset\":2,\"value\"", "\"offset\":3,\"value\"", StringComparison.Ordinal).Replace("\"logEnd\",\"partition\":\"t-0\",\"offset\":3", "\"logEnd\",\"partition\":\"t-0\",\"offset\":4", StringComparison.Ordinal)));
+        Assert.Equal(
+            ["gap"],
+            Check(
+                WithThird("p.1/2")
+                    .Replace("\"offset\":2,\"value\"", "\"offset\":3,\"value\"", StringComparison.Ordinal)
+                    .Replace(
+                        "\"logEnd\",\"partition\":\"t-0\",\"offset\":3",
+                        "\"logEnd\",\"partition\":\"t-0\",\"offset\":4",
+                        StringComparison.Ordinal
+                    )
+            )
+        );
 
     [Fact]
     public void A_record_that_a_reader_skips_is_a_gap()
     {
-        var skipped = Without(WithThird("p.1/2"), "{\"event\":\"read\",\"client\":\"r\",\"partition\":\"t-0\",\"offset\":1") + """
+        var skipped =
+            Without(WithThird("p.1/2"), "{\"event\":\"read\",\"client\":\"r\",\"partition\":\"t-0\",\"offset\":1")
+            + """
 
-            {"event":"read","client":"r","partition":"t-0","offset":2,"value":"p.1/2","atMs":95}
-            """;
+                {"event":"read","client":"r","partition":"t-0","offset":2,"value":"p.1/2","atMs":95}
+                """;
         Assert.Equal(["gap"], Check(skipped));
     }
 
@@ -132,53 +180,94 @@ public sealed class CheckerTests
     public void A_reader_that_never_gets_a_record_is_unavailability()
     {
         var without = Sound.Split('\n').Where(line => !line.StartsWith("{\"event\":\"read\",\"client\":\"r\"", StringComparison.Ordinal));
-        Assert.Equal(["unavailability"], Check(string.Join('\n', without).Replace("{\"event\":\"clientsStopped\",\"atMs\":1000}", "{\"event\":\"clientsStopped\",\"atMs\":5000}", StringComparison.Ordinal)));
+        Assert.Equal(
+            ["unavailability"],
+            Check(
+                string.Join('\n', without)
+                    .Replace(
+                        "{\"event\":\"clientsStopped\",\"atMs\":1000}",
+                        "{\"event\":\"clientsStopped\",\"atMs\":5000}",
+                        StringComparison.Ordinal
+                    )
+            )
+        );
     }
 
     [Fact]
     public void An_interrupted_trial_has_no_records_to_compare_with()
     {
-        var interrupted = Sound[..Sound.IndexOf("{\"event\":\"stored\"", StringComparison.Ordinal)] + """
-            {"event":"interrupted","atMs":1000,"reason":"node 1 did not become ready"}
-            """;
+        var interrupted =
+            Sound[..Sound.IndexOf("{\"event\":\"stored\"", StringComparison.Ordinal)]
+            + """
+                {"event":"interrupted","atMs":1000,"reason":"node 1 did not become ready"}
+                """;
         Assert.Equal(["non-convergence"], Check(interrupted));
     }
 
     [Fact]
     public void A_commit_of_another_offset_does_not_explain_a_lower_offset()
     {
-        var returned = Sound.Replace("\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":2", "\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":1", StringComparison.Ordinal);
-        Assert.Equal(["committed offset went back"], Check(returned + """
+        var returned = Sound.Replace(
+            "\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":2",
+            "\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":1",
+            StringComparison.Ordinal
+        );
+        Assert.Equal(
+            ["committed offset went back"],
+            Check(
+                returned
+                    + """
 
-            {"event":"commit","group":"g","partition":"t-0","offset":0,"startMs":75,"endMs":76,"outcome":"unknown"}
-            """));
+                    {"event":"commit","group":"g","partition":"t-0","offset":0,"startMs":75,"endMs":76,"outcome":"unknown"}
+                    """
+            )
+        );
     }
 
     [Fact]
     public void A_lower_commit_that_may_have_come_later_explains_a_lower_offset()
     {
-        var returned = Sound.Replace("\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":2", "\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":1", StringComparison.Ordinal);
-        Assert.Empty(Check(returned + """
+        var returned = Sound.Replace(
+            "\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":2",
+            "\"committed\",\"group\":\"g\",\"partition\":\"t-0\",\"offset\":1",
+            StringComparison.Ordinal
+        );
+        Assert.Empty(
+            Check(
+                returned
+                    + """
 
-            {"event":"commit","group":"g","partition":"t-0","offset":1,"startMs":75,"endMs":76,"outcome":"unknown"}
-            """));
+                    {"event":"commit","group":"g","partition":"t-0","offset":1,"startMs":75,"endMs":76,"outcome":"unknown"}
+                    """
+            )
+        );
     }
 
     [Fact]
     public void Time_in_which_a_fault_stops_the_service_is_not_unavailability()
     {
         var slow = Sound.Replace("\"startMs\":30,\"endMs\":40", "\"startMs\":30,\"endMs\":1900", StringComparison.Ordinal);
-        Assert.Empty(Check(slow + """
+        Assert.Empty(
+            Check(
+                slow
+                    + """
 
-            {"event":"fault","name":"kill -9","target":"all nodes","startMs":30,"endMs":1800,"stopsService":true}
-            {"event":"inSync","atMs":1900}
-            """));
+                    {"event":"fault","name":"kill -9","target":"all nodes","startMs":30,"endMs":1800,"stopsService":true}
+                    {"event":"inSync","atMs":1900}
+                    """
+            )
+        );
     }
 
     [Fact]
     public void A_record_that_a_group_never_gets_is_unavailability()
     {
-        var unread = Without(Sound, "{\"event\":\"read\",\"client\":\"m2\"").Replace("{\"event\":\"clientsStopped\",\"atMs\":1000}", "{\"event\":\"clientsStopped\",\"atMs\":5000}", StringComparison.Ordinal);
+        var unread = Without(Sound, "{\"event\":\"read\",\"client\":\"m2\"")
+            .Replace(
+                "{\"event\":\"clientsStopped\",\"atMs\":1000}",
+                "{\"event\":\"clientsStopped\",\"atMs\":5000}",
+                StringComparison.Ordinal
+            );
         Assert.Equal(["unavailability"], Check(unread));
     }
 
@@ -202,17 +291,36 @@ public sealed class CheckerTests
             {"event":"stored","partition":"x-0","offset":1,"value":"p.1/3"}
             """;
         Assert.Empty(Check(Sound + Copies));
-        Assert.Equal(["copied twice or never"], Check(Sound + Copies.Replace("\"source\":\"p.1/1\"", "\"source\":\"p.1/0\"", StringComparison.Ordinal)));
-        Assert.Equal(["copied twice or never"], Check(Sound + Copies.Replace("\"source\":\"p.1/0\"", "\"source\":\"p.1/1\"", StringComparison.Ordinal)));
+        Assert.Equal(
+            ["copied twice or never"],
+            Check(Sound + Copies.Replace("\"source\":\"p.1/1\"", "\"source\":\"p.1/0\"", StringComparison.Ordinal))
+        );
+        Assert.Equal(
+            ["copied twice or never"],
+            Check(Sound + Copies.Replace("\"source\":\"p.1/0\"", "\"source\":\"p.1/1\"", StringComparison.Ordinal))
+        );
     }
 
     [Fact]
     public void Records_of_an_aborted_transaction_must_not_be_readable() =>
-        Assert.Equal(["aborted read"], Check(Sound + Transaction.Replace("\"endMs\":230,\"outcome\":\"ok\"", "\"endMs\":230,\"outcome\":\"failed\"", StringComparison.Ordinal)));
+        Assert.Equal(
+            ["aborted read"],
+            Check(
+                Sound
+                    + Transaction.Replace(
+                        "\"endMs\":230,\"outcome\":\"ok\"",
+                        "\"endMs\":230,\"outcome\":\"failed\"",
+                        StringComparison.Ordinal
+                    )
+            )
+        );
 
     /// <summary>The rules that the history violates.</summary>
     private static IEnumerable<string> Check(string history) =>
-        Checker.Check(new History(history.Split('\n', StringSplitOptions.RemoveEmptyEntries))).Select(finding => finding.Rule).Distinct(StringComparer.Ordinal);
+        Checker
+            .Check(new History(history.Split('\n', StringSplitOptions.RemoveEmptyEntries)))
+            .Select(finding => finding.Rule)
+            .Distinct(StringComparer.Ordinal);
 
     private static string Without(string history, string beginning)
     {
@@ -224,7 +332,12 @@ public sealed class CheckerTests
 
     /// <summary>The sound history with a third record in the log.</summary>
     private static string WithThird(string value) =>
-        Sound.Replace("\"logEnd\",\"partition\":\"t-0\",\"offset\":2", "\"logEnd\",\"partition\":\"t-0\",\"offset\":3", StringComparison.Ordinal) + $$"""
+        Sound.Replace(
+            "\"logEnd\",\"partition\":\"t-0\",\"offset\":2",
+            "\"logEnd\",\"partition\":\"t-0\",\"offset\":3",
+            StringComparison.Ordinal
+        )
+        + $$"""
 
             {"event":"stored","partition":"t-0","offset":2,"value":"{{value}}"}
             """;

@@ -47,7 +47,12 @@ public sealed class CommandLineTests
         (await logctl.RunAsync("topics list --context local")).Failed(1, "127.0.0.1:3");
         (await logctl.RunAsync("context use local")).Succeeded();
         (await logctl.RunAsync("topics list")).Failed(1, "127.0.0.1:3");
-        Assert.Equal(["local True", "prod False"], (await logctl.RunAsync("context list -o jsonl")).Succeeded().Objects.Select(row => $"{row.GetProperty("name")} {row.GetProperty("current")}"));
+        Assert.Equal(
+            ["local True", "prod False"],
+            (await logctl.RunAsync("context list -o jsonl"))
+                .Succeeded()
+                .Objects.Select(row => $"{row.GetProperty("name")} {row.GetProperty("current")}")
+        );
         (await logctl.RunAsync("context use lokal")).Failed(2, "Did you mean local?");
         (await logctl.RunAsync("context delete local")).Succeeded();
         (await logctl.RunAsync("topics list")).Failed(1, "No context is chosen");
@@ -85,12 +90,16 @@ public sealed class CommandLineTests
     [InlineData("offsets reset g --to 2h", "Specify the partitions: --topic orders")]
     [InlineData("offsets reset g --topic orders", "a duration before now (2h30m)")]
     [InlineData("offsets reset g --topic orders --to yesterday", "--to yesterday: use earliest, latest,")]
-    public async Task Mistakes_are_found_before_any_request(string typed, string because) => (await new Logctl().RunAsync(typed)).Failed(2, because);
+    public async Task Mistakes_are_found_before_any_request(string typed, string because) =>
+        (await new Logctl().RunAsync(typed)).Failed(2, because);
 
     [Fact]
     public async Task An_unknown_line_in_a_context_file_is_reported()
     {
         using var directory = new TemporaryDirectory();
-        (await new Logctl().RunAsync($"--context {directory.Write("context", "server=1")} topics list")).Failed(1, "unknown line \"server=1\"");
+        (await new Logctl().RunAsync($"--context {directory.Write("context", "server=1")} topics list")).Failed(
+            1,
+            "unknown line \"server=1\""
+        );
     }
 }

@@ -9,29 +9,39 @@ public sealed class OnKafkaTests(KafkaNode kafka) : IClassFixture<KafkaNode>
     private Logctl Logctl => kafka.Logctl;
 
     [KafkaToolsFact]
-    public Task A_group_member_commits_the_offsets_of_printed_records() => AdministrationScenarios.A_group_member_commits_the_offsets_of_printed_records(Logctl, kafka.NewName("member"));
+    public Task A_group_member_commits_the_offsets_of_printed_records() =>
+        AdministrationScenarios.A_group_member_commits_the_offsets_of_printed_records(Logctl, kafka.NewName("member"));
 
     [KafkaToolsFact]
-    public Task Groups_are_listed_described_and_deleted() => AdministrationScenarios.Groups_are_listed_described_and_deleted(Logctl, kafka.NewName("listed"));
+    public Task Groups_are_listed_described_and_deleted() =>
+        AdministrationScenarios.Groups_are_listed_described_and_deleted(Logctl, kafka.NewName("listed"));
 
     [KafkaToolsFact]
-    public Task Groups_with_members_cannot_be_changed() => AdministrationScenarios.Groups_with_members_cannot_be_changed(Logctl, kafka.NewName("busy"));
+    public Task Groups_with_members_cannot_be_changed() =>
+        AdministrationScenarios.Groups_with_members_cannot_be_changed(Logctl, kafka.NewName("busy"));
 
     [KafkaToolsFact]
-    public Task Offsets_are_reset_to_every_kind_of_position() => AdministrationScenarios.Offsets_are_reset_to_every_kind_of_position(Logctl, kafka.NewName("moved"));
+    public Task Offsets_are_reset_to_every_kind_of_position() =>
+        AdministrationScenarios.Offsets_are_reset_to_every_kind_of_position(Logctl, kafka.NewName("moved"));
 
     [KafkaToolsFact]
-    public Task Exported_offsets_can_be_imported() => AdministrationScenarios.Exported_offsets_can_be_imported(Logctl, kafka.NewName("exported"));
+    public Task Exported_offsets_can_be_imported() =>
+        AdministrationScenarios.Exported_offsets_can_be_imported(Logctl, kafka.NewName("exported"));
 
     [KafkaToolsFact]
-    public Task Configuration_keys_are_changed_one_by_one() => AdministrationScenarios.Configuration_keys_are_changed_one_by_one(Logctl, kafka.NewName("keys"));
+    public Task Configuration_keys_are_changed_one_by_one() =>
+        AdministrationScenarios.Configuration_keys_are_changed_one_by_one(Logctl, kafka.NewName("keys"));
 
     [KafkaToolsFact]
     public Task Partitions_are_added() => AdministrationScenarios.Partitions_are_added(Logctl, kafka.NewName("grown"));
 
     [KafkaToolsFact]
     public Task A_transaction_is_described_with_what_waits_for_it_and_aborted() =>
-        TransactionScenarios.A_transaction_is_described_with_what_waits_for_it_and_aborted(Logctl, kafka.Bootstrap, kafka.NewName("copier"));
+        TransactionScenarios.A_transaction_is_described_with_what_waits_for_it_and_aborted(
+            Logctl,
+            kafka.Bootstrap,
+            kafka.NewName("copier")
+        );
 
     [KafkaToolsFact]
     public async Task Records_are_written_and_read()

@@ -3,8 +3,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Comparison;
 
 /// <summary>
-/// The intended differences between the responses, each with its reason. Any other difference fails the comparison. A rule applies to one API, to
-/// calls whose names have its prefix, and to lines that contain one of its parts.
+/// The intended differences between the responses, each with its reason. Any other difference fails the comparison. A rule applies to one
+/// API, to calls whose names have its prefix, and to lines that contain one of its parts.
 /// </summary>
 internal static class AcceptedDifferences
 {
@@ -12,27 +12,48 @@ internal static class AcceptedDifferences
     private const string OwnMessage = "our message names the exact fault";
     private const string OwnConfig = "we have our own keys, and defaults that let a node start without configuration";
 
-    private const string DescribedOnce = "we describe a group or a transaction once even if a request repeats its short name, because the description may be long";
+    private const string DescribedOnce =
+        "we describe a group or a transaction once even if a request repeats its short name, because the description may be long";
 
     private const string NoTransaction = "Kafka also returns ids that never had a transaction, as the longest ones";
 
     private static readonly Rule[] Rules =
     [
-        new(ApiKey.CreateTopics, "two that collide", "[among_themselves]", "Kafka checks for collisions with existing topics, but not within a request"),
+        new(
+            ApiKey.CreateTopics,
+            "two that collide",
+            "[among_themselves]",
+            "Kafka checks for collisions with existing topics, but not within a request"
+        ),
         new(ApiKey.DescribeQuorum, "metadata quorum", "LogEndOffset", "the metadata logs differ in length"),
         new(ApiKey.DescribeQuorum, "metadata quorum", "HighWatermark", "the metadata logs differ in length"),
-        new(ApiKey.DescribeQuorum, "metadata quorum", "Directory", "our voter is in the log with its directory (KIP-853); the script gives Kafka static voters"),
+        new(
+            ApiKey.DescribeQuorum,
+            "metadata quorum",
+            "Directory",
+            "our voter is in the log with its directory (KIP-853); the script gives Kafka static voters"
+        ),
         new(ApiKey.DescribeQuorum, "metadata quorum", "Listeners", "our quorum of one also serves the client listener"),
         new(ApiKey.Fetch, "no replica", "CurrentLeader", "we name the leader from version 12 on, and Kafka from version 16 on"),
         new(ApiKey.FindCoordinator, "a coordinator of no known type", "ErrorMessage", OwnMessage),
         new(ApiKey.FindCoordinator, "a coordinator of a share group", "Error", NoShareGroups),
         new(ApiKey.FindCoordinator, "a coordinator of share groups", "Error", NoShareGroups),
-        new(ApiKey.JoinGroup, "an id that is not known yet, with an instance", "", "we reject an id without a member; Kafka returns UNKNOWN_SERVER_ERROR"),
+        new(
+            ApiKey.JoinGroup,
+            "an id that is not known yet, with an instance",
+            "",
+            "we reject an id without a member; Kafka returns UNKNOWN_SERVER_ERROR"
+        ),
         new(ApiKey.DescribeGroups, "of many kinds", "#1]", DescribedOnce),
         new(ApiKey.DescribeGroups, "of many kinds", "Groups.Count", DescribedOnce),
         new(ApiKey.DeleteGroups, "a group that was never joined", "ErrorCode", "a refused join creates no group; Kafka keeps an empty one"),
         new(ApiKey.Metadata, "by the empty id", "", "we reject an unknown id; Kafka returns UNKNOWN_SERVER_ERROR"),
-        new(ApiKey.IncrementalAlterConfigs, "an invalid operation", "Responses[2:configured]", "we reject an invalid request; Kafka returns UNKNOWN_SERVER_ERROR"),
+        new(
+            ApiKey.IncrementalAlterConfigs,
+            "an invalid operation",
+            "Responses[2:configured]",
+            "we reject an invalid request; Kafka returns UNKNOWN_SERVER_ERROR"
+        ),
         new(ApiKey.DescribeConfigs, "", "flush.policy]", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "Configs.Count", OwnConfig),
         new(ApiKey.CreateTopics, "", "flush.policy]", OwnConfig),
@@ -45,14 +66,39 @@ internal static class AcceptedDifferences
         new(ApiKey.DescribeConfigs, "a broker", "[group.initial.rebalance.delay.ms]", OwnConfig),
         new(ApiKey.DescribeConfigs, "a broker", "[broker.id]", "we do not derive broker.id from node.id"),
         new(ApiKey.DescribeConfigs, "a broker", "ReadOnly", "we read listeners only at the start"),
-        new(ApiKey.DescribeConfigs, "the broker", "[log.retention.hours].Value", "after a dynamic change Kafka returns the default of a key that was set at the start"),
-        new(ApiKey.IncrementalAlterConfigs, "an invalid level", "ErrorMessage", "Kafka lists the valid levels in an order that changes with each start"),
-        new(ApiKey.Produce, "the same again", "LogAppendTimeMs", "Kafka returns an append time for a duplicate, although the topic uses CreateTime"),
-        new(ApiKey.Produce, "a partition that was added", "LogAppendTimeMs", "Kafka returns an append time for a duplicate, although the topic uses CreateTime"),
+        new(
+            ApiKey.DescribeConfigs,
+            "the broker",
+            "[log.retention.hours].Value",
+            "after a dynamic change Kafka returns the default of a key that was set at the start"
+        ),
+        new(
+            ApiKey.IncrementalAlterConfigs,
+            "an invalid level",
+            "ErrorMessage",
+            "Kafka lists the valid levels in an order that changes with each start"
+        ),
+        new(
+            ApiKey.Produce,
+            "the same again",
+            "LogAppendTimeMs",
+            "Kafka returns an append time for a duplicate, although the topic uses CreateTime"
+        ),
+        new(
+            ApiKey.Produce,
+            "a partition that was added",
+            "LogAppendTimeMs",
+            "Kafka returns an append time for a duplicate, although the topic uses CreateTime"
+        ),
         new(ApiKey.Produce, "two producers", "ErrorMessage", OwnMessage),
         new(ApiKey.Produce, "a partition that was not added", "ErrorMessage", OwnMessage),
         new(ApiKey.Produce, "the first record again, after the end", "", "we recognise the duplicate; Kafka asks the coordinator first"),
-        new(ApiKey.InitProducerId, "another producer during a transaction, at once", "", "we wait until the transaction has ended, so that clients need no pause"),
+        new(
+            ApiKey.InitProducerId,
+            "another producer during a transaction, at once",
+            "",
+            "we wait until the transaction has ended, so that clients need no pause"
+        ),
         new(ApiKey.InitProducerId, "the other producer, a moment later", "ProducerEpoch", "we served its first request already"),
         new(ApiKey.AddPartitionsToTxn, "no transaction", "", "we return an empty response; Kafka closes the connection"),
         new(ApiKey.WriteTxnMarkers, "markers for no partition", "Markers", "we return a result for every marker"),
@@ -62,8 +108,18 @@ internal static class AcceptedDifferences
         new(ApiKey.DescribeTransactions, "what was added", "Partitions[", "Kafka returns partitions in no particular order"),
         new(ApiKey.DescribeTransactions, "transactions of many kinds", "#1]", DescribedOnce),
         new(ApiKey.DescribeTransactions, "transactions of many kinds", "TransactionStates.Count", DescribedOnce),
-        new(ApiKey.UpdateFeatures, "a l", "ErrorMessage", "we write metadata in one format, so only one level of metadata.version is supported"),
-        new(ApiKey.UpdateFeatures, "the metadata version away", "ErrorMessage", "we write metadata in one format, so only one level of metadata.version is supported"),
+        new(
+            ApiKey.UpdateFeatures,
+            "a l",
+            "ErrorMessage",
+            "we write metadata in one format, so only one level of metadata.version is supported"
+        ),
+        new(
+            ApiKey.UpdateFeatures,
+            "the metadata version away",
+            "ErrorMessage",
+            "we write metadata in one format, so only one level of metadata.version is supported"
+        ),
         new(ApiKey.AlterPartitionReassignments, "nothing", "ErrorMessage", "we return null instead of an empty message"),
     ];
 
@@ -72,6 +128,8 @@ internal static class AcceptedDifferences
     private sealed record Rule(ApiKey Api, string Call, string Part, string Reason)
     {
         public bool IsFor(Call call, Difference difference) =>
-            call.Api == Api && call.Name.StartsWith(Call, StringComparison.Ordinal) && difference.Path.Contains(Part, StringComparison.Ordinal);
+            call.Api == Api
+            && call.Name.StartsWith(Call, StringComparison.Ordinal)
+            && difference.Path.Contains(Part, StringComparison.Ordinal);
     }
 }

@@ -9,9 +9,24 @@ internal sealed class CallList
 {
     private static readonly ApiKey[] Reads =
     [
-        ApiKey.Metadata, ApiKey.DescribeCluster, ApiKey.DescribeConfigs, ApiKey.ListConfigResources, ApiKey.DescribeTopicPartitions, ApiKey.DescribeLogDirs,
-        ApiKey.ListOffsets, ApiKey.OffsetForLeaderEpoch, ApiKey.DescribeProducers, ApiKey.DescribeQuorum, ApiKey.ListPartitionReassignments,
-        ApiKey.FindCoordinator, ApiKey.ApiVersions, ApiKey.OffsetFetch, ApiKey.ListGroups, ApiKey.DescribeGroups, ApiKey.ListTransactions, ApiKey.DescribeTransactions,
+        ApiKey.Metadata,
+        ApiKey.DescribeCluster,
+        ApiKey.DescribeConfigs,
+        ApiKey.ListConfigResources,
+        ApiKey.DescribeTopicPartitions,
+        ApiKey.DescribeLogDirs,
+        ApiKey.ListOffsets,
+        ApiKey.OffsetForLeaderEpoch,
+        ApiKey.DescribeProducers,
+        ApiKey.DescribeQuorum,
+        ApiKey.ListPartitionReassignments,
+        ApiKey.FindCoordinator,
+        ApiKey.ApiVersions,
+        ApiKey.OffsetFetch,
+        ApiKey.ListGroups,
+        ApiKey.DescribeGroups,
+        ApiKey.ListTransactions,
+        ApiKey.DescribeTransactions,
     ];
 
     private readonly List<Call> _calls = [];
@@ -23,7 +38,12 @@ internal sealed class CallList
 
     /// <summary>Adds a call that builds a request for each broker, from its earlier responses.</summary>
     public void Add<TRequest, TResponse>(
-        string name, short version, RequestMaker<TRequest, TResponse> make, Action<Peer, TResponse>? remember = null, bool isOrdered = false)
+        string name,
+        short version,
+        RequestMaker<TRequest, TResponse> make,
+        Action<Peer, TResponse>? remember = null,
+        bool isOrdered = false
+    )
         where TRequest : class, IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {
@@ -34,17 +54,28 @@ internal sealed class CallList
     /// <summary>Adds a call with the same request for both brokers.</summary>
     public void Add<TRequest, TResponse>(string name, short version, IRequest<TRequest, TResponse> request, bool isOrdered = false)
         where TRequest : class, IRequest<TRequest, TResponse>
-        where TResponse : class, IMessage<TResponse> =>
-        Add(name, version, _ => request, remember: null, isOrdered);
+        where TResponse : class, IMessage<TResponse> => Add(name, version, _ => request, remember: null, isOrdered);
 
     /// <summary>Adds a call that sends several requests.</summary>
-    public void Add(ApiKey api, short version, string name, Func<Peer, Task<ResponseLines>> run) => _calls.Add(new Call(api, version, name, Reads.Contains(api), run));
+    public void Add(ApiKey api, short version, string name, Func<Peer, Task<ResponseLines>> run) =>
+        _calls.Add(new Call(api, version, name, Reads.Contains(api), run));
 
     /// <summary>Adds a call that may wait for later ones. <see cref="End"/> compares its response.</summary>
-    public void Begin<TRequest, TResponse>(string key, string name, short version, RequestMaker<TRequest, TResponse> make, Action<Peer, TResponse>? remember = null)
+    public void Begin<TRequest, TResponse>(
+        string key,
+        string name,
+        short version,
+        RequestMaker<TRequest, TResponse> make,
+        Action<Peer, TResponse>? remember = null
+    )
         where TRequest : class, IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse> =>
-        _calls.Add(new Call(TRequest.Key, version, name, IsRead: false, peer => peer.BeginAsync(key, make(peer), version, remember)) { Begins = key });
+        _calls.Add(
+            new Call(TRequest.Key, version, name, IsRead: false, peer => peer.BeginAsync(key, make(peer), version, remember))
+            {
+                Begins = key,
+            }
+        );
 
     public void End(string key, string name)
     {

@@ -37,7 +37,10 @@ internal sealed class Comparison(Peer kafka, Peer own, TextWriter? transcript)
             }
 
             Write(call, expected);
-            var accepted = different.Select(difference => AcceptedDifferences.ReasonFor(call, difference)).OfType<string>().Distinct(StringComparer.Ordinal);
+            var accepted = different
+                .Select(difference => AcceptedDifferences.ReasonFor(call, difference))
+                .OfType<string>()
+                .Distinct(StringComparer.Ordinal);
             return new ComparedCall(call, open, [.. accepted]);
         }
     }
@@ -65,7 +68,10 @@ internal sealed class Comparison(Peer kafka, Peer own, TextWriter? transcript)
 /// <param name="Accepted">The reasons of all accepted differences.</param>
 internal sealed record ComparedCall(Call Call, IReadOnlyList<Difference> Differences, IReadOnlyList<string> Accepted)
 {
-    public string Verdict => Differences.Count > 0 ? "DIFFERENT" : Accepted.Count > 0 ? "accepted" : "equal";
+    public string Verdict =>
+        Differences.Count > 0 ? "DIFFERENT"
+        : Accepted.Count > 0 ? "accepted"
+        : "equal";
 }
 
 /// <summary>A line that differs between two responses; null if a response does not have it.</summary>
@@ -75,5 +81,8 @@ internal sealed record Difference(string Path, string? Kafka, string? Own)
 
     public override string ToString() => $"{Path}: Kafka {Short(Kafka)}, LogCluster {Short(Own)}";
 
-    private static string Short(string? text) => text is null ? "(absent)" : text.Length <= ShownMax ? text : text[..ShownMax] + "…";
+    private static string Short(string? text) =>
+        text is null ? "(absent)"
+        : text.Length <= ShownMax ? text
+        : text[..ShownMax] + "…";
 }

@@ -10,7 +10,10 @@ using LogCluster.Comparison.Scenarios;
 var isCluster = args[0] == "--cluster";
 args = isCluster ? args[1..] : args;
 var nodeCount = isCluster ? FollowerCalls.NodeCount : 1;
-var firstPort = args.Length > 2 ? int.Parse(args[2]) : isCluster ? 22_120 : 22_100;
+var firstPort =
+    args.Length > 2 ? int.Parse(args[2])
+    : isCluster ? 22_120
+    : 22_100;
 await using var kafkaRun = new KafkaRun(args[1], firstPort, nodeCount);
 await using var ownRun = new LogClusterRun(args[0], firstPort + 10, nodeCount);
 await Task.WhenAll(kafkaRun.StartAsync(AllCalls.Properties), ownRun.StartAsync(AllCalls.Properties));

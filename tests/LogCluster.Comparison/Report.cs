@@ -27,7 +27,9 @@ internal static class Report
 
         output.WriteLine();
         output.WriteLine(
-            $"{compared.Count} calls: {compared.Count(call => call.Verdict == "equal")} equal, {compared.Count(call => call.Verdict == "accepted")} different for an accepted reason, " +
-            $"{compared.Count(call => call.Differences.Count > 0)} different");
+            $"{compared.Count} calls: {compared.Count(call => call.Verdict == "equal")} equal, "
+                + $"{compared.Count(call => call.Verdict == "accepted")} different for an accepted reason, "
+                + $"{compared.Count(call => call.Differences.Count > 0)} different"
+        );
     }
 }

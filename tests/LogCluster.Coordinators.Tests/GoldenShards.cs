@@ -22,7 +22,11 @@ internal static class GoldenShards
         {
             var log = archive.FindLeader(new TopicPartition(topic, partition))!;
             var machine = create();
-            var host = new StateMachineHost<TMachine>(new PartitionReplicatedLog(Follower(log, node.Time), new LeaderEpoch(99)), machine, node.Time);
+            var host = new StateMachineHost<TMachine>(
+                new PartitionReplicatedLog(Follower(log, node.Time), new LeaderEpoch(99)),
+                machine,
+                node.Time
+            );
             _ = node.Run(() => host.Start());
             world.RunFor(TimeSpan.FromSeconds(1));
             Assert.Equal(log.LogEndOffset, host.Applied.Current);
@@ -36,7 +40,14 @@ internal static class GoldenShards
     {
         var leadership = new PartitionLeadership(new NodeId(9), new LeaderEpoch(99), 0, [new NodeId(1), new NodeId(9)], [new NodeId(9)]);
         var context = new ReplicationContext(new NodeId(1), time, new NoOtherBrokers());
-        return new Partition(log.TopicId ?? Uuid.Zero, log, PartitionSettings.Default, leadership, context, highWatermark: log.LogEndOffset);
+        return new Partition(
+            log.TopicId ?? Uuid.Zero,
+            log,
+            PartitionSettings.Default,
+            leadership,
+            context,
+            highWatermark: log.LogEndOffset
+        );
     }
 
     private sealed class NoOtherBrokers : IReplicaBrokers

@@ -2,7 +2,9 @@ using System.Globalization;
 
 namespace LogCluster.Fuzz;
 
-/// <summary>The command-line options: how long to run, from which seed, and whether to test a single frame, or nodes instead of the decoder.</summary>
+/// <summary>
+/// The command-line options: how long to run, from which seed, and whether to test a single frame, or nodes instead of the decoder.
+/// </summary>
 internal sealed record FuzzOptions(int Seconds, int Seed, string? FrameHex)
 {
     private const int DefaultSeconds = 60;

@@ -23,7 +23,8 @@ if (options.Nodes > 0)
 var source = new FrameSource();
 Console.WriteLine($"seed {options.Seed}, {source.Count} golden requests, {options.Seconds} seconds");
 var clock = Stopwatch.StartNew();
-long frames = 0, decoded = 0;
+long frames = 0,
+    decoded = 0;
 var dearest = 0.0;
 for (var seed = options.Seed; clock.Elapsed.TotalSeconds < options.Seconds; seed = unchecked(seed + 1), frames++)
 {
@@ -39,5 +40,8 @@ for (var seed = options.Seed; clock.Elapsed.TotalSeconds < options.Seconds; seed
     return 1;
 }
 
-Console.WriteLine($"{frames} frames, {decoded} decoded, {frames - decoded} refused; at most {dearest:F1} bytes allocated for a byte beyond {FrameCheck.AllocatedBytesFixedMax}");
+Console.WriteLine(
+    $"{frames} frames, {decoded} decoded, {frames - decoded} refused; "
+        + $"at most {dearest:F1} bytes allocated for a byte beyond {FrameCheck.AllocatedBytesFixedMax}"
+);
 return 0;

@@ -4,7 +4,9 @@ namespace LogCluster.Golden;
 public static class GoldenFiles
 {
     public static string Root { get; } =
-        Environment.GetEnvironmentVariable("LOGCLUSTER_GOLDEN") is { Length: > 0 } named ? named : Path.Combine(RepositoryRoot(), "tests", "golden");
+        Environment.GetEnvironmentVariable("LOGCLUSTER_GOLDEN") is { Length: > 0 } named
+            ? named
+            : Path.Combine(RepositoryRoot(), "tests", "golden");
 
     public static string RepositoryRoot()
     {

@@ -4,14 +4,10 @@ using LogCluster.Golden.DataDirectories;
 using LogCluster.Golden.Messages;
 
 // Usage: [LOGCLUSTER_GOLDEN=DIR] LogCluster.Golden; exit code 1 after a failure, or if nothing was checked.
-IGoldenCheck[] checks =
-[
-    new MessagesCheck(),
-    new BatchesCheck(),
-    new DataDirectoriesCheck(),
-];
+IGoldenCheck[] checks = [new MessagesCheck(), new BatchesCheck(), new DataDirectoriesCheck()];
 var root = GoldenFiles.Root;
-var reports = checks.Where(check => Directory.Exists(Path.Combine(root, check.Folder)))
+var reports = checks
+    .Where(check => Directory.Exists(Path.Combine(root, check.Folder)))
     .SelectMany(check => check.Run(Path.Combine(root, check.Folder)))
     .ToList();
 foreach (var report in reports)

@@ -16,8 +16,16 @@ public sealed class LongestFirst : ITestCollectionOrderer
     [
         .. new[]
         {
-            typeof(EveryClientReadsEveryOtherTests), typeof(MixedQuorumTests), typeof(MixedReplicationTests), typeof(MixedRollTests), typeof(EveryOrderTests),
-            typeof(KafkaInOurClusterTests), typeof(ClusterTests), typeof(VoterTests), typeof(MixedGroupTests), typeof(ClusterMixedGroupTests),
+            typeof(EveryClientReadsEveryOtherTests),
+            typeof(MixedQuorumTests),
+            typeof(MixedReplicationTests),
+            typeof(MixedRollTests),
+            typeof(EveryOrderTests),
+            typeof(KafkaInOurClusterTests),
+            typeof(ClusterTests),
+            typeof(VoterTests),
+            typeof(MixedGroupTests),
+            typeof(ClusterMixedGroupTests),
         }.Select(type => type.FullName!),
     ];
 

@@ -32,13 +32,16 @@ public sealed class ElectionStateFileTests
         Assert.Equal(state, _file.Read());
         Assert.Equal(
             """{"leaderId":1,"leaderEpoch":3,"votedId":1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAABQ","data_version":1}""",
-            Encoding.UTF8.GetString(_disk.ReadAllBytes("/m/quorum-state")));
+            Encoding.UTF8.GetString(_disk.ReadAllBytes("/m/quorum-state"))
+        );
     }
 
     [Fact]
     public void Both_data_versions_of_Kafka_are_read()
     {
-        Put("""{"clusterId":"","leaderId":2,"leaderEpoch":15,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}""");
+        Put(
+            """{"clusterId":"","leaderId":2,"leaderEpoch":15,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}"""
+        );
         Assert.Equal(new ElectionState(new NodeId(2), new LeaderEpoch(15), NodeId.None, Uuid.Zero), _file.Read());
         Put("""{"leaderId":1,"leaderEpoch":2,"votedId":1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAABQ","data_version":1}""");
         Assert.Equal(new ElectionState(new NodeId(1), new LeaderEpoch(2), new NodeId(1), new Uuid(5)), _file.Read());

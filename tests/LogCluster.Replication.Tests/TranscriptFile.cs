@@ -25,12 +25,17 @@ internal static class TranscriptFile
     /// <summary>Empty lines separate blocks. A block without a command is a comment.</summary>
     private static string Play(string transcript, Func<string, IEnumerable<string>> run)
     {
-        var blocks = transcript.TrimEnd().Split("\n\n").Select(block =>
-        {
-            var lines = block.Split('\n').TakeWhile(line => line != Separator).ToList();
-            var commands = lines.Where(line => !line.StartsWith('#')).ToList();
-            return commands.Count == 0 ? string.Join('\n', lines) : string.Join('\n', [.. lines, Separator, .. commands.SelectMany(run)]);
-        });
+        var blocks = transcript
+            .TrimEnd()
+            .Split("\n\n")
+            .Select(block =>
+            {
+                var lines = block.Split('\n').TakeWhile(line => line != Separator).ToList();
+                var commands = lines.Where(line => !line.StartsWith('#')).ToList();
+                return commands.Count == 0
+                    ? string.Join('\n', lines)
+                    : string.Join('\n', [.. lines, Separator, .. commands.SelectMany(run)]);
+            });
         return string.Join("\n\n", blocks) + "\n";
     }
 }

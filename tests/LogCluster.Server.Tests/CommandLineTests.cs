@@ -34,7 +34,8 @@ public sealed class CommandLineTests
     [InlineData("server.properties --override num.partitions=2")]
     [InlineData("config --config server.properties")]
     [InlineData("format -t id -c server.properties")]
-    public void The_configuration_file_is_named_as_in_Kafkas_scripts(string args) => Assert.Equal("server.properties", Parse(args).ConfigFile);
+    public void The_configuration_file_is_named_as_in_Kafkas_scripts(string args) =>
+        Assert.Equal("server.properties", Parse(args).ConfigFile);
 
     [Theory]
     [InlineData("start", "start")]
@@ -68,8 +69,9 @@ public sealed class CommandLineTests
     [Fact]
     public void Recover_quorum_without_a_configuration_asks_for_the_file()
     {
-        var refusal = Assert.Throws<BrokerConfigurationException>(
-            () => QuorumRecovery.Run(NodeConfig.Defaults, PosixDisk.Instance, "/", nowMs: 0, isExecuted: false));
+        var refusal = Assert.Throws<BrokerConfigurationException>(() =>
+            QuorumRecovery.Run(NodeConfig.Defaults, PosixDisk.Instance, "/", nowMs: 0, isExecuted: false)
+        );
         Assert.Contains("server.properties", refusal.Message, StringComparison.Ordinal);
     }
 

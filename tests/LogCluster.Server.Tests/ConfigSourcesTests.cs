@@ -13,7 +13,12 @@ public sealed class ConfigSourcesTests : IDisposable
     public void The_command_line_overrides_the_environment_and_that_overrides_the_file()
     {
         File.WriteAllText(_file, "num.partitions=2\nlog.retention.ms=20\nlog.segment.bytes=2000000");
-        var environment = new Hashtable { ["LOGCLUSTER_NUM_PARTITIONS"] = "3", ["LOGCLUSTER_LOG_RETENTION_MS"] = "30", ["OTHER"] = "x" };
+        var environment = new Hashtable
+        {
+            ["LOGCLUSTER_NUM_PARTITIONS"] = "3",
+            ["LOGCLUSTER_LOG_RETENTION_MS"] = "30",
+            ["OTHER"] = "x",
+        };
         var config = ConfigSources.Load(_file, environment, ["num.partitions=4"], out var fault);
         Assert.Null(fault);
         Assert.Equal((4, 30, 2_000_000), (config!.Int("num.partitions"), config.Long("log.retention.ms"), config.Int("log.segment.bytes")));
@@ -67,7 +72,12 @@ public sealed class ConfigSourcesTests : IDisposable
     public void The_keys_for_sockets_reach_the_network()
     {
         string[] settings =
-            ["socket.listen.backlog.size=1", "socket.receive.buffer.bytes=2", "socket.send.buffer.bytes=3", "socket.request.max.bytes=4"];
+        [
+            "socket.listen.backlog.size=1",
+            "socket.receive.buffer.bytes=2",
+            "socket.send.buffer.bytes=3",
+            "socket.request.max.bytes=4",
+        ];
         var options = NodeHost.NetworkOptions(ConfigSources.Load(null, new Hashtable(), settings, out _)!);
         Assert.Equal((1, 2, 3, 4), (options.Backlog, options.ReceiveBufferBytes, options.SendBufferBytes, options.FrameBytesMax));
     }
@@ -90,8 +100,18 @@ public sealed class ConfigSourcesTests : IDisposable
     public void A_value_may_refer_to_a_variable_or_to_a_file()
     {
         File.WriteAllText(_file, "rack=a");
-        string[] providers = ["config.providers=env,file", "config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider", "config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider"];
-        var config = ConfigSources.Load(null, new Hashtable { ["NODE_IP"] = "10.0.0.7" }, [.. providers, "advertised.listeners=OUT://${env:NODE_IP}:31001", $"broker.rack=${{file:{_file}:rack}}-${{other:x}}"], out _);
+        string[] providers =
+        [
+            "config.providers=env,file",
+            "config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
+            "config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider",
+        ];
+        var config = ConfigSources.Load(
+            null,
+            new Hashtable { ["NODE_IP"] = "10.0.0.7" },
+            [.. providers, "advertised.listeners=OUT://${env:NODE_IP}:31001", $"broker.rack=${{file:{_file}:rack}}-${{other:x}}"],
+            out _
+        );
         Assert.Equal(("OUT://10.0.0.7:31001", "a-${other:x}"), (config!.Text("advertised.listeners"), config.Text("broker.rack")));
     }
 
@@ -100,7 +120,14 @@ public sealed class ConfigSourcesTests : IDisposable
     [InlineData("VaultConfigProvider", "VaultConfigProvider")]
     public void A_reference_that_leads_nowhere_stops_the_start(string provider, string mentioned)
     {
-        Assert.Null(ConfigSources.Load(null, new Hashtable(), ["config.providers=env", $"config.providers.env.class={provider}", "broker.rack=${env:ZONE}"], out var fault));
+        Assert.Null(
+            ConfigSources.Load(
+                null,
+                new Hashtable(),
+                ["config.providers=env", $"config.providers.env.class={provider}", "broker.rack=${env:ZONE}"],
+                out var fault
+            )
+        );
         Assert.Contains(mentioned, fault, StringComparison.Ordinal);
     }
 }

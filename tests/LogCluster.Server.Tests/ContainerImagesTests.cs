@@ -16,7 +16,12 @@ public sealed class ContainerImagesTests
     private static NodeConfig? Load(string variables, string paths, out string? fault)
     {
         var config = ConfigSources.Load(
-            null, EnvironmentSettingsTests.Environment(variables.Split(' ')), [], out fault, paths.Split(' ').Contains);
+            null,
+            EnvironmentSettingsTests.Environment(variables.Split(' ')),
+            [],
+            out fault,
+            paths.Split(' ').Contains
+        );
         try
         {
             return config is null ? null : BrokerNode.Check(config, "/");
@@ -69,8 +74,11 @@ public sealed class ContainerImagesTests
     [InlineData("KAFKA_INITIAL_CONTROLLERS=1@a:9093:id", "", "AUTO_JOIN_ENABLE")]
     [InlineData("KAFKA_BROKER_ID=2 KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181", "", "zookeeper.connect belongs to Kafka before version 4")]
     [InlineData(Roles, "/var/lib/kafka data/meta.properties", "Set log.dirs")]
-    [InlineData("PATH=/", "/mnt/shared/config/server.properties",
-        "Cannot read the configuration file /mnt/shared/config/server.properties")]
+    [InlineData(
+        "PATH=/",
+        "/mnt/shared/config/server.properties",
+        "Cannot read the configuration file /mnt/shared/config/server.properties"
+    )]
     public void A_node_refuses_what_it_cannot_honour(string variables, string paths, string mentioned)
     {
         Assert.Null(Load(variables, paths, out var fault));

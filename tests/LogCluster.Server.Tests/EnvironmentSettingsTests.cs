@@ -17,19 +17,21 @@ public sealed class EnvironmentSettingsTests
     }
 
     [Fact]
-    public void Variables_of_the_apache_kafka_image_are_settings() => Assert.Equal(
-        ["listener.security.protocol.map=A:PLAINTEXT", "node.id=3"],
-        Read("KAFKA_NODE_ID=3", "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT"));
+    public void Variables_of_the_apache_kafka_image_are_settings() =>
+        Assert.Equal(
+            ["listener.security.protocol.map=A:PLAINTEXT", "node.id=3"],
+            Read("KAFKA_NODE_ID=3", "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT")
+        );
 
     [Fact]
     public void Our_own_variables_come_last_and_so_count_more() =>
         Assert.Equal(
             ["num.partitions=1", "num.partitions=2", "num.partitions=3"],
-            Read("LOGCLUSTER_NUM_PARTITIONS=3", "KAFKA_CFG_NUM_PARTITIONS=2", "KAFKA_NUM_PARTITIONS=1"));
+            Read("LOGCLUSTER_NUM_PARTITIONS=3", "KAFKA_CFG_NUM_PARTITIONS=2", "KAFKA_NUM_PARTITIONS=1")
+        );
 
     [Fact]
-    public void Two_underscores_stand_for_one_and_three_for_a_hyphen() =>
-        Assert.Equal(["a_b.c-d=x"], Read("LOGCLUSTER_A__B_C___D=x"));
+    public void Two_underscores_stand_for_one_and_three_for_a_hyphen() => Assert.Equal(["a_b.c-d=x"], Read("LOGCLUSTER_A__B_C___D=x"));
 
     [Theory]
     [InlineData("KAFKA_HEAP_OPTS")]
@@ -53,7 +55,9 @@ public sealed class EnvironmentSettingsTests
         string[] variables = ["KAFKA_NUM_PARTITION=3", "KAFKA_NUM_PARTITIONS=3"];
         Assert.Single(Read(variables));
         Assert.Equal(
-            ["KAFKA_NUM_PARTITION (the nearest known key is num.partitions)"], EnvironmentSettings.Ignored(Environment(variables)));
+            ["KAFKA_NUM_PARTITION (the nearest known key is num.partitions)"],
+            EnvironmentSettings.Ignored(Environment(variables))
+        );
     }
 
     [Theory]
@@ -65,8 +69,14 @@ public sealed class EnvironmentSettingsTests
     {
         string[] links =
         [
-            "SERVICE_HOST=10.0.0.1", "SERVICE_PORT=80", "SERVICE_PORT_TCP_CLIENT=80", "PORT=tcp://10.0.0.1:80", "PORT_80_TCP_PORT=80",
-            "PORT_80_TCP=tcp://10.0.0.1:80", "PORT_80_TCP_ADDR=10.0.0.1", "PORT_53_UDP_PROTO=udp",
+            "SERVICE_HOST=10.0.0.1",
+            "SERVICE_PORT=80",
+            "SERVICE_PORT_TCP_CLIENT=80",
+            "PORT=tcp://10.0.0.1:80",
+            "PORT_80_TCP_PORT=80",
+            "PORT_80_TCP=tcp://10.0.0.1:80",
+            "PORT_80_TCP_ADDR=10.0.0.1",
+            "PORT_53_UDP_PROTO=udp",
         ];
         string[] variables = [.. links.Select(link => $"{service}_{link}")];
         Assert.Empty(Read(variables));

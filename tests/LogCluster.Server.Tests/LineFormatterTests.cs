@@ -20,10 +20,20 @@ public sealed class LineFormatterTests
     public void Json_has_a_field_for_each_value()
     {
         var json = JsonDocument.Parse(Format("json")).RootElement;
-        Assert.Equal(["Time", "Level", "Area", "EventId", "Event", "Message", "Broker", "Duration", "PartitionCount", "Partitions"], json.EnumerateObject().Select(field => field.Name));
+        Assert.Equal(
+            ["Time", "Level", "Area", "EventId", "Event", "Message", "Broker", "Duration", "PartitionCount", "Partitions"],
+            json.EnumerateObject().Select(field => field.Name)
+        );
         Assert.Equal(
             ("BrokerFenced", 2, 1_500, 1, "partition orders-0"),
-            (json.GetProperty("Event").GetString(), json.GetProperty("Broker").GetInt32(), json.GetProperty("Duration").GetInt32(), json.GetProperty("PartitionCount").GetInt32(), json.GetProperty("Partitions").GetString()));
+            (
+                json.GetProperty("Event").GetString(),
+                json.GetProperty("Broker").GetInt32(),
+                json.GetProperty("Duration").GetInt32(),
+                json.GetProperty("PartitionCount").GetInt32(),
+                json.GetProperty("Partitions").GetString()
+            )
+        );
     }
 
     [Fact]
@@ -33,12 +43,24 @@ public sealed class LineFormatterTests
     {
         IReadOnlyList<KeyValuePair<string, object?>> fields =
         [
-            new("broker", new NodeId(2)), new("duration", new Duration(TimeSpan.FromMilliseconds(1_500))), new("partitions", PartitionList.Of(["orders-0"])),
+            new("broker", new NodeId(2)),
+            new("duration", new Duration(TimeSpan.FromMilliseconds(1_500))),
+            new("partitions", PartitionList.Of(["orders-0"])),
             new("{OriginalFormat}", "Broker {Broker} is fenced"),
         ];
         using var text = new StringWriter { NewLine = "\n" };
         new LineFormatter { Format = format }.Write(
-            new LogEntry<IReadOnlyList<KeyValuePair<string, object?>>>(LogLevel.Warning, "controller", new EventId(2011, "LogBrokerFenced"), fields, null, (_, _) => message), null, text);
+            new LogEntry<IReadOnlyList<KeyValuePair<string, object?>>>(
+                LogLevel.Warning,
+                "controller",
+                new EventId(2011, "LogBrokerFenced"),
+                fields,
+                null,
+                (_, _) => message
+            ),
+            null,
+            text
+        );
         return text.ToString();
     }
 }

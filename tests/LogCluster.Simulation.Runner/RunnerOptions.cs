@@ -4,21 +4,50 @@ using LogCluster.Simulation.Scenarios;
 namespace LogCluster.Simulation.Runner;
 
 /// <summary>The command-line options.</summary>
-internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int FirstSeed, int? Seed, string? Mistake, bool IsQuiet, bool TriesMistakes)
+internal sealed record RunnerOptions(
+    Scenario Scenario,
+    int SeedCount,
+    int FirstSeed,
+    int? Seed,
+    string? Mistake,
+    bool IsQuiet,
+    bool TriesMistakes
+)
 {
-    public const string Usage = "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries them all; [--scenario NAME] is node, groups, transactions, durability, cluster, reassignments, unreplicated, journal or quorum";
+    public const string Usage =
+        "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
+        + "them all; [--scenario NAME] is node, groups, transactions, durability, cluster, reassignments, unreplicated, "
+        + "journal or quorum";
 
     private const int DefaultSeedCount = 2_000;
 
     /// <summary>
     /// The scenarios that run besides one node if the user names none, and how many seeds of one node take as long as one of theirs.
     /// </summary>
-    private static readonly (string Scenario, int Cost)[] Others = [("groups", 5), ("transactions", 5), ("durability", 10), ("cluster", 20), ("reassignments", 40)];
+    private static readonly (string Scenario, int Cost)[] Others =
+    [
+        ("groups", 5),
+        ("transactions", 5),
+        ("durability", 10),
+        ("cluster", 20),
+        ("reassignments", 40),
+    ];
 
     /// <summary>The scenarios that run if the user names none.</summary>
-    public IReadOnlyList<RunnerOptions> Sweeps => IsNamed
-        ? [this]
-        : [this, .. Others.Select(other => this with { Scenario = Scenario.Find(other.Scenario)!, SeedCount = Math.Max(1, SeedCount / other.Cost) })];
+    public IReadOnlyList<RunnerOptions> Sweeps =>
+        IsNamed
+            ? [this]
+            :
+            [
+                this,
+                .. Others.Select(other =>
+                    this with
+                    {
+                        Scenario = Scenario.Find(other.Scenario)!,
+                        SeedCount = Math.Max(1, SeedCount / other.Cost),
+                    }
+                ),
+            ];
 
     /// <summary>True if the user named a scenario.</summary>
     private bool IsNamed { get; init; }

@@ -45,17 +45,32 @@ internal static class SeedSweep
                     if (watch.Elapsed < nextReport)
                         return;
                     nextReport = watch.Elapsed + ProgressInterval;
-                    Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{seeds} seeds, {events} events, {seeds / watch.Elapsed.TotalSeconds:F0} seeds/s"));
+                    Console.WriteLine(
+                        string.Create(
+                            CultureInfo.InvariantCulture,
+                            $"{seeds} seeds, {events} events, {seeds / watch.Elapsed.TotalSeconds:F0} seeds/s"
+                        )
+                    );
                 }
-            });
-        Console.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{options.Scenario.Name}: {seeds} seeds from {options.FirstSeed} in {watch.Elapsed.TotalSeconds:F0} s: {events} events, {acknowledged} records acknowledged, {read} read, {violations.Count} violations"));
+            }
+        );
+        Console.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{options.Scenario.Name}: {seeds} seeds from {options.FirstSeed} in {watch.Elapsed.TotalSeconds:F0} s: "
+                    + $"{events} events, {acknowledged} records acknowledged, {read} read, {violations.Count} violations"
+            )
+        );
         if (single > 0)
         {
-            Console.WriteLine(string.Create(
-                CultureInfo.InvariantCulture,
-                $"acks=1: {single} records acknowledged, {singleLost} lost by changes of leaders ({100.0 * singleLost / single:F2} %); {legalLosses} times all in-sync replicas of a partition lost power or their disks"));
+            Console.WriteLine(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"acks=1: {single} records acknowledged, {singleLost} lost by changes of leaders "
+                        + $"({100.0 * singleLost / single:F2} %); "
+                        + $"{legalLosses} times all in-sync replicas of a partition lost power or their disks"
+                )
+            );
         }
 
         if (violations.Count > 0)
@@ -72,7 +87,9 @@ internal static class SeedReplay
         var result = options.Scenario.Run(seed, options.Mistake, !options.IsQuiet);
         foreach (var line in result.Trace)
             Console.WriteLine(line);
-        Console.WriteLine($"seed {seed}: {result.EventCount} events, {result.AcknowledgedRecords} records acknowledged, {result.RecordsRead} read");
+        Console.WriteLine(
+            $"seed {seed}: {result.EventCount} events, {result.AcknowledgedRecords} records acknowledged, {result.RecordsRead} read"
+        );
         if (result.Violation is not null)
             Console.WriteLine($"VIOLATION seed {seed}, commit {GitCommit.Current()}: {result.Violation}");
         Console.WriteLine(result.TraceHash);
@@ -86,5 +103,7 @@ internal static class GitCommit
     /// <summary>The build appends the commit to the informational version.</summary>
     public static string Current() =>
         typeof(GitCommit).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion is { } version
-            && version.IndexOf('+', StringComparison.Ordinal) is var plus and >= 0 ? version[(plus + 1)..] : "unknown";
+        && version.IndexOf('+', StringComparison.Ordinal) is var plus and >= 0
+            ? version[(plus + 1)..]
+            : "unknown";
 }

@@ -25,7 +25,11 @@ public sealed class ClusterTests(ITestOutputHelper output)
     [Fact]
     public void A_cluster_keeps_its_promises_while_partitions_come_go_and_move()
     {
-        var runs = Enumerable.Range(1, SeedsWithReassignments).AsParallel().Select(seed => ClusterScenario.RunWithReassignments(seed)).ToList();
+        var runs = Enumerable
+            .Range(1, SeedsWithReassignments)
+            .AsParallel()
+            .Select(seed => ClusterScenario.RunWithReassignments(seed))
+            .ToList();
 
         Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
         Assert.True(runs.Sum(run => run.AcknowledgedRecords) > SeedsWithReassignments * 100);
@@ -46,11 +50,16 @@ public sealed class ClusterTests(ITestOutputHelper output)
     [Theory]
     [MemberData(nameof(Mistakes))]
     public void A_planted_mistake_in_a_cluster_is_caught(string name) =>
-        MistakeHunt.Catch($"cluster/{name}", seed => ClusterScenario.Run(seed, name), output, seed => ClusterScenario.RunWithout(seed, name));
+        MistakeHunt.Catch(
+            $"cluster/{name}",
+            seed => ClusterScenario.Run(seed, name),
+            output,
+            seed => ClusterScenario.RunWithout(seed, name)
+        );
 
     /// <summary>
-    /// Seeds that once failed. A broker with a new disk could not lead its old partitions. A flipped bit had raised leader epochs. A follower
-    /// did not learn the high watermark after a truncation. The checker still expected records from before two losses.
+    /// Seeds that once failed. A broker with a new disk could not lead its old partitions. A flipped bit had raised leader epochs. A
+    /// follower did not learn the high watermark after a truncation. The checker still expected records from before two losses.
     /// </summary>
     [Theory]
     [InlineData(142)]

@@ -2,7 +2,9 @@ using LogCluster.Simulation.Transactions;
 
 namespace LogCluster.Simulation.Tests;
 
-/// <summary>No planted mistake makes a circle of dependencies without another violation that is found first, so here is the search alone.</summary>
+/// <summary>
+/// No planted mistake makes a circle of dependencies without another violation that is found first, so here is the search alone.
+/// </summary>
 public sealed class DependencyCycleTests
 {
     [Fact]
@@ -10,8 +12,26 @@ public sealed class DependencyCycleTests
     {
         var (earlier, later) = (Lasting(0, 1, 2), Lasting(1, 3, 4));
 
-        Assert.Null(DependencyCycle.Find([earlier, later], [[earlier, later], [earlier, later]]));
-        Assert.StartsWith("G0: ", DependencyCycle.Find([earlier, later], [[earlier, later], [later, earlier]]), StringComparison.Ordinal);
+        Assert.Null(
+            DependencyCycle.Find(
+                [earlier, later],
+                [
+                    [earlier, later],
+                    [earlier, later],
+                ]
+            )
+        );
+        Assert.StartsWith(
+            "G0: ",
+            DependencyCycle.Find(
+                [earlier, later],
+                [
+                    [earlier, later],
+                    [later, earlier],
+                ]
+            ),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -19,9 +39,25 @@ public sealed class DependencyCycleTests
     {
         var (one, other) = (Lasting(0, 1, 4), Lasting(1, 2, 3));
         one.Read.Add(other);
-        Assert.Null(DependencyCycle.Find([one, other], [[other, one]]));
+        Assert.Null(
+            DependencyCycle.Find(
+                [one, other],
+                [
+                    [other, one],
+                ]
+            )
+        );
         other.Read.Add(one);
-        Assert.StartsWith("G1c: ", DependencyCycle.Find([one, other], [[other, one]]), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "G1c: ",
+            DependencyCycle.Find(
+                [one, other],
+                [
+                    [other, one],
+                ]
+            ),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -29,8 +65,17 @@ public sealed class DependencyCycleTests
     {
         var (one, other) = (Lasting(0, 1, 3), Lasting(1, 2, 4));
 
-        Assert.Null(DependencyCycle.Find([one, other], [[one, other, one], [other, one, other]]));
+        Assert.Null(
+            DependencyCycle.Find(
+                [one, other],
+                [
+                    [one, other, one],
+                    [other, one, other],
+                ]
+            )
+        );
     }
 
-    private static SentTransaction Lasting(int ordinal, int from, int to) => new(ordinal, $"id-{ordinal}", TimeSpan.FromSeconds(from)) { EndedAt = TimeSpan.FromSeconds(to) };
+    private static SentTransaction Lasting(int ordinal, int from, int to) =>
+        new(ordinal, $"id-{ordinal}", TimeSpan.FromSeconds(from)) { EndedAt = TimeSpan.FromSeconds(to) };
 }

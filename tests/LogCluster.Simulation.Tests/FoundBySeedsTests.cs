@@ -121,7 +121,11 @@ public sealed class FoundBySeedsTests
         var disk = NewDisk(1);
         using var directory = LogDirectory.Open(disk, Directory, new LogDirectoryOptions());
         var (name, kept) = (new TopicPartition("log", 0), new TopicPartition("other", 0));
-        PartitionLog[] logs = [directory.GetOrCreate(name, new Uuid(1), Unflushed, NowMs), directory.GetOrCreate(kept, new Uuid(2), Unflushed, NowMs)];
+        PartitionLog[] logs =
+        [
+            directory.GetOrCreate(name, new Uuid(1), Unflushed, NowMs),
+            directory.GetOrCreate(kept, new Uuid(2), Unflushed, NowMs),
+        ];
         foreach (var log in logs)
         {
             Append(log, sequence: 0);
@@ -156,7 +160,12 @@ public sealed class FoundBySeedsTests
 
     private static void Register(MetadataCache cache, long offset, NodeId broker, Uuid incarnation)
     {
-        var record = new RegisterBrokerRecord { BrokerId = broker.Value, BrokerEpoch = offset, IncarnationId = incarnation };
+        var record = new RegisterBrokerRecord
+        {
+            BrokerId = broker.Value,
+            BrokerEpoch = offset,
+            IncarnationId = incarnation,
+        };
         cache.Apply(new AppliedRecord(offset, NowMs, null, MetadataRecordCodec.Write(record)));
     }
 
@@ -169,11 +178,22 @@ public sealed class FoundBySeedsTests
     }
 
     private static PartitionLog Open(SimulatedDisk disk, LogConfig config, long recoveryPoint = 0) =>
-        PartitionLog.Open(disk, Directory, new TopicPartition("log", 0), config, new LogOpenOptions { RecoveryPoint = recoveryPoint, NowMs = NowMs });
+        PartitionLog.Open(
+            disk,
+            Directory,
+            new TopicPartition("log", 0),
+            config,
+            new LogOpenOptions { RecoveryPoint = recoveryPoint, NowMs = NowMs }
+        );
 
     private static AppendResult Append(PartitionLog log, int sequence, int leaderEpoch = 0)
     {
-        using var batch = new RecordBatchBuilder { ProducerId = ProducerId, ProducerEpoch = 0, BaseSequence = sequence };
+        using var batch = new RecordBatchBuilder
+        {
+            ProducerId = ProducerId,
+            ProducerEpoch = 0,
+            BaseSequence = sequence,
+        };
         batch.Append(NowMs + sequence, NullableBytes.Null, new byte[20]);
         return log.AppendAsLeader(batch.Build().ToArray(), new LeaderEpoch(leaderEpoch), AppendOrigin.Client, NowMs);
     }

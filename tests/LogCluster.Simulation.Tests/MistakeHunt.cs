@@ -19,14 +19,26 @@ internal static class MistakeHunt
     private static readonly SortedDictionary<string, int> Known = Read();
 
     /// <param name="runWithout">Runs the same seed without the mistake. It has to pass, or the seed has caught something else.</param>
-    public static void Catch(string mistake, Func<int, SimulationResult> run, ITestOutputHelper output, Func<int, SimulationResult>? runWithout = null)
+    public static void Catch(
+        string mistake,
+        Func<int, SimulationResult> run,
+        ITestOutputHelper output,
+        Func<int, SimulationResult>? runWithout = null
+    )
     {
         IEnumerable<int[]> rounds = Enumerable.Range(1, SeedsMax).Chunk(SeedsAtOnce);
         if (Known.TryGetValue(mistake, out var known))
             rounds = rounds.Prepend([known]);
         foreach (var seeds in rounds)
         {
-            if (seeds.AsParallel().AsOrdered().Select(run).FirstOrDefault(result => result.Violation is not null && runWithout?.Invoke(result.Seed).Violation is null) is not { } caught)
+            if (
+                seeds
+                    .AsParallel()
+                    .AsOrdered()
+                    .Select(run)
+                    .FirstOrDefault(result => result.Violation is not null && runWithout?.Invoke(result.Seed).Violation is null)
+                is not { } caught
+            )
                 continue;
             output.WriteLine($"{mistake}: caught by seed {caught.Seed}: {caught.Violation}");
             Remember(mistake, caught.Seed);
@@ -36,8 +48,14 @@ internal static class MistakeHunt
         Assert.Fail($"{mistake} was not caught within {SeedsMax} seeds");
     }
 
-    private static SortedDictionary<string, int> Read() => new(
-        System.IO.File.ReadLines(File).Select(line => line.Split(' ')).ToDictionary(words => words[0], words => int.Parse(words[1], CultureInfo.InvariantCulture)), StringComparer.Ordinal);
+    private static SortedDictionary<string, int> Read() =>
+        new(
+            System
+                .IO.File.ReadLines(File)
+                .Select(line => line.Split(' '))
+                .ToDictionary(words => words[0], words => int.Parse(words[1], CultureInfo.InvariantCulture)),
+            StringComparer.Ordinal
+        );
 
     private static void Remember(string mistake, int seed)
     {

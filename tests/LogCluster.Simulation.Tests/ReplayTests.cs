@@ -33,7 +33,11 @@ public sealed class ReplayTests
     private static async Task<string> RunAsync(int seed)
     {
         var runner = Path.Combine(AppContext.BaseDirectory, "LogCluster.Simulation.Runner.dll");
-        var start = new ProcessStartInfo("dotnet", [runner, "--seed", $"{seed}", "--quiet"]) { RedirectStandardOutput = true, UseShellExecute = false };
+        var start = new ProcessStartInfo("dotnet", [runner, "--seed", $"{seed}", "--quiet"])
+        {
+            RedirectStandardOutput = true,
+            UseShellExecute = false,
+        };
         using var process = Process.Start(start)!;
         var output = await process.StandardOutput.ReadToEndAsync();
         await process.WaitForExitAsync();

@@ -32,8 +32,8 @@ public sealed class TransactionTests(ITestOutputHelper output)
     [InlineData("loaded-groups-differ", "groups: ")]
     [InlineData("loaded-producers-differ", "open transaction of producer")]
     [InlineData("loaded-transactions-differ", "transactions: ")]
-    public void The_comparison_of_loaded_and_live_state_names_what_differs(string mistake, string named) => Assert.Contains(
-        Enumerable.Range(1, Seeds).Select(seed => TransactionScenario.Run(seed, mistake).Violation ?? ""),
-        violation =>
-            violation.Contains(named, StringComparison.Ordinal) && violation.Contains("when it is loaded", StringComparison.Ordinal));
+    public void The_comparison_of_loaded_and_live_state_names_what_differs(string mistake, string named) =>
+        Assert.Contains(Enumerable.Range(1, Seeds).Select(seed => TransactionScenario.Run(seed, mistake).Violation ?? ""), violation =>
+            violation.Contains(named, StringComparison.Ordinal) && violation.Contains("when it is loaded", StringComparison.Ordinal)
+        );
 }

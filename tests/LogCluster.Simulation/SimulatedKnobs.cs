@@ -11,17 +11,19 @@ public static class SimulatedKnobs
     public static KnobSource Of(int seed)
     {
         var drawn = new Dictionary<(string Name, int Min, int Real), int>();
-        return (name, min, real) => drawn.TryGetValue((name, min, real), out var value)
-            ? value
-            : drawn[(name, min, real)] = Draw(new Random(name.Aggregate(unchecked((seed * 1_000_003) + real), Mix)), min, real);
+        return (name, min, real) =>
+            drawn.TryGetValue((name, min, real), out var value)
+                ? value
+                : drawn[(name, min, real)] = Draw(new Random(name.Aggregate(unchecked((seed * 1_000_003) + real), Mix)), min, real);
     }
 
     private static int Mix(int hash, char next) => unchecked((hash ^ next) * 16_777_619);
 
-    private static int Draw(Random random, int min, int real) => random.Next(4) switch
-    {
-        0 => real,
-        1 => min,
-        _ => (int)(min * Math.Pow((double)real / min, random.NextDouble())),
-    };
+    private static int Draw(Random random, int min, int real) =>
+        random.Next(4) switch
+        {
+            0 => real,
+            1 => min,
+            _ => (int)(min * Math.Pow((double)real / min, random.NextDouble())),
+        };
 }

@@ -144,8 +144,16 @@ public sealed class SimulatedWorld
     /// </summary>
     public void Interleave(SimulatedContext context)
     {
-        if (_interleaveDepth >= InterleaveDepthMax || Random.Next(InterleaveOneIn) != 0 || !context.IsAlive || context.PausedUntil > Now
-            || !_events.TryPeek(out var next, out var key) || next.Context != context || !next.IsPending || key.AtTicks > Now.Ticks)
+        if (
+            _interleaveDepth >= InterleaveDepthMax
+            || Random.Next(InterleaveOneIn) != 0
+            || !context.IsAlive
+            || context.PausedUntil > Now
+            || !_events.TryPeek(out var next, out var key)
+            || next.Context != context
+            || !next.IsPending
+            || key.AtTicks > Now.Ticks
+        )
             return;
         _events.Dequeue();
         _interleaveDepth++;
@@ -156,9 +164,9 @@ public sealed class SimulatedWorld
     }
 
     /// <summary>
-    /// Simulates a thread that takes time for a change: everything else goes on before the running code continues. That may hold locks, which stop no other code
-    /// here. So <paramref name="mayGoOn"/> says before each event whether the node could do without them. The nemesis waits, because the code of a dead node
-    /// would continue.
+    /// Simulates a thread that takes time for a change: everything else goes on before the running code continues. That may hold locks,
+    /// which stop no other code here. So <paramref name="mayGoOn"/> says before each event whether the node could do without them. The
+    /// nemesis waits, because the code of a dead node would continue.
     /// </summary>
     /// <param name="what">The change, for the trace.</param>
     public void Interrupt(SimulatedNode node, string what, Func<bool> mayGoOn)
@@ -207,7 +215,7 @@ public sealed class SimulatedWorld
         foreach (var b in Encoding.UTF8.GetBytes(line))
             Mix(b);
         if (KeepTrace)
-            _trace.Add(string.Create(CultureInfo.InvariantCulture, $"{Now.TotalSeconds,12:F6} {line}"));
+            _trace.Add(string.Create(CultureInfo.InvariantCulture, $"{Now.TotalSeconds, 12:F6} {line}"));
     }
 
     /// <summary>FNV-1a.</summary>

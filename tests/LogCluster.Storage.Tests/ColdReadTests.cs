@@ -19,7 +19,10 @@ public sealed class ColdReadTests
 
         test.Log.Roll(test.NowMs);
         test.ReadAll();
-        Assert.Equal([(2 * Megabyte, 2 * Megabyte), (4 * Megabyte, 2 * Megabyte), (6 * Megabyte, (int)test.Log.SizeBytes - (6 * Megabyte))], pieces);
+        Assert.Equal(
+            [(2 * Megabyte, 2 * Megabyte), (4 * Megabyte, 2 * Megabyte), (6 * Megabyte, (int)test.Log.SizeBytes - (6 * Megabyte))],
+            pieces
+        );
     }
 
     [Fact]

@@ -111,8 +111,15 @@ public sealed class ConcurrentFlushTests
         disk.CreateDirectory(TestLog.Directory);
         disk.FlushDirectory("/");
         disk.FlushDirectory("/data");
-        return PartitionLog.Open(disk, TestLog.Directory, new TopicPartition("t", 0), TestLog.Small, new LogOpenOptions { RecoveryPoint = recoveryPoint });
+        return PartitionLog.Open(
+            disk,
+            TestLog.Directory,
+            new TopicPartition("t", 0),
+            TestLog.Small,
+            new LogOpenOptions { RecoveryPoint = recoveryPoint }
+        );
     }
 
-    private static void Append(PartitionLog log) => Assert.True(log.AppendAsLeader(TestBatch.Of(), TestLog.Epoch, AppendOrigin.Client, 0).Succeeded);
+    private static void Append(PartitionLog log) =>
+        Assert.True(log.AppendAsLeader(TestBatch.Of(), TestLog.Epoch, AppendOrigin.Client, 0).Succeeded);
 }

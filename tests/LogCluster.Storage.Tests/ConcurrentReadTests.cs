@@ -6,7 +6,10 @@ using LogCluster.Storage.Tests.Support;
 
 namespace LogCluster.Storage.Tests;
 
-/// <summary>Real threads: readers beside a writer that appends, rolls, truncates, deletes and flushes. Readers only get whole batches, which do not change.</summary>
+/// <summary>
+/// Real threads: readers beside a writer that appends, rolls, truncates, deletes and flushes. Readers only get whole batches, which do not
+/// change.
+/// </summary>
 public sealed class ConcurrentReadTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-readers-").FullName;
@@ -15,8 +18,21 @@ public sealed class ConcurrentReadTests : IDisposable
     [Fact]
     public async Task Readers_see_whole_batches_that_do_not_change()
     {
-        var config = new LogConfig { SegmentBytes = 20_000, IndexIntervalBytes = 500, RetentionBytes = 60_000, RetentionMs = -1, FileDeleteDelayMs = 0 };
-        var log = PartitionLog.Open(PosixDisk.Instance, _directory, new TopicPartition("t", 0), config, new LogOpenOptions { WasCleanlyClosed = true });
+        var config = new LogConfig
+        {
+            SegmentBytes = 20_000,
+            IndexIntervalBytes = 500,
+            RetentionBytes = 60_000,
+            RetentionMs = -1,
+            FileDeleteDelayMs = 0,
+        };
+        var log = PartitionLog.Open(
+            PosixDisk.Instance,
+            _directory,
+            new TopicPartition("t", 0),
+            config,
+            new LogOpenOptions { WasCleanlyClosed = true }
+        );
         using var stop = new CancellationTokenSource();
         var readers = Enumerable.Range(0, 3).Select(seed => Task.Run(() => Read(log, new Random(seed), stop.Token))).ToList();
         try
@@ -57,7 +73,14 @@ public sealed class ConcurrentReadTests : IDisposable
                     log.Flush(i);
                     break;
                 default:
-                    Assert.True(log.AppendAsLeader(TestBatch.Of(random.Next(1, 5), new string('v', random.Next(100)), i), new LeaderEpoch(0), AppendOrigin.Client, i).Succeeded);
+                    Assert.True(
+                        log.AppendAsLeader(
+                            TestBatch.Of(random.Next(1, 5), new string('v', random.Next(100)), i),
+                            new LeaderEpoch(0),
+                            AppendOrigin.Client,
+                            i
+                        ).Succeeded
+                    );
                     break;
             }
         }
@@ -68,7 +91,10 @@ public sealed class ConcurrentReadTests : IDisposable
         while (!stop.IsCancellationRequested)
         {
             var view = log.View;
-            var read = log.Read(view.LogStartOffset + random.NextInt64(view.LogEndOffset - view.LogStartOffset + 1), random.Next(1, 20_000));
+            var read = log.Read(
+                view.LogStartOffset + random.NextInt64(view.LogEndOffset - view.LogStartOffset + 1),
+                random.Next(1, 20_000)
+            );
             // The writer may have truncated or deleted meanwhile.
             Assert.True(read.Error is ErrorCode.None or ErrorCode.OffsetOutOfRange, $"{read.Error}");
             using var slice = read.Slice;

@@ -6,8 +6,8 @@ using LogCluster.Storage.Tests.Support;
 namespace LogCluster.Storage.Tests;
 
 /// <summary>
-/// Repeats the same work with a crash at every single change of the disk. Each time the log must recover to a prefix of the appended batches that
-/// contains all flushed ones, and must work afterwards.
+/// Repeats the same work with a crash at every single change of the disk. Each time the log must recover to a prefix of the appended
+/// batches that contains all flushed ones, and must work afterwards.
 /// </summary>
 public sealed class CrashTests
 {
@@ -92,7 +92,10 @@ public sealed class CrashTests
                     _directory!.WriteCheckpoints();
                     break;
                 case 2:
-                    Change(model => model.TruncateTo(Math.Max(0, model.LogEndOffset - 3)), () => _log!.TruncateTo(Math.Max(0, _log.LogEndOffset - 3), _nowMs));
+                    Change(
+                        model => model.TruncateTo(Math.Max(0, model.LogEndOffset - 3)),
+                        () => _log!.TruncateTo(Math.Max(0, _log.LogEndOffset - 3), _nowMs)
+                    );
                     Resync();
                     break;
                 case 3:
@@ -119,7 +122,8 @@ public sealed class CrashTests
                             System.Buffers.Binary.BinaryPrimitives.WriteInt64BigEndian(copy, model.LogEndOffset);
                             model.Append(copy);
                         },
-                        () => Assert.True(_log!.AppendAsLeader(batch, new LeaderEpoch(0), producer.OriginOf(batch), _nowMs).Succeeded));
+                        () => Assert.True(_log!.AppendAsLeader(batch, new LeaderEpoch(0), producer.OriginOf(batch), _nowMs).Succeeded)
+                    );
                     break;
             }
         }

@@ -13,7 +13,9 @@ public sealed class DamageTests
 
     /// <summary>Two messages of magic 1, as Kafka wrote them before 0.11.</summary>
     private static readonly byte[] OldMessages = Convert.FromHexString(
-        "00000000000000000000001d434fba4701000000015d3ef79800000000036b6579000000046f6c6430" + "00000000000000010000001d34488ad101000000015d3ef79800000000036b6579000000046f6c6431");
+        "00000000000000000000001d434fba4701000000015d3ef79800000000036b6579000000046f6c6430"
+            + "00000000000000010000001d34488ad101000000015d3ef79800000000036b6579000000046f6c6431"
+    );
 
     private string LogFile => $"{TestLog.Directory}/00000000000000000000.log";
 
@@ -53,8 +55,15 @@ public sealed class DamageTests
         using (var file = _test.Disk.Open(LogFile, DiskOpen.Existing))
             file.Write(file.Length, OldMessages);
         var (names, content) = (_test.Files, _test.Disk.ReadAllBytes(LogFile));
-        var fault = Assert.Throws<IOException>(() => PartitionLog.Open(
-            _test.Disk, TestLog.Directory, _test.Log.Partition, _test.Config, new LogOpenOptions { WasCleanlyClosed = wasCleanlyClosed }));
+        var fault = Assert.Throws<IOException>(() =>
+            PartitionLog.Open(
+                _test.Disk,
+                TestLog.Directory,
+                _test.Log.Partition,
+                _test.Config,
+                new LogOpenOptions { WasCleanlyClosed = wasCleanlyClosed }
+            )
+        );
         Assert.Contains("old format", fault.Message, StringComparison.Ordinal);
         Assert.Equal(names, _test.Files);
         Assert.Equal(content, _test.Disk.ReadAllBytes(LogFile));
@@ -122,7 +131,13 @@ public sealed class DamageTests
         for (var i = 0; i < 3; i++)
             _test.Append();
         _test.Log.Close(0);
-        var log = PartitionLog.Open(_test.Disk, TestLog.Directory, _test.Log.Partition, _test.Config, new LogOpenOptions { WasCleanlyClosed = true, LogStartOffset = 99 });
+        var log = PartitionLog.Open(
+            _test.Disk,
+            TestLog.Directory,
+            _test.Log.Partition,
+            _test.Config,
+            new LogOpenOptions { WasCleanlyClosed = true, LogStartOffset = 99 }
+        );
         Assert.Equal((0, 3), (log.LogStartOffset, log.LogEndOffset));
     }
 
@@ -137,7 +152,13 @@ public sealed class DamageTests
         var lastEntry = test.Disk.Stat(index).LengthBytes - 12;
         // The largest timestamp of the segment is now decades ago.
         test.Disk.CorruptByte(index, lastEntry + 3, 0x80);
-        var log = PartitionLog.Open(test.Disk, TestLog.Directory, test.Log.Partition, test.Config, new LogOpenOptions { WasCleanlyClosed = true });
+        var log = PartitionLog.Open(
+            test.Disk,
+            TestLog.Directory,
+            test.Log.Partition,
+            test.Config,
+            new LogOpenOptions { WasCleanlyClosed = true }
+        );
         Assert.Equal(0, log.DeleteOldSegments(log.LogEndOffset, test.NowMs));
         Assert.NotEqual(0, log.DeleteOldSegments(log.LogEndOffset, test.NowMs + 10_001));
     }

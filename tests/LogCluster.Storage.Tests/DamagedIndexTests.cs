@@ -12,21 +12,26 @@ public sealed class DamagedIndexTests
     private const string LengthAndMagic = "\0\0\u0002\0\0\0\0\0\u0002";
 
     [Fact]
-    public void No_flipped_bit_changes_what_is_read() => ForEachBit(test =>
-    {
-        for (var offset = 0; offset < Batches; offset += 3)
-            Assert.Equal(Enumerable.Range(offset, Batches - offset), test.ReadAll(offset, maxBytes: 5_000).Select(batch => (int)batch.BaseOffset));
-    });
+    public void No_flipped_bit_changes_what_is_read() =>
+        ForEachBit(test =>
+        {
+            for (var offset = 0; offset < Batches; offset += 3)
+                Assert.Equal(
+                    Enumerable.Range(offset, Batches - offset),
+                    test.ReadAll(offset, maxBytes: 5_000).Select(batch => (int)batch.BaseOffset)
+                );
+        });
 
     [Fact]
-    public void No_flipped_bit_changes_what_a_truncation_keeps() => ForEachBit(test =>
-    {
-        const int Kept = Batches / 2;
-        test.Log.TruncateTo(Kept, test.NowMs);
-        Assert.Equal(Kept, test.Log.LogEndOffset);
-        Assert.Equal(Kept, test.ReadAll().Count);
-        Assert.Equal(Kept - 1, test.Log.FindByTimestamp(TestBatch.StartMs + Kept - 1)!.Value.Offset);
-    });
+    public void No_flipped_bit_changes_what_a_truncation_keeps() =>
+        ForEachBit(test =>
+        {
+            const int Kept = Batches / 2;
+            test.Log.TruncateTo(Kept, test.NowMs);
+            Assert.Equal(Kept, test.Log.LogEndOffset);
+            Assert.Equal(Kept, test.ReadAll().Count);
+            Assert.Equal(Kept - 1, test.Log.FindByTimestamp(TestBatch.StartMs + Kept - 1)!.Value.Offset);
+        });
 
     [Theory]
     [InlineData(0, 100)]

@@ -142,7 +142,13 @@ public sealed class FaultTests
         for (var entry = 0; entry < 2; entry++)
             _test.Disk.CorruptByte($"{TestLog.Directory}/00000000000000000000.index", entry * 8 + 7, 0x0f);
         _test.Disk.Crash(SimulatedDiskCrash.ProcessKill);
-        var log = PartitionLog.Open(_test.Disk, TestLog.Directory, new TopicPartition("t", 0), TestLog.Small, new LogOpenOptions { WasCleanlyClosed = true });
+        var log = PartitionLog.Open(
+            _test.Disk,
+            TestLog.Directory,
+            new TopicPartition("t", 0),
+            TestLog.Small,
+            new LogOpenOptions { WasCleanlyClosed = true }
+        );
         for (var i = 0; i < 30; i++)
             Assert.Equal(i, TestLog.ReadAll(log, i)[0].BaseOffset);
     }

@@ -32,7 +32,10 @@ public sealed class IdempotenceTests
         for (var i = 0; i < 6; i++)
             Append(i * 2, records: 2);
         for (var i = 1; i < 6; i++)
-            Assert.Equal(new AppendResult(ErrorCode.None, i * 2, i * 2 + 1, TestBatch.StartMs, IsDuplicate: true), Append(i * 2, records: 2));
+            Assert.Equal(
+                new AppendResult(ErrorCode.None, i * 2, i * 2 + 1, TestBatch.StartMs, IsDuplicate: true),
+                Append(i * 2, records: 2)
+            );
         Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, Append(0, records: 2).Error);
         Assert.Equal(12, _test.Log.LogEndOffset);
     }
@@ -120,7 +123,10 @@ public sealed class IdempotenceTests
         else
             _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
         for (var i = 2; i < 7; i++)
-            Assert.Equal(new AppendResult(ErrorCode.None, i * 3, i * 3 + 1, TestBatch.StartMs, IsDuplicate: true), Append(i * 2, records: 2));
+            Assert.Equal(
+                new AppendResult(ErrorCode.None, i * 3, i * 3 + 1, TestBatch.StartMs, IsDuplicate: true),
+                Append(i * 2, records: 2)
+            );
         Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, Append(2, records: 2).Error);
         Assert.Equal(21, Append(14).BaseOffset);
     }
@@ -171,7 +177,10 @@ public sealed class IdempotenceTests
     {
         Assert.True(_test.Append(TestBatch.Of(1, "v", _test.NowMs, 7, 3, -1), AppendOrigin.Coordinator).Succeeded);
         Assert.True(_test.Append(TestBatch.Of(1, "v", _test.NowMs, 7, 3, 9), AppendOrigin.Coordinator).Succeeded);
-        Assert.Equal(ErrorCode.InvalidProducerEpoch, _test.Append(TestBatch.Of(1, "v", _test.NowMs, 7, 2, 0), AppendOrigin.Coordinator).Error);
+        Assert.Equal(
+            ErrorCode.InvalidProducerEpoch,
+            _test.Append(TestBatch.Of(1, "v", _test.NowMs, 7, 2, 0), AppendOrigin.Coordinator).Error
+        );
     }
 
     [Fact]

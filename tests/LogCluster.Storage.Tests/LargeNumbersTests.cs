@@ -28,7 +28,9 @@ public sealed class LargeNumbersTests
     public void Compaction_keeps_few_files_open()
     {
         var (test, disk, log) = ManySegments(CompactedLog.Config with { SegmentBytes = 1 << 20 });
-        _ = new LogCompaction(log, CompactionRange.Find(log, log.LogEndOffset, test.NowMs)!.Value, (1, 2), 1 << 20, test.NowMs).Run().Count();
+        _ = new LogCompaction(log, CompactionRange.Find(log, log.LogEndOffset, test.NowMs)!.Value, (1, 2), 1 << 20, test.NowMs)
+            .Run()
+            .Count();
         Assert.InRange(log.SegmentCount, 2, 20);
         Assert.InRange(disk.OpenCountMax, 1, 250);
     }
@@ -104,8 +106,14 @@ public sealed class LargeNumbersTests
         return (test, disk, Open(new BoundedDisk(disk, OpenFilesMax), config, isClean: true));
     }
 
-    private static PartitionLog Open(IDisk disk, LogConfig config, bool isClean) => PartitionLog.Open(
-        disk, TestLog.Directory, new TopicPartition("t", 0), config, new LogOpenOptions { WasCleanlyClosed = isClean, NowMs = TestBatch.StartMs });
+    private static PartitionLog Open(IDisk disk, LogConfig config, bool isClean) =>
+        PartitionLog.Open(
+            disk,
+            TestLog.Directory,
+            new TopicPartition("t", 0),
+            config,
+            new LogOpenOptions { WasCleanlyClosed = isClean, NowMs = TestBatch.StartMs }
+        );
 
     private sealed class CountingDisk(IDisk disk) : DiskDecorator(disk)
     {

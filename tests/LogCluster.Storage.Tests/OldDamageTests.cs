@@ -23,9 +23,11 @@ public sealed class OldDamageTests
         _original = _test.Disk.ReadAllBytes(SecondSegment);
     }
 
-    public static TheoryData<int> DamagedBytes => [RecordBatchLayout.HeaderSizeBytes + 3, 7, 6, RecordBatchLayout.LeaderEpochAt + 3, RecordBatchLayout.BatchLengthAt + 3];
+    public static TheoryData<int> DamagedBytes =>
+        [RecordBatchLayout.HeaderSizeBytes + 3, 7, 6, RecordBatchLayout.LeaderEpochAt + 3, RecordBatchLayout.BatchLengthAt + 3];
 
-    private string SecondSegment => $"{TestLog.Directory}/{_test.Files.Where(name => SegmentFile.TryParse(name, SegmentFile.Log, out _)).ElementAt(1)}";
+    private string SecondSegment =>
+        $"{TestLog.Directory}/{_test.Files.Where(name => SegmentFile.TryParse(name, SegmentFile.Log, out _)).ElementAt(1)}";
 
     private long SecondBase => long.Parse(Path.GetFileNameWithoutExtension(SecondSegment), null);
 
@@ -48,7 +50,7 @@ public sealed class OldDamageTests
     private List<long> ReadAllSound()
     {
         var offsets = new List<long>();
-        for (var offset = 0L; offset < Count;)
+        for (var offset = 0L; offset < Count; )
         {
             var read = _test.Log.ReadChecked(offset, 300);
             using var slice = read.Slice;
@@ -198,7 +200,10 @@ public sealed class OldDamageTests
                     scrubber = Thread.CurrentThread;
                     Assert.False(scrub.MoveNext());
                 });
-                SpinWait.SpinUntil(() => damaged.Count > 0 || scrubber?.ThreadState.HasFlag(ThreadState.WaitSleepJoin) == true, millisecondsTimeout: 5000);
+                SpinWait.SpinUntil(
+                    () => damaged.Count > 0 || scrubber?.ThreadState.HasFlag(ThreadState.WaitSleepJoin) == true,
+                    millisecondsTimeout: 5000
+                );
             }
 
             return false;

@@ -88,7 +88,10 @@ public sealed class PartitionLogTests
         read.Slice.CopyTo(0, after);
         Assert.Equal(before, after);
         read.Slice.Dispose();
-        Assert.Equal(Enumerable.Range(0, 15).Select(i => i * 2L).Concat(Enumerable.Range(30, 20).Select(i => (long)i)), test.ReadAll().Select(batch => batch.BaseOffset));
+        Assert.Equal(
+            Enumerable.Range(0, 15).Select(i => i * 2L).Concat(Enumerable.Range(30, 20).Select(i => (long)i)),
+            test.ReadAll().Select(batch => batch.BaseOffset)
+        );
         test.Reopen();
         Assert.Equal(50, test.Log.LogEndOffset);
         Assert.Equal(35, test.ReadAll().Count);

@@ -66,8 +66,11 @@ public sealed class ProducerRecoveryTests
     }
 
     private static List<(long ProducerId, long? FirstOffset)> OpenTransactions(PartitionLog log) =>
-        [.. log.GetProducers().Where(state => state.TransactionFirstOffset is not null)
-            .Select(state => (state.ProducerId, state.TransactionFirstOffset))];
+        [
+            .. log.GetProducers()
+                .Where(state => state.TransactionFirstOffset is not null)
+                .Select(state => (state.ProducerId, state.TransactionFirstOffset)),
+        ];
 
     /// <summary>Returns the number of bytes that compaction read.</summary>
     private static int Compact(TestLog test)
@@ -140,8 +143,9 @@ public sealed class ProducerRecoveryTests
     }
 
     private List<string> Snapshots() =>
-    [
-        .. _test.Files.Where(name => name.EndsWith(SegmentFile.Snapshot, StringComparison.Ordinal)).Select(name =>
-            $"{name} {Convert.ToHexString(_test.Disk.ReadAllBytes($"{TestLog.Directory}/{name}"))}"),
-    ];
+        [
+            .. _test
+                .Files.Where(name => name.EndsWith(SegmentFile.Snapshot, StringComparison.Ordinal))
+                .Select(name => $"{name} {Convert.ToHexString(_test.Disk.ReadAllBytes($"{TestLog.Directory}/{name}"))}"),
+        ];
 }

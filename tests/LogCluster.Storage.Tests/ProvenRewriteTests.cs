@@ -18,7 +18,11 @@ public sealed class ProvenRewriteTests
         ["the next batch is in the place of another"] = batches => [batches[0], batches[2], .. batches[2..]],
         ["the end is missing"] = batches => batches[..^1],
         ["a batch has the records of another"] = batches => [batches[0], [.. batches[1][..8], .. batches[2][8..]], .. batches[2..]],
-        ["a bit has flipped"] = batches => [[.. batches[0][..^2], (byte)(batches[0][^2] ^ 1), batches[0][^1]], .. batches[1..]],
+        ["a bit has flipped"] = batches =>
+            [
+                [.. batches[0][..^2], (byte)(batches[0][^2] ^ 1), batches[0][^1]],
+                .. batches[1..],
+            ],
     };
 
     private readonly TestLog _test = new(TestLog.Small);
@@ -65,7 +69,9 @@ public sealed class ProvenRewriteTests
         _test.Log.Dispose();
         var log = PartitionLog.Open(new ChangingDisk(_test.Disk, Changes[change]), TestLog.Directory, _test.Log.Partition, config, default);
         for (var i = 0; i < BatchCount; i++)
-            Assert.True(log.AppendAsLeader(TestBatch.Keyed([($"k{i}", $"v{i}")]), TestLog.Epoch, AppendOrigin.Client, _test.NowMs).Succeeded);
+            Assert.True(
+                log.AppendAsLeader(TestBatch.Keyed([($"k{i}", $"v{i}")]), TestLog.Epoch, AppendOrigin.Client, _test.NowMs).Succeeded
+            );
         log.Roll(_test.NowMs);
         log.Flush(_test.NowMs);
         return log;
@@ -73,8 +79,13 @@ public sealed class ProvenRewriteTests
 
     private void AssertUnchanged(PartitionLog log)
     {
-        Assert.Equal(Enumerable.Range(0, BatchCount).Select(offset => (long)offset), TestLog.ReadAll(log, 0).Select(batch => batch.BaseOffset));
-        Assert.DoesNotContain(_test.Files, name => name.EndsWith(".cleaned", StringComparison.Ordinal) || name.EndsWith(".deleted", StringComparison.Ordinal));
+        Assert.Equal(
+            Enumerable.Range(0, BatchCount).Select(offset => (long)offset),
+            TestLog.ReadAll(log, 0).Select(batch => batch.BaseOffset)
+        );
+        Assert.DoesNotContain(_test.Files, name =>
+            name.EndsWith(".cleaned", StringComparison.Ordinal) || name.EndsWith(".deleted", StringComparison.Ordinal)
+        );
     }
 
     /// <summary>Changes the batches that are written to a new copy of a segment.</summary>

@@ -69,7 +69,8 @@ public sealed class RollAndRetentionTests
         Assert.Equal(20, test.ReadAll().Count);
         test.Reopen();
         Assert.All(test.Files.Where(name => name.EndsWith("index", StringComparison.Ordinal)), name =>
-            Assert.InRange(test.Disk.Stat($"{TestLog.Directory}/{name}").LengthBytes, 0, 48));
+            Assert.InRange(test.Disk.Stat($"{TestLog.Directory}/{name}").LengthBytes, 0, 48)
+        );
     }
 
     [Fact]

@@ -135,7 +135,10 @@ public sealed class TransactionTests
         Data(1, 1);
         End(1, commit: true, epoch: 1);
         Assert.Equal(ErrorCode.InvalidProducerEpoch, _test.Append(TestBatch.Of(1, "v", _test.NowMs, 1, 0, 2, transactional: true)).Error);
-        Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, _test.Append(TestBatch.Of(1, "v", _test.NowMs, 1, 1, 2, transactional: true)).Error);
+        Assert.Equal(
+            ErrorCode.OutOfOrderSequenceNumber,
+            _test.Append(TestBatch.Of(1, "v", _test.NowMs, 1, 1, 2, transactional: true)).Error
+        );
         Assert.Equal(3, Data(1, 0, epoch: 1));
     }
 

@@ -17,6 +17,7 @@ internal static class ClusterSuite
     private const int RecordsPerSecond = 1_000;
     private const int Kills = 5;
     private const string Steady = "steady";
+
     /// <summary>One for each node, so that each is a leader.</summary>
     private const int SteadyPartitions = Nodes;
     private const int IdlePartitions = 1_000;
@@ -31,7 +32,12 @@ internal static class ClusterSuite
     public static async Task<int> RunAsync(SuiteOptions options, string[] args)
     {
         var gigabytes = args.Length > 0 ? double.Parse(args[0], CultureInfo.InvariantCulture) : options.Gigabytes;
-        Console.WriteLine(Text($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"));
+        Console.WriteLine(
+            Text(
+                $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
+                    + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
+            )
+        );
         await using (var own = new NodeCluster(options.Server, Port, Nodes))
             await MeasureAsync(own, gigabytes);
         if (options.KafkaDirectory is { } scripts)
@@ -74,7 +80,11 @@ internal static class ClusterSuite
         StockClient.Produce(cluster.Bootstrap, topic, payload, (long)(gigabytes * BytesPerGigabyte / RecordBytes), "none", acks);
         var seconds = clock.Elapsed.TotalSeconds;
         UntilInSync(cluster, topic);
-        Say(cluster, $"acks={acks}: {gigabytes * 1_000 / seconds:F0} MB/s, {(cluster.CpuSeconds - before) / gigabytes:F2} s of CPU a GB, leader and two followers together");
+        Say(
+            cluster,
+            $"acks={acks}: {gigabytes * 1_000 / seconds:F0} MB/s, {(cluster.CpuSeconds - before) / gigabytes:F2} s of CPU a GB, "
+                + "leader and two followers together"
+        );
     }
 
     private static async Task MeasureLatencyAsync(MeasuredCluster cluster, Acks acks)
@@ -85,7 +95,11 @@ internal static class ClusterSuite
         await Task.Delay(SteadyTime);
         producer.Stop();
         var latencies = producer.Latencies;
-        Say(cluster, $"acks={acks}, {RecordsPerSecond} records/s: median {latencies.At(0.5):F2} ms, 99 % {latencies.At(0.99):F2} ms, 99.9 % {latencies.At(0.999):F2} ms");
+        Say(
+            cluster,
+            $"acks={acks}, {RecordsPerSecond} records/s: "
+                + $"median {latencies.At(0.5):F2} ms, 99 % {latencies.At(0.99):F2} ms, 99.9 % {latencies.At(0.999):F2} ms"
+        );
     }
 
     private static async Task MeasureFailOverAsync(MeasuredCluster cluster)
@@ -129,7 +143,11 @@ internal static class ClusterSuite
         }
 
         producer.Stop();
-        Say(cluster, $"SIGTERM of each node in turn, of which {led} led the partition, longest time without an acknowledgement: {Times(gaps)}; {producer.Failed} records failed");
+        Say(
+            cluster,
+            $"SIGTERM of each node in turn, of which {led} led the partition, longest time without an acknowledgement: {Times(gaps)}; "
+                + $"{producer.Failed} records failed"
+        );
     }
 
     private static async Task MeasureCatchUpAsync(MeasuredCluster cluster, byte[][] payload, double gigabytes)
@@ -142,7 +160,11 @@ internal static class ClusterSuite
         var clock = Stopwatch.StartNew();
         cluster.Start(away);
         UntilInSync(cluster, "away");
-        Say(cluster, $"a follower that was away for {gigabytes:F1} GB was in sync {clock.Elapsed.TotalSeconds:F1} s after its start: {gigabytes * 1_000 / clock.Elapsed.TotalSeconds:F0} MB/s, the start included");
+        Say(
+            cluster,
+            $"a follower that was away for {gigabytes:F1} GB was in sync {clock.Elapsed.TotalSeconds:F1} s after its start: "
+                + $"{gigabytes * 1_000 / clock.Elapsed.TotalSeconds:F0} MB/s, the start included"
+        );
     }
 
     private static async Task MeasureIdleAsync(MeasuredCluster cluster)
@@ -154,12 +176,21 @@ internal static class ClusterSuite
         await Task.Delay(IdleTime);
         var shares = cluster.Ids.Select(id => Text($"{(cluster.FiguresOf(id).CpuSeconds - before[id]) / IdleTime.TotalSeconds:P1}"));
         var resident = cluster.Ids.Select(id => Text($"{cluster.FiguresOf(id).ResidentMegabytes:F0}"));
-        Say(cluster, $"idle with {IdlePartitions * Nodes:N0} replicas: {string.Join(", ", shares)} of a core, {string.Join(", ", resident)} MB resident");
+        Say(
+            cluster,
+            $"idle with {IdlePartitions * Nodes:N0} replicas: "
+                + $"{string.Join(", ", shares)} of a core, {string.Join(", ", resident)} MB resident"
+        );
     }
 
     /// <summary>Only partition 0 counts.</summary>
-    private static SteadyProducer StartSteady(MeasuredCluster cluster, Acks acks) => new(
-        cluster.Bootstrap, new(RecordsPerSecond, acks), _ => new(Steady, 0), [.. Enumerable.Range(1, SteadyPartitions - 1).Select(partition => new TopicPartition(Steady, partition))]);
+    private static SteadyProducer StartSteady(MeasuredCluster cluster, Acks acks) =>
+        new(
+            cluster.Bootstrap,
+            new(RecordsPerSecond, acks),
+            _ => new(Steady, 0),
+            [.. Enumerable.Range(1, SteadyPartitions - 1).Select(partition => new TopicPartition(Steady, partition))]
+        );
 
     private static int LeaderOf(MeasuredCluster cluster, string topic)
     {

@@ -1,7 +1,8 @@
 namespace LogCluster.LoadGenerator.Clusters;
 
 /// <summary>
-/// LogCluster, and the clusters to compare it with: earlier builds, or Kafka if there is one. All run until the disposal, so that a JVM keeps its compiled code.
+/// LogCluster, and the clusters to compare it with: earlier builds, or Kafka if there is one. All run until the disposal, so that a JVM
+/// keeps its compiled code.
 /// </summary>
 internal sealed class ComparedClusters : IAsyncDisposable
 {
@@ -10,7 +11,13 @@ internal sealed class ComparedClusters : IAsyncDisposable
     /// <summary>LogCluster is the first one.</summary>
     public List<MeasuredCluster> All { get; } = [];
 
-    public static async Task<ComparedClusters> StartAsync(SuiteOptions options, int port, int otherPort, int nodes, params string[] settings)
+    public static async Task<ComparedClusters> StartAsync(
+        SuiteOptions options,
+        int port,
+        int otherPort,
+        int nodes,
+        params string[] settings
+    )
     {
         var clusters = new ComparedClusters();
         try
@@ -29,9 +36,14 @@ internal sealed class ComparedClusters : IAsyncDisposable
         }
     }
 
-    /// <summary>Measures one cluster after the other, and begins each round with the next one. Returns the rounds of each cluster, by its name.</summary>
+    /// <summary>
+    /// Measures one cluster after the other, and begins each round with the next one. Returns the rounds of each cluster, by its name.
+    /// </summary>
     /// <param name="measure">Gets the number of the round, from 1.</param>
-    public async Task<Dictionary<string, List<TFigures>>> MeasureAsync<TFigures>(int count, Func<MeasuredCluster, int, Task<TFigures>> measure)
+    public async Task<Dictionary<string, List<TFigures>>> MeasureAsync<TFigures>(
+        int count,
+        Func<MeasuredCluster, int, Task<TFigures>> measure
+    )
     {
         var rounds = All.ToDictionary(cluster => cluster.Name, _ => new List<TFigures>(), StringComparer.Ordinal);
         for (var round = 0; round < count; round++)

@@ -6,8 +6,8 @@ using Confluent.Kafka.Admin;
 namespace LogCluster.LoadGenerator.Clusters;
 
 /// <summary>
-/// A measured cluster: combined nodes on loopback with ids from 1, each in its own process. Every node has a replica of each topic. With three nodes,
-/// min.insync.replicas is 2. Disposing kills the nodes and deletes the data.
+/// A measured cluster: combined nodes on loopback with ids from 1, each in its own process. Every node has a replica of each topic. With
+/// three nodes, min.insync.replicas is 2. Disposing kills the nodes and deletes the data.
 /// </summary>
 internal abstract class MeasuredCluster(string name, int port, int count) : IAsyncDisposable
 {
@@ -32,7 +32,8 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
     /// <summary>The CPU time of all nodes so far.</summary>
     public double CpuSeconds => Ids.Sum(id => FiguresOf(id).CpuSeconds);
 
-    public IAdminClient Admin() => new AdminClientBuilder(new AdminClientConfig { BootstrapServers = Bootstrap }).SetLogHandler((_, _) => { }).Build();
+    public IAdminClient Admin() =>
+        new AdminClientBuilder(new AdminClientConfig { BootstrapServers = Bootstrap }).SetLogHandler((_, _) => { }).Build();
 
     /// <summary>Creates topics as soon as all nodes are ready.</summary>
     public async Task CreateAsync(IEnumerable<string> topics, int partitions, Dictionary<string, string>? configs = null)
@@ -43,7 +44,15 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
         {
             try
             {
-                await admin.CreateTopicsAsync(topics.Select(topic => new TopicSpecification { Name = topic, NumPartitions = partitions, ReplicationFactor = (short)count, Configs = configs }));
+                await admin.CreateTopicsAsync(
+                    topics.Select(topic => new TopicSpecification
+                    {
+                        Name = topic,
+                        NumPartitions = partitions,
+                        ReplicationFactor = (short)count,
+                        Configs = configs,
+                    })
+                );
                 return;
             }
             catch (CreateTopicsException e) when (clock.Elapsed < Patience && e.Results[0].Error.Code == ErrorCode.InvalidReplicationFactor)
@@ -53,15 +62,18 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
         }
     }
 
-    /// <summary>Completes when the leader of each partition responds. Kafka takes seconds to create a thousand logs, after it has confirmed their topics.</summary>
+    /// <summary>
+    /// Completes when the leader of each partition responds. Kafka takes seconds to create a thousand logs, after it has confirmed their
+    /// topics.
+    /// </summary>
     public async Task UntilLedAsync(IEnumerable<string> topics, int partitions)
     {
         using var admin = Admin();
         List<TopicPartitionOffsetSpec> ends =
         [
             .. from topic in topics
-               from partition in Enumerable.Range(0, partitions)
-               select new TopicPartitionOffsetSpec { TopicPartition = new(topic, partition), OffsetSpec = OffsetSpec.Latest() },
+            from partition in Enumerable.Range(0, partitions)
+            select new TopicPartitionOffsetSpec { TopicPartition = new(topic, partition), OffsetSpec = OffsetSpec.Latest() },
         ];
         for (var clock = Stopwatch.StartNew(); ; await Task.Delay(RetryDelay))
         {
@@ -90,7 +102,8 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
 
     public abstract ValueTask DisposeAsync();
 
-    protected void Signal(int id, int signal) => Process.Start("kill", string.Create(CultureInfo.InvariantCulture, $"-{signal} {ProcessIdOf(id)}")).WaitForExit();
+    protected void Signal(int id, int signal) =>
+        Process.Start("kill", string.Create(CultureInfo.InvariantCulture, $"-{signal} {ProcessIdOf(id)}")).WaitForExit();
 }
 
 /// <summary>Combined nodes of LogCluster with ids from 1, each in its own process. The log has the voters. Disposing kills them.</summary>
@@ -119,18 +132,30 @@ internal sealed class NodeCluster : MeasuredCluster
     private int ControllerPortOf(int id) => PortOf(id) + ControllerPortStep;
 
     private string[] SettingsOf(int id) =>
-    [
-        "--set", string.Create(CultureInfo.InvariantCulture, $"node.id={id}"),
-        "--set", $"log.dirs={Directory}/{id}",
-        "--set", string.Create(CultureInfo.InvariantCulture, $"listeners=PLAINTEXT://127.0.0.1:{PortOf(id)},CONTROLLER://127.0.0.1:{ControllerPortOf(id)}"),
-        "--set", "controller.listener.names=CONTROLLER",
-        "--set", "group.initial.rebalance.delay.ms=0",
-        "--set", string.Create(CultureInfo.InvariantCulture, $"default.replication.factor={_processes.Length}"),
-        "--set", string.Create(CultureInfo.InvariantCulture, $"offsets.topic.replication.factor={_processes.Length}"),
-        "--set", string.Create(CultureInfo.InvariantCulture, $"min.insync.replicas={(_processes.Length + 1) / 2}"),
-        "--set", $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(other => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{ControllerPortOf(other)}")))}",
-        .. _settings.SelectMany(setting => new[] { "--set", setting }),
-    ];
+        [
+            "--set",
+            string.Create(CultureInfo.InvariantCulture, $"node.id={id}"),
+            "--set",
+            $"log.dirs={Directory}/{id}",
+            "--set",
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"listeners=PLAINTEXT://127.0.0.1:{PortOf(id)},CONTROLLER://127.0.0.1:{ControllerPortOf(id)}"
+            ),
+            "--set",
+            "controller.listener.names=CONTROLLER",
+            "--set",
+            "group.initial.rebalance.delay.ms=0",
+            "--set",
+            string.Create(CultureInfo.InvariantCulture, $"default.replication.factor={_processes.Length}"),
+            "--set",
+            string.Create(CultureInfo.InvariantCulture, $"offsets.topic.replication.factor={_processes.Length}"),
+            "--set",
+            string.Create(CultureInfo.InvariantCulture, $"min.insync.replicas={(_processes.Length + 1) / 2}"),
+            "--set",
+            $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(other => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{ControllerPortOf(other)}")))}",
+            .. _settings.SelectMany(setting => new[] { "--set", setting }),
+        ];
 
     public override void Start(int id) => _processes[id - 1] = NodeProcess.Start(_executable, SettingsOf(id));
 
@@ -148,7 +173,9 @@ internal sealed class NodeCluster : MeasuredCluster
 
     private void RunToEnd(string[] args)
     {
-        using var process = Process.Start(new ProcessStartInfo(_executable, args) { UseShellExecute = false, RedirectStandardOutput = true })!;
+        using var process = Process.Start(
+            new ProcessStartInfo(_executable, args) { UseShellExecute = false, RedirectStandardOutput = true }
+        )!;
         process.WaitForExit();
         if (process.ExitCode != 0)
             throw new InvalidOperationException($"logcluster {string.Join(' ', args)} ended with {process.ExitCode}");
@@ -176,7 +203,8 @@ internal sealed class KafkaCluster : MeasuredCluster
         Run(["start", Directory, Text(count), .. settings]);
     }
 
-    protected override int ProcessIdOf(int id) => int.Parse(File.ReadAllText(Path.Combine(Directory, Text(id), "pid")), CultureInfo.InvariantCulture);
+    protected override int ProcessIdOf(int id) =>
+        int.Parse(File.ReadAllText(Path.Combine(Directory, Text(id), "pid")), CultureInfo.InvariantCulture);
 
     public override void Start(int id) => Run("restart", Directory, Text(id));
 
@@ -186,7 +214,11 @@ internal sealed class KafkaCluster : MeasuredCluster
 
     private void Run(params string[] args)
     {
-        var start = new ProcessStartInfo(Path.Combine(_scripts, "cluster"), args) { UseShellExecute = false, RedirectStandardOutput = true };
+        var start = new ProcessStartInfo(Path.Combine(_scripts, "cluster"), args)
+        {
+            UseShellExecute = false,
+            RedirectStandardOutput = true,
+        };
         start.Environment["PORT"] = Text(_port);
         using var process = Process.Start(start)!;
         process.WaitForExit();

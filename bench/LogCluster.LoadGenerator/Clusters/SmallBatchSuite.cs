@@ -5,8 +5,8 @@ using System.Text.RegularExpressions;
 namespace LogCluster.LoadGenerator.Clusters;
 
 /// <summary>
-/// Measures small batches with Kafka's own tools: the CPU of the nodes while <c>producer-perf</c> sends at a fixed rate, and the latencies of <c>e2e-latency</c>.
-/// Both use acks=all and records of 1 KB. Compares with Kafka or earlier nodes, in rounds whose order changes.
+/// Measures small batches with Kafka's own tools: the CPU of the nodes while <c>producer-perf</c> sends at a fixed rate, and the latencies
+/// of <c>e2e-latency</c>. Both use acks=all and records of 1 KB. Compares with Kafka or earlier nodes, in rounds whose order changes.
 /// </summary>
 internal static partial class SmallBatchSuite
 {
@@ -20,13 +20,15 @@ internal static partial class SmallBatchSuite
     private const int RoundTrips = 20_000;
 
     /// <summary>Until the JVM of a tool has compiled its code, and until that of a Kafka node has.</summary>
-    private const int ToolWarmUpSeconds = 6, NodeWarmUpSeconds = 40;
+    private const int ToolWarmUpSeconds = 6,
+        NodeWarmUpSeconds = 40;
 
     private static readonly RoundTable<Figures> Table = new(
         ("cores", "F3", figures => figures.Cores),
         ("records/s", "F0", figures => figures.RecordsPerSecond),
         ("end to end, mean ms", "F2", figures => figures.MeanMs),
-        ("99 %, whole ms", "F0", figures => figures.TailMs));
+        ("99 %, whole ms", "F0", figures => figures.TailMs)
+    );
 
     /// <param name="args">The number of nodes, and the records a second.</param>
     public static async Task<int> RunAsync(SuiteOptions options, string[] args)
@@ -57,20 +59,31 @@ internal static partial class SmallBatchSuite
     private static async Task<Figures> MeasureAsync(string tools, MeasuredCluster cluster, int rate, int warmUpSeconds)
     {
         var records = rate * (warmUpSeconds + MeasuredSeconds);
-        var producing = RunToolAsync(tools, $"producer-perf --bootstrap-server {cluster.Bootstrap} --topic steady --num-records {records} --throughput {rate} --record-size 1024");
+        var producing = RunToolAsync(
+            tools,
+            $"producer-perf --bootstrap-server {cluster.Bootstrap} --topic steady --num-records {records} --throughput {rate} "
+                + "--record-size 1024"
+        );
         await Task.Delay(TimeSpan.FromSeconds(warmUpSeconds));
         var before = cluster.CpuSeconds;
         await Task.Delay(TimeSpan.FromSeconds(MeasuredSeconds));
         var cores = (cluster.CpuSeconds - before) / MeasuredSeconds;
         var produced = Produced.Matches(await producing)[^1];
-        var trips = Trips.Match(await RunToolAsync(
-            tools, $"e2e-latency --bootstrap-server {cluster.Bootstrap} --topic round-trips --num-records {RoundTrips} --producer-acks all --record-size 1024"));
+        var trips = Trips.Match(
+            await RunToolAsync(
+                tools,
+                $"e2e-latency --bootstrap-server {cluster.Bootstrap} --topic round-trips --num-records {RoundTrips} --producer-acks "
+                    + "all --record-size 1024"
+            )
+        );
         return new(cores, Number(produced, "rate"), Number(trips, "mean"), Number(trips, "tail"));
     }
 
     private static async Task<string> RunToolAsync(string tools, FormattableString arguments)
     {
-        using var process = Process.Start(new ProcessStartInfo(tools, Text(arguments)) { UseShellExecute = false, RedirectStandardOutput = true })!;
+        using var process = Process.Start(
+            new ProcessStartInfo(tools, Text(arguments)) { UseShellExecute = false, RedirectStandardOutput = true }
+        )!;
         var output = await process.StandardOutput.ReadToEndAsync();
         await process.WaitForExitAsync();
         return process.ExitCode == 0 ? output : throw new InvalidOperationException($"kafka {Text(arguments)} failed: {output}");

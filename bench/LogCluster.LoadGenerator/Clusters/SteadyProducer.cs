@@ -19,12 +19,13 @@ internal sealed record SteadyLoad(double RecordsPerSecond, Acks Acks)
 }
 
 /// <summary>
-/// A stock producer that sends at a fixed rate, without waiting for earlier records. It measures the latencies of the acknowledgements, and the longest
-/// time without one. Its reconnect delays are short, so that it measures the cluster. It starts when it is created, and stops once.
+/// A stock producer that sends at a fixed rate, without waiting for earlier records. It measures the latencies of the acknowledgements, and
+/// the longest time without one. Its reconnect delays are short, so that it measures the cluster. It starts when it is created, and stops
+/// once.
 /// </summary>
 /// <remarks>
-/// Latencies count from the time at which the schedule has the record, not from the time at which it was sent. Otherwise a stall would hide the waiting
-/// time of all records that it held back (coordinated omission). Each record begins with that time.
+/// Latencies count from the time at which the schedule has the record, not from the time at which it was sent. Otherwise a stall would hide
+/// the waiting time of all records that it held back (coordinated omission). Each record begins with that time.
 /// </remarks>
 internal sealed partial class SteadyProducer
 {
@@ -69,7 +70,10 @@ internal sealed partial class SteadyProducer
 
     public Latencies Latencies => _latencies;
 
-    /// <summary>How late records were handed to the client. Below the full rate that is the time that the machine makes any thread wait, whatever the broker does.</summary>
+    /// <summary>
+    /// How late records were handed to the client. Below the full rate that is the time that the machine makes any thread wait, whatever
+    /// the broker does.
+    /// </summary>
     public Latencies Delays => _delays;
 
     public int Failed => Volatile.Read(ref _failed);
@@ -114,11 +118,16 @@ internal sealed partial class SteadyProducer
     {
         var payload = Payload.Of(_load.RecordBytes);
         // The client copies both before Produce returns.
-        var message = new Message<byte[]?, byte[]> { Key = _load.HasRandomKeys ? new byte[KeyBytes] : null, Value = new byte[_load.RecordBytes] };
+        var message = new Message<byte[]?, byte[]>
+        {
+            Key = _load.HasRandomKeys ? new byte[KeyBytes] : null,
+            Value = new byte[_load.RecordBytes],
+        };
         var started = Stopwatch.GetTimestamp();
         for (var i = 0L; !_isStopping; i++)
         {
-            var due = _load.RecordsPerSecond == 0 ? Stopwatch.GetTimestamp() : started + (long)(i / _load.RecordsPerSecond * Stopwatch.Frequency);
+            var due =
+                _load.RecordsPerSecond == 0 ? Stopwatch.GetTimestamp() : started + (long)(i / _load.RecordsPerSecond * Stopwatch.Frequency);
             SleepUntil(due);
             _delays.Add(Stopwatch.GetElapsedTime(due));
             payload[i % payload.Length].CopyTo(message.Value, 0);

@@ -14,7 +14,8 @@ using ErrorCode = LogCluster.Core.ErrorCode;
 namespace LogCluster.LoadGenerator.Compaction;
 
 /// <summary>
-/// Measures the compaction of a partition with millions of keys, and whether it disturbs a producer. Afterwards every key must have its last value.
+/// Measures the compaction of a partition with millions of keys, and whether it disturbs a producer. Afterwards every key must have its
+/// last value.
 /// </summary>
 internal static class CompactionSuite
 {
@@ -59,11 +60,23 @@ internal static class CompactionSuite
     {
         broker.Start();
         await FirstProduce.TimeAsync(() => { }, broker.Port);
-        using var admin = new AdminClientBuilder(new AdminClientConfig { BootstrapServers = broker.Bootstrap }).SetLogHandler((_, _) => { }).Build();
-        await admin.CreateTopicsAsync(
-        [
-            new() { Name = Steady, NumPartitions = 1, ReplicationFactor = 1 },
-            new() { Name = Topic, NumPartitions = 1, ReplicationFactor = 1, Configs = new(StringComparer.Ordinal) { ["segment.bytes"] = Text($"{16 << 20}"), ["min.cleanable.dirty.ratio"] = "0.01" } },
+        using var admin = new AdminClientBuilder(new AdminClientConfig { BootstrapServers = broker.Bootstrap })
+            .SetLogHandler((_, _) => { })
+            .Build();
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = Steady,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+            },
+            new()
+            {
+                Name = Topic,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+                Configs = new(StringComparer.Ordinal) { ["segment.bytes"] = Text($"{16 << 20}"), ["min.cleanable.dirty.ratio"] = "0.01" },
+            },
         ]);
         var producer = new SteadyProducer(broker.Bootstrap, new(RecordsPerSecond, Acks.All), _ => new(Steady, 0));
         await Task.Delay(QuietTime);
@@ -74,19 +87,37 @@ internal static class CompactionSuite
         var quiet = producer.Latencies.At(0.99);
         producer.Forget();
         var cpuBefore = broker.Figures.CpuSeconds;
-        await admin.IncrementalAlterConfigsAsync(new()
-        {
-            [new() { Type = ResourceType.Topic, Name = Topic }] = [new() { Name = "cleanup.policy", Value = "compact", IncrementalOperation = AlterConfigOpType.Set }],
-        });
+        await admin.IncrementalAlterConfigsAsync(
+            new()
+            {
+                [new() { Type = ResourceType.Topic, Name = Topic }] =
+                [
+                    new()
+                    {
+                        Name = "cleanup.policy",
+                        Value = "compact",
+                        IncrementalOperation = AlterConfigOpType.Set,
+                    },
+                ],
+            }
+        );
         var (took, meanwhile, figures) = await UntilCompactedAsync(broker, producer, before);
         producer.Stop();
-        Console.WriteLine(Text(
-            $"| {broker.Name} | {before / 1e6:F0} MB | {broker.BytesOf($"{Topic}-0") / 1e6:F0} MB | {took.TotalSeconds:F0} s | {figures.CpuSeconds - cpuBefore:F0} s | {figures.PeakMegabytes:F0} MB | {quiet:F1} ms | {meanwhile:F1} ms |"));
+        Console.WriteLine(
+            Text(
+                $"| {broker.Name} | {before / 1e6:F0} MB | {broker.BytesOf($"{Topic}-0") / 1e6:F0} MB | {took.TotalSeconds:F0} s | "
+                    + $"{figures.CpuSeconds - cpuBefore:F0} s | {figures.PeakMegabytes:F0} MB | {quiet:F1} ms | {meanwhile:F1} ms |"
+            )
+        );
         Check(broker, keys);
     }
 
     /// <summary>Returns the figures at the last change of the log, so that the wait for another one does not count.</summary>
-    private static async Task<(TimeSpan Took, double TailMs, ProcessFigures Figures)> UntilCompactedAsync(Broker broker, SteadyProducer producer, long before)
+    private static async Task<(TimeSpan Took, double TailMs, ProcessFigures Figures)> UntilCompactedAsync(
+        Broker broker,
+        SteadyProducer producer,
+        long before
+    )
     {
         var clock = Stopwatch.StartNew();
         var (bytes, changed, tailMs, figures) = (before, TimeSpan.Zero, 0.0, broker.Figures);
@@ -104,9 +135,15 @@ internal static class CompactionSuite
 
     private static async Task WriteAsync(int port, int keys)
     {
-        using var client = await BrokerClient.ConnectAsync(new TcpNetwork(new TcpNetworkOptions()), new PeerAddress("127.0.0.1", port), "bench", TimeProvider.System, Timeout);
+        using var client = await BrokerClient.ConnectAsync(
+            new TcpNetwork(new TcpNetworkOptions()),
+            new PeerAddress("127.0.0.1", port),
+            "bench",
+            TimeProvider.System,
+            Timeout
+        );
         var (key, value) = (new byte[sizeof(int)], new byte[sizeof(int)]);
-        for (var written = 0L; written < (long)keys * Rounds;)
+        for (var written = 0L; written < (long)keys * Rounds; )
         {
             using var batch = new RecordBatchBuilder();
             for (var i = 0; i < RecordsPerBatch; i++, written++)
@@ -132,12 +169,19 @@ internal static class CompactionSuite
     {
         var last = new sbyte[keys];
         Array.Fill(last, (sbyte)-1);
-        var config = new ConsumerConfig { BootstrapServers = broker.Bootstrap, GroupId = "bench", EnableAutoCommit = false, EnablePartitionEof = true };
+        var config = new ConsumerConfig
+        {
+            BootstrapServers = broker.Bootstrap,
+            GroupId = "bench",
+            EnableAutoCommit = false,
+            EnablePartitionEof = true,
+        };
         using var consumer = new ConsumerBuilder<byte[], byte[]>(config).Build();
         consumer.Assign(new TopicPartitionOffset(Topic, 0, Offset.Beginning));
         var count = 0L;
         for (; consumer.Consume(Timeout) is { IsPartitionEOF: false } record; count++)
-            last[BinaryPrimitives.ReadInt32BigEndian(record.Message.Key)] = (sbyte)BinaryPrimitives.ReadInt32BigEndian(record.Message.Value);
+            last[BinaryPrimitives.ReadInt32BigEndian(record.Message.Key)] = (sbyte)
+                BinaryPrimitives.ReadInt32BigEndian(record.Message.Value);
         var wrong = last.Count(round => round != Rounds - 1);
         Console.WriteLine(Text($"{broker.Name}: {count:N0} records left, {wrong} keys without their last value"));
         if (wrong > 0)

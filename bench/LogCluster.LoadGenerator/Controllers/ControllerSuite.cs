@@ -29,7 +29,12 @@ internal static class ControllerSuite
     {
         var topics = args.Length > 0 ? int.Parse(args[0], CultureInfo.InvariantCulture) : DefaultTopics;
         var kills = args.Length > 1 ? int.Parse(args[1], CultureInfo.InvariantCulture) : DefaultKills;
-        Console.WriteLine(Text($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"));
+        Console.WriteLine(
+            Text(
+                $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
+                    + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
+            )
+        );
         await using (var cluster = new NodeCluster(server, Port, Nodes))
             await MeasureFailOverAsync(cluster, kills);
         foreach (var perRequest in new[] { 1, TopicsPerRequest })
@@ -57,7 +62,12 @@ internal static class ControllerSuite
         }
 
         times.Sort();
-        Console.WriteLine(Text($"kill -9 of the active controller to the next metadata write: median {times[times.Count / 2]:F0} ms, slowest {times[^1]:F0} ms ({string.Join(", ", times.Select(time => Text($"{time:F0}")))})"));
+        Console.WriteLine(
+            Text(
+                $"kill -9 of the active controller to the next metadata write: median {times[times.Count / 2]:F0} ms, "
+                    + $"slowest {times[^1]:F0} ms ({string.Join(", ", times.Select(time => Text($"{time:F0}")))})"
+            )
+        );
     }
 
     private static async Task MeasureTopicsAsync(NodeCluster cluster, int topics, int perRequest)
@@ -67,14 +77,23 @@ internal static class ControllerSuite
         var clock = Stopwatch.StartNew();
         for (var made = 0; made < topics; made += perRequest)
         {
-            using var response = await client.SendAsync(Create(Math.Min(perRequest, topics - made)), ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion, Timeout);
+            using var response = await client.SendAsync(
+                Create(Math.Min(perRequest, topics - made)),
+                ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion,
+                Timeout
+            );
             if (response.Body.Topics.Find(topic => topic.ErrorCode != ErrorCode.None) is { } failed)
                 throw new InvalidOperationException($"{failed.Name}: {failed.ErrorCode} {failed.ErrorMessage}");
         }
 
         var seconds = clock.Elapsed.TotalSeconds;
         var resident = string.Join(", ", cluster.Ids.Select(id => Text($"{cluster.FiguresOf(id).ResidentMegabytes:F0}")));
-        Console.WriteLine(Text($"{topics:N0} topics, {perRequest} a request: {seconds:F1} s, {topics / seconds:F0} topics/s, {seconds * 1000 * perRequest / topics:F1} ms a request; resident then {resident} MB"));
+        Console.WriteLine(
+            Text(
+                $"{topics:N0} topics, {perRequest} a request: {seconds:F1} s, {topics / seconds:F0} topics/s, "
+                    + $"{seconds * 1000 * perRequest / topics:F1} ms a request; resident then {resident} MB"
+            )
+        );
     }
 
     /// <summary>Creates a topic, trying one node after the other until one succeeds.</summary>
@@ -109,22 +128,45 @@ internal static class ControllerSuite
         while (true)
         {
             using var client = await ConnectAsync(cluster, 1);
-            var request = new DescribeQuorumRequest { Topics = [new() { TopicName = "__cluster_metadata", Partitions = [new() { PartitionIndex = 0 }] }] };
+            var request = new DescribeQuorumRequest
+            {
+                Topics = [new() { TopicName = "__cluster_metadata", Partitions = [new() { PartitionIndex = 0 }] }],
+            };
             using var response = await client.SendAsync(request, ApiVersions.Get(ApiKey.DescribeQuorum).HighestStableVersion, Timeout);
-            if (response.Body is { ErrorCode: ErrorCode.None, Topics: [{ Partitions: [{ ErrorCode: ErrorCode.None, LeaderId: > 0 } partition] }] })
+            if (
+                response.Body is
+                { ErrorCode: ErrorCode.None, Topics: [{ Partitions: [{ ErrorCode: ErrorCode.None, LeaderId: > 0 } partition] }] }
+            )
                 return partition.LeaderId;
             await Task.Delay(RetryDelay);
         }
     }
 
-    private static Task<BrokerClient> ConnectAsync(NodeCluster cluster, int id) => BrokerClient.ConnectAsync(
-        new TcpNetwork(new TcpNetworkOptions()), new PeerAddress("127.0.0.1", cluster.PortOf(id)), "bench", TimeProvider.System, Timeout);
+    private static Task<BrokerClient> ConnectAsync(NodeCluster cluster, int id) =>
+        BrokerClient.ConnectAsync(
+            new TcpNetwork(new TcpNetworkOptions()),
+            new PeerAddress("127.0.0.1", cluster.PortOf(id)),
+            "bench",
+            TimeProvider.System,
+            Timeout
+        );
 
-    private static CreateTopicsRequest Create(int count) => new()
-    {
-        Topics = [.. Enumerable.Range(0, count).Select(_ => new CreateTopicsRequest.CreatableTopic { Name = Text($"topic-{_names++}"), NumPartitions = 1, ReplicationFactor = 1 })],
-        TimeoutMs = (int)Timeout.TotalMilliseconds,
-    };
+    private static CreateTopicsRequest Create(int count) =>
+        new()
+        {
+            Topics =
+            [
+                .. Enumerable
+                    .Range(0, count)
+                    .Select(_ => new CreateTopicsRequest.CreatableTopic
+                    {
+                        Name = Text($"topic-{_names++}"),
+                        NumPartitions = 1,
+                        ReplicationFactor = 1,
+                    }),
+            ],
+            TimeoutMs = (int)Timeout.TotalMilliseconds,
+        };
 
     private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

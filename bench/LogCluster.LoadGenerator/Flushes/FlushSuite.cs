@@ -9,9 +9,9 @@ using LogCluster.Records;
 namespace LogCluster.LoadGenerator.Flushes;
 
 /// <summary>
-/// Measures what durable acknowledgements cost on one node: records acknowledged from memory, after a flush for all partitions (flush.policy=group), and
-/// after a flush for each batch (flush.messages=1), there also by Kafka. Both brokers run at the same time and the topics take turns in short rounds, so
-/// other work on the machine hits all of them.
+/// Measures what durable acknowledgements cost on one node: records acknowledged from memory, after a flush for all partitions
+/// (flush.policy=group), and after a flush for each batch (flush.messages=1), there also by Kafka. Both brokers run at the same time and
+/// the topics take turns in short rounds, so other work on the machine hits all of them.
 /// </summary>
 internal static class FlushSuite
 {
@@ -35,7 +35,10 @@ internal static class FlushSuite
     public static async Task<int> RunAsync(SuiteOptions options, string[] args)
     {
         var rounds = args.Length > 0 ? int.Parse(args[0], CultureInfo.InvariantCulture) : DefaultRounds;
-        Console.WriteLine($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}");
+        Console.WriteLine(
+            $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
+                + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
+        );
         await using var own = new LogClusterBroker(options.Server, Port);
         await using var kafka = options.KafkaDirectory is { } scripts ? new KafkaBroker(scripts, KafkaPort) : null;
         own.Start();
@@ -71,7 +74,13 @@ internal static class FlushSuite
     }
 
     private static Task<BrokerClient> ConnectAsync(FlushRow row) =>
-        BrokerClient.ConnectAsync(new TcpNetwork(new TcpNetworkOptions()), new PeerAddress("127.0.0.1", row.Broker.Port), "bench", TimeProvider.System, Timeout);
+        BrokerClient.ConnectAsync(
+            new TcpNetwork(new TcpNetworkOptions()),
+            new PeerAddress("127.0.0.1", row.Broker.Port),
+            "bench",
+            TimeProvider.System,
+            Timeout
+        );
 
     private static async Task CreateAsync(FlushRow row)
     {
@@ -86,7 +95,14 @@ internal static class FlushSuite
                     Name = row.Topic,
                     NumPartitions = row.Partitions,
                     ReplicationFactor = 1,
-                    Configs = [.. row.Configs.Select(config => new CreateTopicsRequest.CreatableTopicConfig { Name = config.Key, Value = config.Value })],
+                    Configs =
+                    [
+                        .. row.Configs.Select(config => new CreateTopicsRequest.CreatableTopicConfig
+                        {
+                            Name = config.Key,
+                            Value = config.Value,
+                        }),
+                    ],
                 },
             ],
         };
@@ -94,25 +110,37 @@ internal static class FlushSuite
         Check(response.Body.Topics[0].ErrorCode);
     }
 
-    /// <summary>Each connection sends batches to one partition after the other. Returns how many were acknowledged in the time of a round.</summary>
+    /// <summary>
+    /// Each connection sends batches to one partition after the other. Returns how many were acknowledged in the time of a round.
+    /// </summary>
     private static async Task<(int Batches, Latencies Latencies)> LoadAsync(FlushRow row, int connections, int inFlight)
     {
         PageCache.Flush();
         var latencies = new Latencies();
         var clock = Stopwatch.StartNew();
-        var batches = await Task.WhenAll(Enumerable.Range(0, connections).Select(async first =>
-        {
-            using var client = await ConnectAsync(row);
-            var partition = first;
-            var counts = await Task.WhenAll(Enumerable.Range(0, inFlight).Select(async _ =>
-            {
-                var count = 0;
-                for (; clock.Elapsed < RoundTime; count++)
-                    await latencies.TimeAsync(() => ProduceAsync(client, row.Topic, Interlocked.Add(ref partition, connections) % row.Partitions));
-                return count;
-            }));
-            return counts.Sum();
-        }));
+        var batches = await Task.WhenAll(
+            Enumerable
+                .Range(0, connections)
+                .Select(async first =>
+                {
+                    using var client = await ConnectAsync(row);
+                    var partition = first;
+                    var counts = await Task.WhenAll(
+                        Enumerable
+                            .Range(0, inFlight)
+                            .Select(async _ =>
+                            {
+                                var count = 0;
+                                for (; clock.Elapsed < RoundTime; count++)
+                                    await latencies.TimeAsync(() =>
+                                        ProduceAsync(client, row.Topic, Interlocked.Add(ref partition, connections) % row.Partitions)
+                                    );
+                                return count;
+                            })
+                    );
+                    return counts.Sum();
+                })
+        );
         return (batches.Sum(), latencies);
     }
 
@@ -143,14 +171,21 @@ internal static class FlushSuite
     private static void Print(List<FlushRow> rows)
     {
         Console.WriteLine();
-        Console.WriteLine($"| partitions | broker | acknowledged | MB/s, {Connections} connections with {InFlight} batches in flight | of async | median, 99 % | one connection: median, 99 % |");
+        Console.WriteLine(
+            $"| partitions | broker | acknowledged | MB/s, {Connections} connections with {InFlight} batches in flight | of async | "
+                + "median, 99 % | one connection: median, 99 % |"
+        );
         Console.WriteLine("|---|---|---|---|---|---|---|");
         foreach (var row in rows)
         {
             var memory = rows.First(other => other.Partitions == row.Partitions);
-            Console.WriteLine(string.Create(
-                CultureInfo.InvariantCulture,
-                $"| {row.Partitions} | {row.Broker.Name} | {row.Policy} | {row.Megabytes:F1} | {row.Megabytes / memory.Megabytes:F2} | {row.Loaded} ms | {row.Single} ms |"));
+            Console.WriteLine(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"| {row.Partitions} | {row.Broker.Name} | {row.Policy} | {row.Megabytes:F1} | "
+                        + $"{row.Megabytes / memory.Megabytes:F2} | {row.Loaded} ms | {row.Single} ms |"
+                )
+            );
         }
     }
 }
@@ -186,7 +221,10 @@ internal sealed class FlushRow(Broker broker, string policy, int partitions, par
     }
 
     private static string Text(List<(double Median, double Slow)> latencies) =>
-        string.Create(CultureInfo.InvariantCulture, $"{MedianOf(latencies.Select(one => one.Median)):F1}, {MedianOf(latencies.Select(one => one.Slow)):F1}");
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{MedianOf(latencies.Select(one => one.Median)):F1}, {MedianOf(latencies.Select(one => one.Slow)):F1}"
+        );
 
     private static double MedianOf(IEnumerable<double> values)
     {

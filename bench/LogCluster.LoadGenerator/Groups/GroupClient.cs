@@ -19,13 +19,38 @@ internal sealed class GroupClient : IDisposable
 
     private GroupClient(BrokerClient client) => _client = client;
 
-    public static async Task<GroupClient> ConnectAsync(int port) => new(await BrokerClient.ConnectAsync(
-        new TcpNetwork(new TcpNetworkOptions()), new PeerAddress("127.0.0.1", port), "bench", TimeProvider.System, Timeout));
+    public static async Task<GroupClient> ConnectAsync(int port) =>
+        new(
+            await BrokerClient.ConnectAsync(
+                new TcpNetwork(new TcpNetworkOptions()),
+                new PeerAddress("127.0.0.1", port),
+                "bench",
+                TimeProvider.System,
+                Timeout
+            )
+        );
 
     /// <summary>Creates the topic and the offsets topic, and waits until the coordinator serves groups.</summary>
     public async Task PrepareAsync(int partitions)
     {
-        using (await _client.SendAsync(new CreateTopicsRequest { Topics = [new() { Name = Topic, NumPartitions = partitions, ReplicationFactor = 1 }] }, 7, Timeout))
+        using (
+            await _client.SendAsync(
+                new CreateTopicsRequest
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = Topic,
+                            NumPartitions = partitions,
+                            ReplicationFactor = 1,
+                        },
+                    ],
+                },
+                7,
+                Timeout
+            )
+        )
         {
             // The topic already exists after a restart.
         }
@@ -56,7 +81,23 @@ internal sealed class GroupClient : IDisposable
         var request = new OffsetCommitRequest
         {
             GroupId = group,
-            Topics = [new() { Name = Topic, Partitions = [.. Enumerable.Range(0, partitions).Select(index => new OffsetCommitRequest.OffsetCommitRequestPartition { PartitionIndex = index, CommittedOffset = offset })] }],
+            Topics =
+            [
+                new()
+                {
+                    Name = Topic,
+                    Partitions =
+                    [
+                        .. Enumerable
+                            .Range(0, partitions)
+                            .Select(index => new OffsetCommitRequest.OffsetCommitRequestPartition
+                            {
+                                PartitionIndex = index,
+                                CommittedOffset = offset,
+                            }),
+                    ],
+                },
+            ],
         };
         using var response = await _client.SendAsync(request, 9, Timeout);
         foreach (var partition in response.Body.Topics[0].Partitions)
@@ -67,7 +108,11 @@ internal sealed class GroupClient : IDisposable
     /// <summary>The sum of the group's committed offsets.</summary>
     public async Task<long> FetchAsync(string group)
     {
-        using var response = await _client.SendAsync(new OffsetFetchRequest { Groups = [new() { GroupId = group, Topics = null }] }, 9, Timeout);
+        using var response = await _client.SendAsync(
+            new OffsetFetchRequest { Groups = [new() { GroupId = group, Topics = null }] },
+            9,
+            Timeout
+        );
         Check(response.Body.Groups[0].ErrorCode);
         return response.Body.Groups[0].Topics.SelectMany(topic => topic.Partitions).Sum(partition => partition.CommittedOffset);
     }
@@ -110,7 +155,14 @@ internal sealed class GroupClient : IDisposable
             GenerationId = joined.GenerationId,
             ProtocolType = "consumer",
             ProtocolName = joined.ProtocolName,
-            Assignments = [.. joined.Members.Select(member => new SyncGroupRequest.SyncGroupRequestAssignment { MemberId = member.MemberId, Assignment = size })],
+            Assignments =
+            [
+                .. joined.Members.Select(member => new SyncGroupRequest.SyncGroupRequestAssignment
+                {
+                    MemberId = member.MemberId,
+                    Assignment = size,
+                }),
+            ],
         };
         using var synced = await _client.SendAsync(request, 5, Timeout);
         if (synced.Body.ErrorCode == ErrorCode.RebalanceInProgress)
@@ -121,13 +173,26 @@ internal sealed class GroupClient : IDisposable
 
     public async Task<ErrorCode> HeartbeatAsync(string group, string memberId, int generation)
     {
-        using var response = await _client.SendAsync(new HeartbeatRequest { GroupId = group, MemberId = memberId, GenerationId = generation }, 4, Timeout);
+        using var response = await _client.SendAsync(
+            new HeartbeatRequest
+            {
+                GroupId = group,
+                MemberId = memberId,
+                GenerationId = generation,
+            },
+            4,
+            Timeout
+        );
         return response.Body.ErrorCode;
     }
 
     public async Task LeaveAsync(string group, string memberId)
     {
-        using var response = await _client.SendAsync(new LeaveGroupRequest { GroupId = group, Members = [new() { MemberId = memberId }] }, 5, Timeout);
+        using var response = await _client.SendAsync(
+            new LeaveGroupRequest { GroupId = group, Members = [new() { MemberId = memberId }] },
+            5,
+            Timeout
+        );
         Check(response.Body.Members[0].ErrorCode);
     }
 

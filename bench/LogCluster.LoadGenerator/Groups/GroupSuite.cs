@@ -21,7 +21,10 @@ internal static class GroupSuite
     {
         var groups = args.Length > 0 ? int.Parse(args[0], CultureInfo.InvariantCulture) : 10_000;
         var members = args.Length > 1 ? int.Parse(args[1], CultureInfo.InvariantCulture) : 500;
-        Console.WriteLine($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}");
+        Console.WriteLine(
+            $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
+                + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
+        );
         await using var broker = new LogClusterBroker(server, Port);
         broker.Start();
         await FirstProduce.TimeAsync(() => { }, Port);
@@ -63,7 +66,9 @@ internal static class GroupSuite
     private static async Task<long> CheckedAsync(GroupClient client, int group)
     {
         var sum = await client.FetchAsync(Name(group));
-        return sum == (long)group * Partitions ? sum : throw new InvalidOperationException($"{Name(group)} has {sum} in sum, not {(long)group * Partitions}");
+        return sum == (long)group * Partitions
+            ? sum
+            : throw new InvalidOperationException($"{Name(group)} has {sum} in sum, not {(long)group * Partitions}");
     }
 
     private static async Task OneGroupAsync(LogClusterBroker broker, int members)
@@ -80,7 +85,10 @@ internal static class GroupSuite
             var joined = await Task.WhenAll(clients.Select(client => client.JoinUntilAsync("large", members, joins)));
             generation = joined.Max(member => member.Generation);
         });
-        Print($"{members} members join one group at once: stable with all of them after {clock.Elapsed.TotalMilliseconds:F0} ms, in generation {generation}; joins: {joins}");
+        Print(
+            $"{members} members join one group at once: stable with all of them after {clock.Elapsed.TotalMilliseconds:F0} ms, "
+                + $"in generation {generation}; joins: {joins}"
+        );
         Print($"heartbeats of another group meanwhile: {beats}");
         Print($"broker: {broker.Figures.CpuSeconds - before.CpuSeconds:F1} CPU s");
         clients.ForEach(client => client.Dispose());
@@ -125,12 +133,16 @@ internal static class GroupSuite
     private static async Task InParallelAsync(int count, Func<GroupClient, int, Task> work)
     {
         var next = -1;
-        await Task.WhenAll(Enumerable.Range(0, Connections).Select(async _ =>
-        {
-            using var client = await GroupClient.ConnectAsync(Port);
-            for (var i = Interlocked.Increment(ref next); i < count; i = Interlocked.Increment(ref next))
-                await work(client, i);
-        }));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, Connections)
+                .Select(async _ =>
+                {
+                    using var client = await GroupClient.ConnectAsync(Port);
+                    for (var i = Interlocked.Increment(ref next); i < count; i = Interlocked.Increment(ref next))
+                        await work(client, i);
+                })
+        );
     }
 
     private static string Name(int group) => $"group-{group}";

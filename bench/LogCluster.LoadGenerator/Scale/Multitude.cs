@@ -18,7 +18,13 @@ internal abstract class Multitude
     public async Task UseAsync(LogClusterBroker broker, Func<Task> step)
     {
         var network = new TcpNetwork(new TcpNetworkOptions());
-        using var client = await BrokerClient.ConnectAsync(network, new PeerAddress("127.0.0.1", broker.Port), "bench", TimeProvider.System, Timeout);
+        using var client = await BrokerClient.ConnectAsync(
+            network,
+            new PeerAddress("127.0.0.1", broker.Port),
+            "bench",
+            TimeProvider.System,
+            Timeout
+        );
         (_client, DataDirectory) = (client, broker.DataDirectory);
         await step();
     }
@@ -26,9 +32,7 @@ internal abstract class Multitude
     public abstract Task CreateAsync();
 
     /// <summary>Adds, while the node is down, what would take too long through requests.</summary>
-    public virtual void WriteFiles(string dataDirectory)
-    {
-    }
+    public virtual void WriteFiles(string dataDirectory) { }
 
     /// <summary>Completes when a node that acknowledges records also serves these things.</summary>
     public virtual Task LoadedAsync() => Task.CompletedTask;
@@ -40,7 +44,10 @@ internal abstract class Multitude
 
     /// <summary>Returns what <paramref name="read"/> takes from the response.</summary>
     protected async Task<TResult> CallAsync<TRequest, TResponse, TResult>(
-        IRequest<TRequest, TResponse> request, short version, Func<TResponse, TResult> read)
+        IRequest<TRequest, TResponse> request,
+        short version,
+        Func<TResponse, TResult> read
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
@@ -50,14 +57,22 @@ internal abstract class Multitude
 
     protected async Task CreateTopicsAsync(IEnumerable<string> names, int partitions)
     {
-        var topics = names.Select(name => new CreateTopicsRequest.CreatableTopic { Name = name, NumPartitions = partitions, ReplicationFactor = 1 });
-        await CallAsync(new CreateTopicsRequest { Topics = [.. topics] }, 5, response => Check(response.Topics.Select(topic => topic.ErrorCode)));
+        var topics = names.Select(name => new CreateTopicsRequest.CreatableTopic
+        {
+            Name = name,
+            NumPartitions = partitions,
+            ReplicationFactor = 1,
+        });
+        await CallAsync(new CreateTopicsRequest { Topics = [.. topics] }, 5, response =>
+            Check(response.Topics.Select(topic => topic.ErrorCode))
+        );
     }
 
     /// <summary>Looks for a time in the first partitions of a topic.</summary>
     protected Task FindTimeAsync(string topic, int partitions, long timestampMs)
     {
-        var wanted = Enumerable.Range(0, partitions)
+        var wanted = Enumerable
+            .Range(0, partitions)
             .Select(index => new ListOffsetsRequest.ListOffsetsPartition { PartitionIndex = index, Timestamp = timestampMs });
         var request = new ListOffsetsRequest { ReplicaId = -1, Topics = [new() { Name = topic, Partitions = [.. wanted] }] };
         return CallAsync(request, 5, response => Check(response.Topics[0].Partitions.Select(partition => partition.ErrorCode)));
@@ -88,7 +103,8 @@ internal sealed class ManyLogs(int topics, int partitions) : Multitude
         foreach (var name in Names)
         {
             await CallAsync(ManyPartitions.RecordForEach(name, partitions), 7, response =>
-                Check(response.Responses[0].PartitionResponses.Select(partition => partition.ErrorCode)));
+                Check(response.Responses[0].PartitionResponses.Select(partition => partition.ErrorCode))
+            );
         }
     }
 
@@ -100,7 +116,9 @@ internal sealed class ManyLogs(int topics, int partitions) : Multitude
 
     public override async Task DeleteAsync()
     {
-        await CallAsync(new DeleteTopicsRequest { TopicNames = [.. Names] }, 5, response => Check(response.Responses.Select(topic => topic.ErrorCode)));
+        await CallAsync(new DeleteTopicsRequest { TopicNames = [.. Names] }, 5, response =>
+            Check(response.Responses.Select(topic => topic.ErrorCode))
+        );
         await UntilAsync(() => !Directory.EnumerateDirectories(DataDirectory, "many-*").Any());
     }
 }
@@ -121,24 +139,37 @@ internal sealed class ManyGroups(int count) : Multitude
             await Task.WhenAll(names.Select(CommitAsync));
     }
 
-    private Task<int> CommitAsync(string group) => CallAsync(
-        new OffsetCommitRequest { GroupId = group, Topics = [new() { Name = "t", Partitions = [new() { CommittedOffset = 1 }] }] },
-        9,
-        response => Check([response.Topics[0].Partitions[0].ErrorCode]));
+    private Task<int> CommitAsync(string group) =>
+        CallAsync(
+            new OffsetCommitRequest { GroupId = group, Topics = [new() { Name = "t", Partitions = [new() { CommittedOffset = 1 }] }] },
+            9,
+            response => Check([response.Topics[0].Partitions[0].ErrorCode])
+        );
 
     public override Task LoadedAsync() => ListedAsync(count);
 
-    public override Task SearchAsync() => CallAsync(
-        new OffsetFetchRequest { Groups = [.. Names.Select(name => new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = name, Topics = null })] },
-        9,
-        response => Check(response.Groups.Select(group => group.ErrorCode)));
+    public override Task SearchAsync() =>
+        CallAsync(
+            new OffsetFetchRequest
+            {
+                Groups = [.. Names.Select(name => new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = name, Topics = null })],
+            },
+            9,
+            response => Check(response.Groups.Select(group => group.ErrorCode))
+        );
 
     public override Task DeleteAsync() =>
-        CallAsync(new DeleteGroupsRequest { GroupsNames = [.. Names] }, 2, response => Check(response.Results.Select(group => group.ErrorCode)));
+        CallAsync(new DeleteGroupsRequest { GroupsNames = [.. Names] }, 2, response =>
+            Check(response.Results.Select(group => group.ErrorCode))
+        );
 
     private async Task ListedAsync(int groups)
     {
-        while (!await CallAsync(new ListGroupsRequest(), 5, response => response.ErrorCode == ErrorCode.None && response.Groups.Count == groups))
+        while (
+            !await CallAsync(new ListGroupsRequest(), 5, response =>
+                response.ErrorCode == ErrorCode.None && response.Groups.Count == groups
+            )
+        )
             await Task.Delay(500);
     }
 }

@@ -17,7 +17,10 @@ internal static class ScaleSuite
     /// <summary>Deleted files go at once, and a compaction does not add its cost to others.</summary>
     private static readonly string[] Settings =
     [
-        "log.initial.task.delay.ms=0", "log.retention.check.interval.ms=200", "log.segment.delete.delay.ms=0", "log.retention.ms=-1",
+        "log.initial.task.delay.ms=0",
+        "log.retention.check.interval.ms=200",
+        "log.segment.delete.delay.ms=0",
+        "log.retention.ms=-1",
         "log.cleaner.threads=0",
     ];
 
@@ -81,7 +84,8 @@ internal static class ScaleSuite
         return broker.Figures.CpuSeconds - before;
     }
 
-    private static void PrintRow(string title, IEnumerable<string> cells) => Console.WriteLine($"| {title} | {string.Join(" | ", cells)} |");
+    private static void PrintRow(string title, IEnumerable<string> cells) =>
+        Console.WriteLine($"| {title} | {string.Join(" | ", cells)} |");
 
     private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

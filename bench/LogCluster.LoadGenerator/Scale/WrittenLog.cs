@@ -16,10 +16,17 @@ internal abstract class WrittenLog : Multitude
 
     public override async Task DeleteAsync()
     {
-        var request = new DeleteRecordsRequest { TimeoutMs = 60_000, Topics = [new() { Name = Topic, Partitions = [new() { Offset = -1 }] }] };
+        var request = new DeleteRecordsRequest
+        {
+            TimeoutMs = 60_000,
+            Topics = [new() { Name = Topic, Partitions = [new() { Offset = -1 }] }],
+        };
         await CallAsync(request, 2, response => Check([response.Topics[0].Partitions[0].ErrorCode]));
-        await UntilAsync(() => !Directory.EnumerateFiles(Path.Combine(DataDirectory, $"{Topic}-0"), "*.log*").Any(path =>
-            new FileInfo(path) is { Exists: true, Length: > 0 }));
+        await UntilAsync(() =>
+            !Directory
+                .EnumerateFiles(Path.Combine(DataDirectory, $"{Topic}-0"), "*.log*")
+                .Any(path => new FileInfo(path) is { Exists: true, Length: > 0 })
+        );
     }
 
     /// <summary>Writes a segment with one batch for each offset.</summary>
@@ -34,7 +41,8 @@ internal abstract class WrittenLog : Multitude
         }
     }
 
-    protected static void AppendRecord(RecordBatchBuilder batch, long offset) => batch.Append(FirstMs + offset, NullableBytes.Null, "value"u8);
+    protected static void AppendRecord(RecordBatchBuilder batch, long offset) =>
+        batch.Append(FirstMs + offset, NullableBytes.Null, "value"u8);
 }
 
 /// <summary>Segments of one record, with four files each.</summary>
@@ -60,23 +68,28 @@ internal sealed class ManyAborts(int count) : WrittenLog
     private const long ProducerId = 7;
 
     public override void WriteFiles(string dataDirectory) => WriteSegment(dataDirectory, 0, 2 * count, (batch, offset) =>
-    {
-        if (offset % 2 == 1)
         {
-            new EndTransactionMarker(IsCommit: false, 0).AppendTo(batch, ProducerId, 0, FirstMs + offset);
-            return;
-        }
+            if (offset % 2 == 1)
+            {
+                new EndTransactionMarker(IsCommit: false, 0).AppendTo(batch, ProducerId, 0, FirstMs + offset);
+                return;
+            }
 
-        (batch.ProducerId, batch.ProducerEpoch, batch.BaseSequence, batch.IsTransactional) = (ProducerId, 0, (int)(offset / 2), true);
-        AppendRecord(batch, offset);
-    });
+            (batch.ProducerId, batch.ProducerEpoch, batch.BaseSequence, batch.IsTransactional) = (ProducerId, 0, (int)(offset / 2), true);
+            AppendRecord(batch, offset);
+        });
 
     public override async Task SearchAsync()
     {
         for (var i = 0L; i < Searches; i++)
         {
             var wanted = new FetchRequest.FetchPartition { FetchOffset = i * 2 * count / Searches, PartitionMaxBytes = 1_000 };
-            var request = new FetchRequest { IsolationLevel = 1, MaxBytes = 1_000, Topics = [new() { Topic = Topic, Partitions = [wanted] }] };
+            var request = new FetchRequest
+            {
+                IsolationLevel = 1,
+                MaxBytes = 1_000,
+                Topics = [new() { Topic = Topic, Partitions = [wanted] }],
+            };
             await CallAsync(request, 11, response => Check([response.Responses[0].Partitions[0].ErrorCode]));
         }
     }
@@ -86,13 +99,13 @@ internal sealed class ManyAborts(int count) : WrittenLog
 internal sealed class ManyProducers(int count) : WrittenLog
 {
     public override void WriteFiles(string dataDirectory) => WriteSegment(dataDirectory, 0, count, (batch, offset) =>
-    {
-        (batch.ProducerId, batch.ProducerEpoch, batch.BaseSequence) = (offset, 0, 0);
-        AppendRecord(batch, offset);
-    });
+        {
+            (batch.ProducerId, batch.ProducerEpoch, batch.BaseSequence) = (offset, 0, 0);
+            AppendRecord(batch, offset);
+        });
 
-    public override Task SearchAsync() => CallAsync(
-        new DescribeProducersRequest { Topics = [new() { Name = Topic, PartitionIndexes = [0] }] },
-        0,
-        response => Check([response.Topics[0].Partitions[0].ErrorCode]));
+    public override Task SearchAsync() =>
+        CallAsync(new DescribeProducersRequest { Topics = [new() { Name = Topic, PartitionIndexes = [0] }] }, 0, response =>
+            Check([response.Topics[0].Partitions[0].ErrorCode])
+        );
 }

@@ -6,8 +6,8 @@ using LogCluster.LoadGenerator.Clusters;
 namespace LogCluster.LoadGenerator.Transactions;
 
 /// <summary>
-/// Measures what transactions cost on three nodes: throughput with a commit every 10 ms, 100 ms and 1 s beside plain acks=all, and how long a commit takes. LogCluster and Kafka run at
-/// the same time and take turns in short rounds, so other work on the machine hits both.
+/// Measures what transactions cost on three nodes: throughput with a commit every 10 ms, 100 ms and 1 s beside plain acks=all, and how long
+/// a commit takes. LogCluster and Kafka run at the same time and take turns in short rounds, so other work on the machine hits both.
 /// </summary>
 internal static class TransactionSuite
 {
@@ -30,16 +30,27 @@ internal static class TransactionSuite
     };
 
     /// <summary>Null for a producer without transactions.</summary>
-    private static readonly TimeSpan?[] Intervals = [null, TimeSpan.FromMilliseconds(10), TimeSpan.FromMilliseconds(100), TimeSpan.FromSeconds(1)];
+    private static readonly TimeSpan?[] Intervals =
+    [
+        null,
+        TimeSpan.FromMilliseconds(10),
+        TimeSpan.FromMilliseconds(100),
+        TimeSpan.FromSeconds(1),
+    ];
 
     /// <param name="args">The number of rounds.</param>
     public static async Task<int> RunAsync(SuiteOptions options, string[] args)
     {
         var rounds = args.Length > 0 ? int.Parse(args[0], CultureInfo.InvariantCulture) : DefaultRounds;
-        Console.WriteLine($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}");
+        Console.WriteLine(
+            $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
+                + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
+        );
         await using var own = new NodeCluster(options.Server, Port, Nodes, settings: Settings);
         await using var kafka = options.KafkaDirectory is { } scripts ? new KafkaCluster(scripts, KafkaPort, Nodes, Settings) : null;
-        var clusters = new MeasuredCluster?[] { own, kafka }.OfType<MeasuredCluster>().ToList();
+        var clusters = new MeasuredCluster?[] { own, kafka }
+            .OfType<MeasuredCluster>()
+            .ToList();
         foreach (var cluster in clusters)
             await cluster.CreateAsync([Topic], Nodes, Retention);
         var rows = clusters.SelectMany(cluster => Intervals.Select(interval => new TransactionRow(cluster, interval))).ToList();
@@ -66,7 +77,12 @@ internal static class TransactionSuite
         foreach (var group in rows.GroupBy(row => row.Interval))
         {
             foreach (var row in group)
-                Console.WriteLine(Text($"| {NameOf(row.Interval)} | {row.Cluster.Name} | {row.Megabytes:F1} | {row.Megabytes / rows.Find(plain => plain.Cluster == row.Cluster && plain.Interval is null)!.Megabytes:F2} | {row.Commits} |"));
+                Console.WriteLine(
+                    Text(
+                        $"| {NameOf(row.Interval)} | {row.Cluster.Name} | {row.Megabytes:F1} | "
+                            + $"{row.Megabytes / rows.Find(plain => plain.Cluster == row.Cluster && plain.Interval is null)!.Megabytes:F2} | {row.Commits} |"
+                    )
+                );
             if (group.ToList() is [var own, var kafka])
                 Console.WriteLine(Text($"| | ratio | **{own.Megabytes / kafka.Megabytes:F2}** | | {own.CommitsOver(kafka)} |"));
         }
@@ -90,7 +106,8 @@ internal sealed class TransactionRow(MeasuredCluster cluster, TimeSpan? interval
     /// <summary>The median of the rounds, a second.</summary>
     public double Megabytes => _megabytes.Order().ElementAt(_megabytes.Count / 2);
 
-    public string Commits => interval is null ? " | " : string.Create(CultureInfo.InvariantCulture, $"{_commits.At(0.5):F1} ms | {_commits.At(0.99):F1} ms");
+    public string Commits =>
+        interval is null ? " | " : string.Create(CultureInfo.InvariantCulture, $"{_commits.At(0.5):F1} ms | {_commits.At(0.99):F1} ms");
 
     public void Add(double megabytes, IEnumerable<TimeSpan> commits)
     {
@@ -99,8 +116,13 @@ internal sealed class TransactionRow(MeasuredCluster cluster, TimeSpan? interval
             _commits.Add(commit);
     }
 
-    public string CommitsOver(TransactionRow other) => interval is null ? " | " : string.Create(
-        CultureInfo.InvariantCulture, $"**{_commits.At(0.5) / other._commits.At(0.5):F2}** | **{_commits.At(0.99) / other._commits.At(0.99):F2}**");
+    public string CommitsOver(TransactionRow other) =>
+        interval is null
+            ? " | "
+            : string.Create(
+                CultureInfo.InvariantCulture,
+                $"**{_commits.At(0.5) / other._commits.At(0.5):F2}** | **{_commits.At(0.99) / other._commits.At(0.99):F2}**"
+            );
 }
 
 /// <summary>A producer of Confluent.Kafka that sends as fast as it can.</summary>
@@ -115,18 +137,26 @@ internal static class TransactionalLoad
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
     /// <summary>Returns the acknowledged megabytes a second, and how long each commit took after its records were acknowledged.</summary>
-    public static (double Megabytes, List<TimeSpan> Commits) Run(string bootstrap, string topic, int partitions, TimeSpan? interval, TimeSpan time)
+    public static (double Megabytes, List<TimeSpan> Commits) Run(
+        string bootstrap,
+        string topic,
+        int partitions,
+        TimeSpan? interval,
+        TimeSpan time
+    )
     {
-        using var producer = new ProducerBuilder<Null, byte[]>(new ProducerConfig
-        {
-            BootstrapServers = bootstrap,
-            EnableIdempotence = true,
-            TransactionalId = interval is null ? null : "bench",
-            LingerMs = 1,
-            BatchSize = 1_000_000,
-            QueueBufferingMaxMessages = UnacknowledgedMax,
-            DeliveryReportFields = "none",
-        }).Build();
+        using var producer = new ProducerBuilder<Null, byte[]>(
+            new ProducerConfig
+            {
+                BootstrapServers = bootstrap,
+                EnableIdempotence = true,
+                TransactionalId = interval is null ? null : "bench",
+                LingerMs = 1,
+                BatchSize = 1_000_000,
+                QueueBufferingMaxMessages = UnacknowledgedMax,
+                DeliveryReportFields = "none",
+            }
+        ).Build();
         if (interval is not null)
             producer.InitTransactions(Patience);
         var payload = Payload.Of(RecordBytes);

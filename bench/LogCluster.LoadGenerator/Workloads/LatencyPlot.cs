@@ -3,7 +3,9 @@ using ScottPlot;
 
 namespace LogCluster.LoadGenerator.Workloads;
 
-/// <summary>Draws the latencies of a workload by percentile, as an SVG file. Both axes are logarithmic, so that the slowest records are visible.</summary>
+/// <summary>
+/// Draws the latencies of a workload by percentile, as an SVG file. Both axes are logarithmic, so that the slowest records are visible.
+/// </summary>
 internal static class LatencyPlot
 {
     private const int Width = 720;
@@ -39,7 +41,11 @@ internal static class LatencyPlot
 
     private static void Add(Plot plot, string name, Latencies latencies, Color color, LinePattern pattern)
     {
-        var line = plot.Add.ScatterLine(Shares.Select(Position).ToArray(), Shares.Select(share => Math.Log10(latencies.At(share))).ToArray(), color);
+        var line = plot.Add.ScatterLine(
+            Shares.Select(Position).ToArray(),
+            Shares.Select(share => Math.Log10(latencies.At(share))).ToArray(),
+            color
+        );
         (line.LegendText, line.LinePattern, line.LineWidth) = (name, pattern, 2);
     }
 

@@ -4,8 +4,8 @@ using LogCluster.LoadGenerator.Clusters;
 namespace LogCluster.LoadGenerator.Workloads;
 
 /// <summary>
-/// A stock consumer in a group that reads new records of a <see cref="SteadyProducer"/>, and measures their end-to-end latencies. It starts when it is
-/// created, and stops once.
+/// A stock consumer in a group that reads new records of a <see cref="SteadyProducer"/>, and measures their end-to-end latencies. It starts
+/// when it is created, and stops once.
 /// </summary>
 internal sealed class TailConsumer
 {

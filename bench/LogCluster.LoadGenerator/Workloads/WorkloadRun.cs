@@ -8,7 +8,15 @@ namespace LogCluster.LoadGenerator.Workloads;
 /// <param name="CpuPerGigabyte">The CPU seconds of all nodes for a gigabyte of produced records.</param>
 /// <param name="Delays">See <see cref="SteadyProducer.Delays"/>.</param>
 internal sealed record WorkloadFigures(
-    double RecordsIn, double RecordsOut, double CpuPerGigabyte, double ResidentMegabytes, Latencies Acknowledged, Latencies EndToEnd, Latencies Delays, Disturbance Disturbance);
+    double RecordsIn,
+    double RecordsOut,
+    double CpuPerGigabyte,
+    double ResidentMegabytes,
+    Latencies Acknowledged,
+    Latencies EndToEnd,
+    Latencies Delays,
+    Disturbance Disturbance
+);
 
 /// <summary>Runs a workload on a cluster with new topics, and deletes them afterwards.</summary>
 internal static class WorkloadRun
@@ -35,7 +43,8 @@ internal static class WorkloadRun
 
         List<TailConsumer> consumers =
         [
-            .. Enumerable.Range(0, workload.Groups * workload.ConsumersPerGroup)
+            .. Enumerable
+                .Range(0, workload.Groups * workload.ConsumersPerGroup)
                 .Select(i => new TailConsumer(cluster.Bootstrap, Text($"{topics[0]}-{i / workload.ConsumersPerGroup}"), topics)),
         ];
         await UntilAssignedAsync(consumers, workload.Groups * workload.Topics * workload.Partitions);
@@ -48,7 +57,8 @@ internal static class WorkloadRun
         };
         List<SteadyProducer> producers =
         [
-            .. Enumerable.Range(0, workload.Producers)
+            .. Enumerable
+                .Range(0, workload.Producers)
                 .Select(producer => ShareOf(topics, producer, workload.Producers))
                 .Select(own => new SteadyProducer(cluster.Bootstrap, load, i => new(own[i % own.Length], Confluent.Kafka.Partition.Any))),
         ];
@@ -58,7 +68,10 @@ internal static class WorkloadRun
         consumers.ForEach(consumer => consumer.Forget());
         var (before, machine) = (cluster.CpuSeconds, MachineCounters.Now);
         var clock = Stopwatch.StartNew();
-        await Task.WhenAll(Task.Delay(time), workload.ReadsColdData ? Task.Run(() => StockClient.Consume(cluster.Bootstrap, cold, ColdRecords)) : Task.CompletedTask);
+        await Task.WhenAll(
+            Task.Delay(time),
+            workload.ReadsColdData ? Task.Run(() => StockClient.Consume(cluster.Bootstrap, cold, ColdRecords)) : Task.CompletedTask
+        );
         var (seconds, cpu, disturbance) = (clock.Elapsed.TotalSeconds, cluster.CpuSeconds - before, MachineCounters.Now.Since(machine));
         var delays = Latencies.Of(producers.Select(producer => producer.Delays));
         var acknowledged = Latencies.Of(producers.Select(producer => producer.Latencies));
@@ -70,24 +83,38 @@ internal static class WorkloadRun
         using var admin = cluster.Admin();
         await admin.DeleteTopicsAsync(workload.ReadsColdData ? [.. topics, cold] : topics);
         return new(
-            acknowledged.Count / seconds, endToEnd.Count / seconds, cpu / (acknowledged.Count * workload.RecordBytes / BytesPerGigabyte), resident, acknowledged, endToEnd, delays, disturbance);
+            acknowledged.Count / seconds,
+            endToEnd.Count / seconds,
+            cpu / (acknowledged.Count * workload.RecordBytes / BytesPerGigabyte),
+            resident,
+            acknowledged,
+            endToEnd,
+            delays,
+            disturbance
+        );
     }
 
-    private static Dictionary<string, string> Retaining(int bytes) => new(StringComparer.Ordinal)
-    {
-        ["segment.bytes"] = Text($"{bytes / 2}"),
-        ["retention.bytes"] = Text($"{bytes}"),
-        ["file.delete.delay.ms"] = "1000",
-    };
+    private static Dictionary<string, string> Retaining(int bytes) =>
+        new(StringComparer.Ordinal)
+        {
+            ["segment.bytes"] = Text($"{bytes / 2}"),
+            ["retention.bytes"] = Text($"{bytes}"),
+            ["file.delete.delay.ms"] = "1000",
+        };
 
-    /// <summary>librdkafka searches the list of its topics for each record. With a thousand in one producer, that search would set the rate.</summary>
+    /// <summary>
+    /// librdkafka searches the list of its topics for each record. With a thousand in one producer, that search would set the rate.
+    /// </summary>
     private static string[] ShareOf(List<string> topics, int producer, int producers) =>
         topics.Count < producers ? [.. topics] : [.. topics.Where((_, i) => i % producers == producer)];
 
     private static async Task UntilAssignedAsync(List<TailConsumer> consumers, int partitions)
     {
         var clock = Stopwatch.StartNew();
-        while (consumers.Exists(consumer => consumer.AssignedPartitions == 0) || consumers.Sum(consumer => consumer.AssignedPartitions) != partitions)
+        while (
+            consumers.Exists(consumer => consumer.AssignedPartitions == 0)
+            || consumers.Sum(consumer => consumer.AssignedPartitions) != partitions
+        )
         {
             if (clock.Elapsed > Patience)
                 throw new InvalidOperationException($"the consumers were not assigned all {partitions} partitions");

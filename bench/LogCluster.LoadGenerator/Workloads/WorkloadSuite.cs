@@ -14,7 +14,13 @@ internal static class WorkloadSuite
     private static readonly TimeSpan FullRateTime = TimeSpan.FromSeconds(15);
 
     /// <summary>The defaults are too long for runs of seconds.</summary>
-    private static readonly string[] Settings = ["log.initial.task.delay.ms=1000", "log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=1000", "group.initial.rebalance.delay.ms=500"];
+    private static readonly string[] Settings =
+    [
+        "log.initial.task.delay.ms=1000",
+        "log.retention.check.interval.ms=1000",
+        "log.segment.delete.delay.ms=1000",
+        "group.initial.rebalance.delay.ms=500",
+    ];
 
     private static readonly RoundTable<WorkloadFigures> Table = new(
         ("records/s in", "F0", figures => figures.RecordsIn),
@@ -28,7 +34,8 @@ internal static class WorkloadSuite
         ("99.9 %", "F2", figures => figures.EndToEnd.At(0.999)),
         ("delay before the client, 99 %", "F2", figures => figures.Delays.At(0.99)),
         ("steal time, %", "F0", figures => figures.Disturbance.StolenPercent),
-        ("evicted from the page cache, MB", "F0", figures => figures.Disturbance.EvictedMegabytes));
+        ("evicted from the page cache, MB", "F0", figures => figures.Disturbance.EvictedMegabytes)
+    );
 
     /// <param name="args">See <see cref="WorkloadOptions"/>.</param>
     public static async Task<int> RunAsync(SuiteOptions suite, string[] args)
@@ -39,15 +46,24 @@ internal static class WorkloadSuite
         await using var clusters = await ComparedClusters.StartAsync(suite, Port, OtherPort, options.Nodes, Settings);
         foreach (var kafka in clusters.All.OfType<KafkaCluster>())
             await WorkloadRun.MeasureAsync(kafka, options.Workloads[0], run: 0, JvmWarmUpTime);
-        Print(table, [
-            Text($"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}, nodes: {options.Nodes}, {options.Rounds} rounds of {options.Time.TotalSeconds} s"),
-            "",
-            .. Table.Head,
-        ]);
+        Print(
+            table,
+            [
+                Text(
+                    $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load "
+                        + $"{File.ReadAllText("/proc/loadavg").Split(' ')[0]}, nodes: "
+                        + $"{options.Nodes}, {options.Rounds} rounds of {options.Time.TotalSeconds} s"
+                ),
+                "",
+                .. Table.Head,
+            ]
+        );
         foreach (var listed in options.Workloads)
         {
             var workload = options.Percent is { } percent ? await AtPercentOfAsync(clusters.All[^1], listed, percent) : listed;
-            var rounds = await clusters.MeasureAsync(options.Rounds, (cluster, round) => WorkloadRun.MeasureAsync(cluster, workload, round, options.Time));
+            var rounds = await clusters.MeasureAsync(options.Rounds, (cluster, round) =>
+                WorkloadRun.MeasureAsync(cluster, workload, round, options.Time)
+            );
             Print(table, Table.Rows(workload.Name, rounds));
             // At the full rate, latencies only tell how long the queue of the client is.
             if (workload is { RecordsPerSecond: > 0, Groups: > 0 })
@@ -57,10 +73,22 @@ internal static class WorkloadSuite
         return 0;
     }
 
-    /// <summary>Measures how many records a second a cluster takes from the producers and gives to each group. Returns the workload at a share of that rate.</summary>
+    /// <summary>
+    /// Measures how many records a second a cluster takes from the producers and gives to each group. Returns the workload at a share of
+    /// that rate.
+    /// </summary>
     private static async Task<Workload> AtPercentOfAsync(MeasuredCluster cluster, Workload workload, int percent)
     {
-        var figures = await WorkloadRun.MeasureAsync(cluster, workload with { Name = $"{workload.Name}-full", RecordsPerSecond = 0 }, run: 0, FullRateTime);
+        var figures = await WorkloadRun.MeasureAsync(
+            cluster,
+            workload with
+            {
+                Name = $"{workload.Name}-full",
+                RecordsPerSecond = 0,
+            },
+            run: 0,
+            FullRateTime
+        );
         var fullRate = workload.Groups == 0 ? figures.RecordsIn : Math.Min(figures.RecordsIn, figures.RecordsOut / workload.Groups);
         var rate = (int)(fullRate * percent / 100);
         await Console.Error.WriteLineAsync(Text($"{cluster.Name} holds {fullRate:F0} records a second; {percent} % of that are {rate}."));

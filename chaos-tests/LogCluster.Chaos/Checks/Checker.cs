@@ -29,7 +29,9 @@ internal static class Checker
     public static IReadOnlyList<string> Rules { get; } = [.. All.Select(rule => rule.Name)];
 
     /// <summary>For rules that compare with what the partitions have at the end.</summary>
-    private static Func<History, IEnumerable<string>> IfEnded(Func<History, IEnumerable<string>> rule) => history => history.HasEnd ? rule(history) : [];
+    private static Func<History, IEnumerable<string>> IfEnded(Func<History, IEnumerable<string>> rule) =>
+        history => history.HasEnd ? rule(history) : [];
 
-    public static IReadOnlyList<Finding> Check(History history) => [.. All.SelectMany(rule => rule.Find(history).Select(text => new Finding(rule.Name, text)))];
+    public static IReadOnlyList<Finding> Check(History history) =>
+        [.. All.SelectMany(rule => rule.Find(history).Select(text => new Finding(rule.Name, text)))];
 }

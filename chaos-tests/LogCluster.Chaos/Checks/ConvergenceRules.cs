@@ -17,7 +17,8 @@ internal static class ConvergenceRules
             if (inSync is null)
                 yield return $"some replicas did not get in sync after the fault \"{fault.Name}\" of {fault.Target}";
             else if (inSync.AtMs - fault.EndMs > history.Trial.ConvergenceMsMax)
-                yield return $"the replicas were in sync only {inSync.AtMs - fault.EndMs} ms after the fault \"{fault.Name}\" of {fault.Target}; the limit is {history.Trial.ConvergenceMsMax} ms";
+                yield return $"the replicas were in sync only {inSync.AtMs - fault.EndMs} ms after the fault \"{fault.Name}\" of "
+                    + $"{fault.Target}; the limit is {history.Trial.ConvergenceMsMax} ms";
         }
 
         foreach (var end in history.Of<LogEnd>())
@@ -27,8 +28,14 @@ internal static class ConvergenceRules
                 yield return $"{end.Partition} can be read up to offset {readTo} only, but ends at {end.Offset}";
         }
 
-        foreach (var replicas in history.Of<ReplicaContent>().GroupBy(replica => replica.Partition, StringComparer.Ordinal).Where(replicas => replicas.DistinctBy(replica => replica.Checksum).Skip(1).Any()))
-            yield return $"the replicas of {replicas.Key} differ: {string.Join(", ", replicas.Select(replica => $"{replica.Checksum} on node {replica.Node}"))}";
+        foreach (
+            var replicas in history
+                .Of<ReplicaContent>()
+                .GroupBy(replica => replica.Partition, StringComparer.Ordinal)
+                .Where(replicas => replicas.DistinctBy(replica => replica.Checksum).Skip(1).Any())
+        )
+            yield return $"the replicas of {replicas.Key} differ: "
+                + $"{string.Join(", ", replicas.Select(replica => $"{replica.Checksum} on node {replica.Node}"))}";
         foreach (var faulty in history.Of<DirectoryVerified>().Where(verified => verified.ExitCode != 0))
             yield return $"logctl log verify finds faults on node {faulty.Node}: {faulty.Output}";
     }

@@ -6,13 +6,19 @@ namespace LogCluster.Chaos.Checks;
 internal static class ReaderRules
 {
     /// <summary>
-    /// A log has no hole, unless it was compacted or transactions wrote control records there. A consumer, or a group, skips no record before the last that it read, and
-    /// a consumer without a group reads them in order.
+    /// A log has no hole, unless it was compacted or transactions wrote control records there. A consumer, or a group, skips no record
+    /// before the last that it read, and a consumer without a group reads them in order.
     /// </summary>
     public static IEnumerable<string> Gaps(History history)
     {
-        var withTransactions = history.Of<Produced>().Where(produced => produced.Transaction is not null).Select(produced => produced.Partition).ToHashSet(StringComparer.Ordinal);
-        foreach (var (partition, log) in history.Logs.Where(log => !withTransactions.Contains(log.Key) && !history.Compacted.Contains(log.Key)))
+        var withTransactions = history
+            .Of<Produced>()
+            .Where(produced => produced.Transaction is not null)
+            .Select(produced => produced.Partition)
+            .ToHashSet(StringComparer.Ordinal);
+        foreach (
+            var (partition, log) in history.Logs.Where(log => !withTransactions.Contains(log.Key) && !history.Compacted.Contains(log.Key))
+        )
         {
             foreach (var (offset, next) in log.Keys.Zip(log.Keys.Skip(1)).Where(pair => pair.Second != pair.First + 1))
                 yield return $"offset {next} of {partition} follows offset {offset}";
@@ -33,9 +39,12 @@ internal static class ReaderRules
         }
     }
 
-    private static IList<long> StoredOffsets(History history, string partition) => history.Logs.TryGetValue(partition, out var log) ? log.Keys : [];
+    private static IList<long> StoredOffsets(History history, string partition) =>
+        history.Logs.TryGetValue(partition, out var log) ? log.Keys : [];
 
-    /// <summary>A consumer gets committed records only. Those stay at their offsets, so any other record was above the high watermark.</summary>
+    /// <summary>
+    /// A consumer gets committed records only. Those stay at their offsets, so any other record was above the high watermark.
+    /// </summary>
     public static IEnumerable<string> UncommittedReads(History history) =>
         from read in history.Of<RecordRead>()
         let stored = history.Logs.GetValueOrDefault(read.Partition)?.GetValueOrDefault(read.Offset)

@@ -11,7 +11,11 @@ internal static class RecordRules
     public static IEnumerable<string> LostWrites(History history) =>
         from produced in history.Of<Produced>()
         where history.ProducerOf(produced.Client).Acks == AcksAll && history.OutcomeOf(produced) == Outcome.Ok
-        where !history.Places[produced.Value].Any(place => place.Partition == produced.Partition && (produced.Offset ?? place.Offset) == place.Offset) && !history.IsReplaced(produced)
+        where
+            !history
+                .Places[produced.Value]
+                .Any(place => place.Partition == produced.Partition && (produced.Offset ?? place.Offset) == place.Offset)
+            && !history.IsReplaced(produced)
         select $"{produced.Value} was acknowledged at offset {produced.Offset} of {produced.Partition}, {Found(history, produced.Value)}";
 
     private static string Found(History history, string value) =>
@@ -46,13 +50,17 @@ internal static class RecordRules
     {
         var read = history.Of<RecordRead>().Select(record => record.Value).ToHashSet(StringComparer.Ordinal);
         return from produced in history.Of<Produced>()
-               where history.OutcomeOf(produced) == Outcome.Failed && (read.Contains(produced.Value) || history.Places.Contains(produced.Value))
-               select $"{produced.Value} failed or was aborted, but consumers of {produced.Partition} can read it";
+            where
+                history.OutcomeOf(produced) == Outcome.Failed && (read.Contains(produced.Value) || history.Places.Contains(produced.Value))
+            select $"{produced.Value} failed or was aborted, but consumers of {produced.Partition} can read it";
     }
 
     /// <summary>All records of a transaction exist, or none.</summary>
     public static IEnumerable<string> TornTransactions(History history) =>
-        from transaction in history.Of<Produced>().Where(produced => produced.Transaction is not null && produced.Outcome == Outcome.Ok).GroupBy(produced => produced.Transaction, StringComparer.Ordinal)
+        from transaction in history
+            .Of<Produced>()
+            .Where(produced => produced.Transaction is not null && produced.Outcome == Outcome.Ok)
+            .GroupBy(produced => produced.Transaction, StringComparer.Ordinal)
         let stored = transaction.Count(produced => history.Places.Contains(produced.Value))
         where stored > 0 && stored < transaction.Count()
         select $"{stored} of the {transaction.Count()} records of transaction {transaction.Key} exist";

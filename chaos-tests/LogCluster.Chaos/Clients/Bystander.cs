@@ -4,8 +4,8 @@ using LogCluster.Interop.Drivers;
 namespace LogCluster.Chaos.Clients;
 
 /// <summary>
-/// Writes to topics that come and go, and reads them, with librdkafka. Its records vanish with the topics, so it notes nothing. It is there because nodes must
-/// stand it.
+/// Writes to topics that come and go, and reads them, with librdkafka. Its records vanish with the topics, so it notes nothing. It is there
+/// because nodes must stand it.
 /// </summary>
 internal sealed class Bystander : IAsyncDisposable
 {
@@ -14,13 +14,21 @@ internal sealed class Bystander : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _run;
 
-    public Bystander(string bootstrap, string[] topics) => _run = Task.Factory.StartNew(() => Run(bootstrap, topics), TaskCreationOptions.LongRunning);
+    public Bystander(string bootstrap, string[] topics) =>
+        _run = Task.Factory.StartNew(() => Run(bootstrap, topics), TaskCreationOptions.LongRunning);
 
     private void Run(string bootstrap, string[] topics)
     {
         using var producer = StockClient.Producer(bootstrap);
-        var consumer = new ConsumerBuilder<Ignore, string>(new ConsumerConfig { BootstrapServers = bootstrap, GroupId = "none", EnableAutoCommit = false, AutoOffsetReset = AutoOffsetReset.Earliest })
-            .SetLogHandler((_, _) => { }).Build();
+        var consumer = new ConsumerBuilder<Ignore, string>(
+            new ConsumerConfig
+            {
+                BootstrapServers = bootstrap,
+                GroupId = "none",
+                EnableAutoCommit = false,
+                AutoOffsetReset = AutoOffsetReset.Earliest,
+            }
+        ).SetLogHandler((_, _) => { }).Build();
         consumer.Assign(topics.Select(topic => new TopicPartitionOffset(topic, 0, Offset.Beginning)));
         for (var number = 0; !_stop.IsCancellationRequested; number++)
         {

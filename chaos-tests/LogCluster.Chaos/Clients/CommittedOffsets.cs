@@ -14,7 +14,14 @@ internal sealed class CommittedOffsets : IAsyncDisposable
 
     public CommittedOffsets(string bootstrap, HistoryWriter history, string group, params TopicPartition[] partitions)
     {
-        var config = new ConsumerConfig { BootstrapServers = bootstrap, GroupId = group, EnableAutoCommit = false, ReconnectBackoffMs = 20, ReconnectBackoffMaxMs = 500 };
+        var config = new ConsumerConfig
+        {
+            BootstrapServers = bootstrap,
+            GroupId = group,
+            EnableAutoCommit = false,
+            ReconnectBackoffMs = 20,
+            ReconnectBackoffMaxMs = 500,
+        };
         _run = Task.Run(() => RunAsync(config, history, partitions));
     }
 
@@ -29,7 +36,15 @@ internal sealed class CommittedOffsets : IAsyncDisposable
                 foreach (var committed in consumer.Committed(partitions, ResponsePatience))
                 {
                     var offset = committed.Offset == Offset.Unset ? -1 : committed.Offset.Value;
-                    history.Add(new CommittedOffset(config.GroupId, RecordProducer.NameOf(committed.TopicPartition), offset, startMs, HistoryWriter.NowMs));
+                    history.Add(
+                        new CommittedOffset(
+                            config.GroupId,
+                            RecordProducer.NameOf(committed.TopicPartition),
+                            offset,
+                            startMs,
+                            HistoryWriter.NowMs
+                        )
+                    );
                 }
             }
             catch (KafkaException)

@@ -10,7 +10,13 @@ internal sealed class GroupMember : IAsyncDisposable
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(200);
 
     /// <summary>With these errors a coordinator refuses a commit, so it has no effect.</summary>
-    private static readonly ErrorCode[] Refusals = [ErrorCode.IllegalGeneration, ErrorCode.UnknownMemberId, ErrorCode.RebalanceInProgress, ErrorCode.FencedInstanceId];
+    private static readonly ErrorCode[] Refusals =
+    [
+        ErrorCode.IllegalGeneration,
+        ErrorCode.UnknownMemberId,
+        ErrorCode.RebalanceInProgress,
+        ErrorCode.FencedInstanceId,
+    ];
 
     private readonly string _group;
     private readonly string _name;
@@ -41,15 +47,20 @@ internal sealed class GroupMember : IAsyncDisposable
 
     private void Run(ConsumerConfig config, string topic)
     {
-        var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { })
-            .SetPartitionsAssignedHandler((_, assigned) =>
-            {
-                _uncommitted.Clear();
-                foreach (var partition in assigned)
-                    _assignedMs[partition] = HistoryWriter.NowMs;
-            }).Build();
+        var consumer = new ConsumerBuilder<Ignore, string>(config)
+            .SetLogHandler((_, _) => { })
+            .SetErrorHandler((_, _) => { })
+            .SetPartitionsAssignedHandler(
+                (_, assigned) =>
+                {
+                    _uncommitted.Clear();
+                    foreach (var partition in assigned)
+                        _assignedMs[partition] = HistoryWriter.NowMs;
+                }
+            )
+            .Build();
         consumer.Subscribe(topic);
-        for (var unread = RecordsPerCommit; !_stop.IsCancellationRequested;)
+        for (var unread = RecordsPerCommit; !_stop.IsCancellationRequested; )
         {
             try
             {
@@ -62,9 +73,15 @@ internal sealed class GroupMember : IAsyncDisposable
                     Commit(consumer);
                 }
             }
-            catch (ConsumeException e) when (e.Error.Code is ErrorCode.NotCoordinatorForGroup or ErrorCode.GroupCoordinatorNotAvailable or ErrorCode.GroupLoadInProgress)
+            catch (ConsumeException e)
+                when (e.Error.Code
+                        is ErrorCode.NotCoordinatorForGroup
+                            or ErrorCode.GroupCoordinatorNotAvailable
+                            or ErrorCode.GroupLoadInProgress
+                )
             {
-                // librdkafka does not ask for the committed offsets again, and reads nothing until its next assignment (confluentinc/librdkafka#5586).
+                // librdkafka does not ask for the committed offsets again, and reads nothing until its next assignment
+                // (confluentinc/librdkafka#5586).
                 consumer.Unsubscribe();
                 consumer.Subscribe(topic);
             }
@@ -85,7 +102,17 @@ internal sealed class GroupMember : IAsyncDisposable
     {
         long? assignedMs = _assignedMs.Remove(read.TopicPartition, out var time) ? time : null;
         _uncommitted[read.TopicPartition] = new TopicPartitionOffset(read.TopicPartition, read.Offset + 1);
-        _history.Add(new RecordRead(_name, RecordProducer.NameOf(read.TopicPartition), read.Offset, read.Message.Value, HistoryWriter.NowMs, _group, assignedMs));
+        _history.Add(
+            new RecordRead(
+                _name,
+                RecordProducer.NameOf(read.TopicPartition),
+                read.Offset,
+                read.Message.Value,
+                HistoryWriter.NowMs,
+                _group,
+                assignedMs
+            )
+        );
     }
 
     private void Commit(IConsumer<Ignore, string> consumer)
@@ -103,7 +130,9 @@ internal sealed class GroupMember : IAsyncDisposable
         }
 
         foreach (var offset in offsets)
-            _history.Add(new OffsetCommit(_group, RecordProducer.NameOf(offset.TopicPartition), offset.Offset, startMs, HistoryWriter.NowMs, outcome));
+            _history.Add(
+                new OffsetCommit(_group, RecordProducer.NameOf(offset.TopicPartition), offset.Offset, startMs, HistoryWriter.NowMs, outcome)
+            );
     }
 
     public async ValueTask DisposeAsync()

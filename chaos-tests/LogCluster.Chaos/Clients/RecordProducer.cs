@@ -5,8 +5,8 @@ using LogCluster.Interop.Drivers;
 namespace LogCluster.Chaos.Clients;
 
 /// <summary>
-/// Writes numbered records to some partitions in turn, with librdkafka. An idempotent producer that reports an error is replaced, because it may have
-/// given up the order. Disposing waits until every record has its outcome.
+/// Writes numbered records to some partitions in turn, with librdkafka. An idempotent producer that reports an error is replaced, because
+/// it may have given up the order. Disposing waits until every record has its outcome.
 /// </summary>
 internal sealed class RecordProducer : IAsyncDisposable
 {
@@ -22,7 +22,15 @@ internal sealed class RecordProducer : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _run;
 
-    public RecordProducer(string bootstrap, HistoryWriter history, string name, Acks acks, bool isIdempotent, TimeSpan pace, params TopicPartition[] partitions)
+    public RecordProducer(
+        string bootstrap,
+        HistoryWriter history,
+        string name,
+        Acks acks,
+        bool isIdempotent,
+        TimeSpan pace,
+        params TopicPartition[] partitions
+    )
     {
         (_bootstrap, _history, _partitions, _pace) = (bootstrap, history, partitions, pace);
         _self = new ProducerStarted(name, (int)acks, isIdempotent);
@@ -50,7 +58,18 @@ internal sealed class RecordProducer : IAsyncDisposable
             producer.Produce(partition, new() { Key = key, Value = value }, report =>
             {
                 _room.Release();
-                _history.Add(new Produced(_self.Client, NameOf(report.TopicPartition), value, startMs, HistoryWriter.NowMs, OutcomeOf(report), report.Offset.IsSpecial ? null : report.Offset.Value, Key: key));
+                _history.Add(
+                    new Produced(
+                        _self.Client,
+                        NameOf(report.TopicPartition),
+                        value,
+                        startMs,
+                        HistoryWriter.NowMs,
+                        OutcomeOf(report),
+                        report.Offset.IsSpecial ? null : report.Offset.Value,
+                        Key: key
+                    )
+                );
                 if (_self.IsIdempotent && report.Error.IsError)
                     Volatile.Write(ref hasFailed, true);
             });
@@ -63,7 +82,9 @@ internal sealed class RecordProducer : IAsyncDisposable
     public static string NameOf(TopicPartition partition) => $"{partition.Topic}-{partition.Partition.Value}";
 
     private static Outcome OutcomeOf(DeliveryReport<string?, string> report) =>
-        !report.Error.IsError ? Outcome.Ok : report.Status == PersistenceStatus.NotPersisted ? Outcome.Failed : Outcome.Unknown;
+        !report.Error.IsError ? Outcome.Ok
+        : report.Status == PersistenceStatus.NotPersisted ? Outcome.Failed
+        : Outcome.Unknown;
 
     public async ValueTask DisposeAsync()
     {

@@ -27,13 +27,21 @@ internal sealed class RecordReader : IAsyncDisposable
         {
             var consumer = StockClient.Consumer(bootstrap, partitions[0].Topic);
             consumer.Assign(next.Select(position => new TopicPartitionOffset(position.Key, position.Value)));
-            for (var silence = Stopwatch.StartNew(); !_stop.IsCancellationRequested && silence.Elapsed < HungClient.Silence;)
+            for (var silence = Stopwatch.StartNew(); !_stop.IsCancellationRequested && silence.Elapsed < HungClient.Silence; )
             {
                 if (Read(consumer) is not { } read)
                     continue;
                 silence.Restart();
                 next[read.TopicPartition] = read.Offset + 1;
-                history.Add(new RecordRead(name, RecordProducer.NameOf(read.TopicPartition), read.Offset, Encoding.UTF8.GetString(read.Message.Value), HistoryWriter.NowMs));
+                history.Add(
+                    new RecordRead(
+                        name,
+                        RecordProducer.NameOf(read.TopicPartition),
+                        read.Offset,
+                        Encoding.UTF8.GetString(read.Message.Value),
+                        HistoryWriter.NowMs
+                    )
+                );
             }
 
             HungClient.Dispose(consumer.Dispose);

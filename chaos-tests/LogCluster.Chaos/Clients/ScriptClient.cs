@@ -5,14 +5,16 @@ using LogCluster.Interop.Processes;
 
 namespace LogCluster.Chaos.Clients;
 
-/// <summary>Clients in JavaScript. Each is a process that prints what it does. Disposing stops it, and saves its error output beside the history.</summary>
+/// <summary>
+/// Clients in JavaScript. Each is a process that prints what it does. Disposing stops it, and saves its error output beside the history.
+/// </summary>
 internal sealed class ScriptClient : IAsyncDisposable
 {
     private const int RecordsPerCommit = 10;
 
     /// <summary>
-    /// When its coordinator stops, kafkajs comes back as a new member, and the group waits for the former one. Each new coordinator begins that wait again,
-    /// so it must be shorter than the time between two faults.
+    /// When its coordinator stops, kafkajs comes back as a new member, and the group waits for the former one. Each new coordinator begins
+    /// that wait again, so it must be shorter than the time between two faults.
     /// </summary>
     private const int RebalanceTimeoutMs = 2_000;
 
@@ -33,9 +35,26 @@ internal sealed class ScriptClient : IAsyncDisposable
         history.Add(new ProducerStarted(Name, -1, false));
         // START END OUTCOME PARTITION OFFSET VALUE
         return new ScriptClient(
-            history, Name, words => history.Add(new Produced(
-                Name, $"{topic}-{words[3]}", words[5], Number(words[0]), Number(words[1]), words[2] == "ok" ? Outcome.Ok : Outcome.Unknown, words[2] == "ok" ? Number(words[4]) : null)),
-            "kafkajs-producer.cjs", bootstrap, topic, $"{partitions}", Name);
+            history,
+            Name,
+            words =>
+                history.Add(
+                    new Produced(
+                        Name,
+                        $"{topic}-{words[3]}",
+                        words[5],
+                        Number(words[0]),
+                        Number(words[1]),
+                        words[2] == "ok" ? Outcome.Ok : Outcome.Unknown,
+                        words[2] == "ok" ? Number(words[4]) : null
+                    )
+                ),
+            "kafkajs-producer.cjs",
+            bootstrap,
+            topic,
+            $"{partitions}",
+            Name
+        );
     }
 
     /// <summary>The only member of a group, in kafkajs.</summary>
@@ -43,13 +62,32 @@ internal sealed class ScriptClient : IAsyncDisposable
     {
         history.Add(new ReaderStarted(group, [.. Enumerable.Range(0, partitions).Select(partition => $"{topic}-{partition}")]));
         // TIME R PARTITION OFFSET VALUE, TIME C PARTITION COMMITTED, or TIME U PARTITION OFFSET
-        return new ScriptClient(history, group, words =>
-        {
-            var (timeMs, partition) = (Number(words[0]), $"{topic}-{words[2]}");
-            history.Add(words[1] == "R"
-                ? new RecordRead(group, partition, Number(words[3]), words[4], timeMs, group)
-                : new OffsetCommit(group, partition, Number(words[3]), timeMs, timeMs, words[1] == "C" ? Outcome.Ok : Outcome.Unknown));
-        }, "kafkajs-member.cjs", bootstrap, topic, group, $"{RecordsPerCommit}", $"{RebalanceTimeoutMs}");
+        return new ScriptClient(
+            history,
+            group,
+            words =>
+            {
+                var (timeMs, partition) = (Number(words[0]), $"{topic}-{words[2]}");
+                history.Add(
+                    words[1] == "R"
+                        ? new RecordRead(group, partition, Number(words[3]), words[4], timeMs, group)
+                        : new OffsetCommit(
+                            group,
+                            partition,
+                            Number(words[3]),
+                            timeMs,
+                            timeMs,
+                            words[1] == "C" ? Outcome.Ok : Outcome.Unknown
+                        )
+                );
+            },
+            "kafkajs-member.cjs",
+            bootstrap,
+            topic,
+            group,
+            $"{RecordsPerCommit}",
+            $"{RebalanceTimeoutMs}"
+        );
     }
 
     private static long Number(string text) => long.Parse(text, CultureInfo.InvariantCulture);

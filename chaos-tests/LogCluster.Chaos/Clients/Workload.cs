@@ -8,8 +8,8 @@ using LogCluster.Interop.Drivers;
 namespace LogCluster.Chaos.Clients;
 
 /// <summary>
-/// The clients of a trial: producers with acks=0, 1 and all, idempotent ones on many topics and on a compacted one, a copier with transactions, a reader without a group, and two groups. They are
-/// written with librdkafka and kafkajs.
+/// The clients of a trial: producers with acks=0, 1 and all, idempotent ones on many topics and on a compacted one, a copier with
+/// transactions, a reader without a group, and two groups. They are written with librdkafka and kafkajs.
 /// </summary>
 internal sealed class Workload : IAsyncDisposable
 {
@@ -46,25 +46,36 @@ internal sealed class Workload : IAsyncDisposable
     private Workload(HistoryWriter history) => _history = history;
 
     /// <summary>All partitions that have records.</summary>
-    public static TopicPartition[] All { get; } = [.. Of(Ordered), .. Of(Copied), .. Of(Scripted), .. Of(LeaderOnly), .. Of(Unacknowledged), .. ManyPartitions, new(Compacted, 0)];
+    public static TopicPartition[] All { get; } =
+    [.. Of(Ordered), .. Of(Copied), .. Of(Scripted), .. Of(LeaderOnly), .. Of(Unacknowledged), .. ManyPartitions, new(Compacted, 0)];
 
     /// <summary>One of the topics that share a producer.</summary>
     public static string AnyOfMany(Random random) => $"{Many}-{random.Next(ManyTopics)}";
 
-    private static IEnumerable<TopicPartition> ManyPartitions => Enumerable.Range(0, ManyTopics).Select(topic => new TopicPartition($"{Many}-{topic}", 0));
+    private static IEnumerable<TopicPartition> ManyPartitions =>
+        Enumerable.Range(0, ManyTopics).Select(topic => new TopicPartition($"{Many}-{topic}", 0));
 
-    private static TopicPartition[] Of(string topic) => [.. Enumerable.Range(0, Partitions).Select(partition => new TopicPartition(topic, partition))];
+    private static TopicPartition[] Of(string topic) =>
+        [.. Enumerable.Range(0, Partitions).Select(partition => new TopicPartition(topic, partition))];
 
     public static async Task<Workload> StartAsync(Cluster cluster, HistoryWriter history)
     {
         var bootstrap = cluster.Bootstrap;
         using (var admin = StockClient.Admin(bootstrap))
-            await admin.CreateTopicsAsync(All.GroupBy(partition => partition.Topic).Select(topic => new TopicSpecification { Name = topic.Key, NumPartitions = topic.Count(), ReplicationFactor = Cluster.Size, Configs = ConfigsOf(topic.Key) }));
+            await admin.CreateTopicsAsync(
+                All.GroupBy(partition => partition.Topic)
+                    .Select(topic => new TopicSpecification
+                    {
+                        Name = topic.Key,
+                        NumPartitions = topic.Count(),
+                        ReplicationFactor = Cluster.Size,
+                        Configs = ConfigsOf(topic.Key),
+                    })
+            );
         await cluster.BecomesInSyncAsync(StockClient.Patience);
         var workload = new Workload(history);
         history.Add(new ReaderStarted(Group, [.. Of(Ordered).Select(RecordProducer.NameOf)]));
-        workload._producers.AddRange(
-        [
+        workload._producers.AddRange([
             new RecordProducer(bootstrap, history, "idempotent", Acks.All, isIdempotent: true, Pace, Of(Ordered)),
             new RecordProducer(bootstrap, history, "acks-1", Acks.Leader, isIdempotent: false, SlowPace, Of(LeaderOnly)),
             new RecordProducer(bootstrap, history, "acks-0", Acks.None, isIdempotent: false, SlowPace, Of(Unacknowledged)),
@@ -74,8 +85,7 @@ internal sealed class Workload : IAsyncDisposable
             new TransactionalCopier(bootstrap, history, Ordered, Copied).Start(),
             new Bystander(bootstrap, Fleeting),
         ]);
-        workload._readers.AddRange(
-        [
+        workload._readers.AddRange([
             new RecordReader(bootstrap, history, "reader", [.. Of(Ordered), .. Of(Copied), .. Of(LeaderOnly), .. Of(Scripted)]),
             new GroupMember(bootstrap, history, Group, "member-1", Ordered),
             new GroupMember(bootstrap, history, Group, "member-2", Ordered),
@@ -87,14 +97,25 @@ internal sealed class Workload : IAsyncDisposable
 
     /// <summary>Compaction leaves the active segment alone, so the compacted topic begins another one each second.</summary>
     private static Dictionary<string, string>? ConfigsOf(string topic) =>
-        topic == Compacted ? new() { ["cleanup.policy"] = "compact", ["segment.ms"] = "1000", ["min.cleanable.dirty.ratio"] = "0.01" } : null;
+        topic == Compacted
+            ? new()
+            {
+                ["cleanup.policy"] = "compact",
+                ["segment.ms"] = "1000",
+                ["min.cleanable.dirty.ratio"] = "0.01",
+            }
+            : null;
 
-    /// <summary>Stops the producers, and the readers when they have read everything. Completes when every operation has its outcome.</summary>
-    /// <param name="patience">How long the readers may take. It must exceed what the scenario allows, so that the checker notices those that stand still.</param>
+    /// <summary>
+    /// Stops the producers, and the readers when they have read everything. Completes when every operation has its outcome.
+    /// </summary>
+    /// <param name="patience">
+    /// How long the readers may take. It must exceed what the scenario allows, so that the checker notices those that stand still.
+    /// </param>
     public async Task StopAsync(TimeSpan patience)
     {
         await DisposeAsync(_producers);
-        for (var clock = Stopwatch.StartNew(); !_history.IsAllRead && clock.Elapsed < patience;)
+        for (var clock = Stopwatch.StartNew(); !_history.IsAllRead && clock.Elapsed < patience; )
             await Task.Delay(PollInterval);
         _history.Add(new ClientsStopped(HistoryWriter.NowMs));
         await DisposeAsync(_readers);

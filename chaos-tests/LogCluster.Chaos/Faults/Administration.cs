@@ -9,53 +9,108 @@ using Node = LogCluster.Chaos.Nodes.Node;
 
 namespace LogCluster.Chaos.Faults;
 
-/// <summary>Administrative changes under load. A change is a fault without a duration. The cluster may refuse it while it is busy with another one.</summary>
+/// <summary>
+/// Administrative changes under load. A change is a fault without a duration. The cluster may refuse it while it is busy with another one.
+/// </summary>
 internal static class Administration
 {
     private const int TimeoutMs = 10_000;
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
 
     /// <summary>Errors of a retry after a success whose response was lost, and of a change to a topic that does not exist.</summary>
-    private static readonly ErrorCode[] NothingToDo = [ErrorCode.TopicAlreadyExists, ErrorCode.UnknownTopicOrPart, ErrorCode.InvalidPartitions];
+    private static readonly ErrorCode[] NothingToDo =
+    [
+        ErrorCode.TopicAlreadyExists,
+        ErrorCode.UnknownTopicOrPart,
+        ErrorCode.InvalidPartitions,
+    ];
 
-    public static Fault Create(Cluster cluster, string topic, int partitions) => Change("topic created", topic, () =>
-        RetryAsync(cluster, admin => admin.CreateTopicsAsync([new TopicSpecification { Name = topic, NumPartitions = partitions, ReplicationFactor = Cluster.Size }])));
+    public static Fault Create(Cluster cluster, string topic, int partitions) =>
+        Change("topic created", topic, () => RetryAsync(cluster, admin => admin.CreateTopicsAsync([
+                    new TopicSpecification
+                    {
+                        Name = topic,
+                        NumPartitions = partitions,
+                        ReplicationFactor = Cluster.Size,
+                    },
+                ])));
 
     public static Fault Delete(Cluster cluster, string topic) =>
         Change("topic deleted", topic, () => RetryAsync(cluster, admin => admin.DeleteTopicsAsync([topic])));
 
-    public static Fault Grow(Cluster cluster, string topic, int partitions) => Change($"grown to {partitions} partitions", topic, () =>
-        RetryAsync(cluster, admin => admin.CreatePartitionsAsync([new PartitionsSpecification { Topic = topic, IncreaseTo = partitions }])));
+    public static Fault Grow(Cluster cluster, string topic, int partitions) =>
+        Change($"grown to {partitions} partitions", topic, () =>
+            RetryAsync(cluster, admin =>
+                admin.CreatePartitionsAsync([new PartitionsSpecification { Topic = topic, IncreaseTo = partitions }])
+            )
+        );
 
     public static Fault Configure(Cluster cluster, string topic, string key, long value) => Change($"{key}={value}", topic, () =>
-    {
-        var resource = new ConfigResource { Type = ResourceType.Topic, Name = topic };
-        var entry = new ConfigEntry { Name = key, Value = value.ToString(CultureInfo.InvariantCulture), IncrementalOperation = AlterConfigOpType.Set };
-        return RetryAsync(cluster, admin => admin.IncrementalAlterConfigsAsync(new() { [resource] = [entry] }));
-    });
+        {
+            var resource = new ConfigResource { Type = ResourceType.Topic, Name = topic };
+            var entry = new ConfigEntry
+            {
+                Name = key,
+                Value = value.ToString(CultureInfo.InvariantCulture),
+                IncrementalOperation = AlterConfigOpType.Set,
+            };
+            return RetryAsync(cluster, admin => admin.IncrementalAlterConfigsAsync(new() { [resource] = [entry] }));
+        });
 
     /// <summary>Gives a partition these replicas, the first of them as its preferred leader.</summary>
-    public static Fault Move(Cluster cluster, string topic, int partition, int[] replicas) => Change($"moved to {string.Join(", ", replicas)}", $"{topic}-{partition}", () =>
-        RetryAsync(async () =>
-        {
-            var response = await Quorum.RequestAsync(cluster, new AlterPartitionReassignmentsRequest { TimeoutMs = TimeoutMs, Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Replicas = [.. replicas] }] }] }, version: 1);
-            return response.ErrorCode != Core.ErrorCode.None ? response.ErrorCode : response.Responses[0].Partitions[0].ErrorCode;
-        }));
+    public static Fault Move(Cluster cluster, string topic, int partition, int[] replicas) =>
+        Change($"moved to {string.Join(", ", replicas)}", $"{topic}-{partition}", () => RetryAsync(async () =>
+            {
+                var response = await Quorum.RequestAsync(
+                    cluster,
+                    new AlterPartitionReassignmentsRequest
+                    {
+                        TimeoutMs = TimeoutMs,
+                        Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Replicas = [.. replicas] }] }],
+                    },
+                    version: 1
+                );
+                return response.ErrorCode != Core.ErrorCode.None ? response.ErrorCode : response.Responses[0].Partitions[0].ErrorCode;
+            }));
 
     /// <summary>Where the preferred leader leads already, there is nothing to do.</summary>
-    public static Fault ElectPreferredLeaders(Cluster cluster) => Change("leaders elected", "all partitions", () =>
-        RetryAsync(async () => (await Quorum.RequestAsync(cluster, new ElectLeadersRequest { ElectionType = 0, TopicPartitions = null, TimeoutMs = TimeoutMs }, version: 2)).ErrorCode));
+    public static Fault ElectPreferredLeaders(Cluster cluster) => Change("leaders elected", "all partitions", () => RetryAsync(async () =>
+                (
+                    await Quorum.RequestAsync(
+                        cluster,
+                        new ElectLeadersRequest
+                        {
+                            ElectionType = 0,
+                            TopicPartitions = null,
+                            TimeoutMs = TimeoutMs,
+                        },
+                        version: 2
+                    )
+                ).ErrorCode
+            ));
 
     /// <summary>Removes a controller from the quorum. It joins again by itself, and the cluster is not complete before.</summary>
     public static Fault RemoveVoter(Cluster cluster, Node node) => Change("controller removed", $"{node}", () => RetryAsync(async () =>
-    {
-        var voters = (await Quorum.DescribeAsync(cluster))?.CurrentVoters ?? [];
-        return voters.Find(voter => voter.ReplicaId == node.Id) is { } former
-            ? (await Quorum.RequestAsync(cluster, new RemoveRaftVoterRequest { ClusterId = null, VoterId = node.Id, VoterDirectoryId = former.ReplicaDirectoryId }, version: 0)).ErrorCode
-            : Core.ErrorCode.None;
-    }));
+            {
+                var voters = (await Quorum.DescribeAsync(cluster))?.CurrentVoters ?? [];
+                return voters.Find(voter => voter.ReplicaId == node.Id) is { } former
+                    ? (
+                        await Quorum.RequestAsync(
+                            cluster,
+                            new RemoveRaftVoterRequest
+                            {
+                                ClusterId = null,
+                                VoterId = node.Id,
+                                VoterDirectoryId = former.ReplicaDirectoryId,
+                            },
+                            version: 0
+                        )
+                    ).ErrorCode
+                    : Core.ErrorCode.None;
+            }));
 
-    private static Fault Change(string name, string target, Func<Task> change) => new(name, target, TimeSpan.Zero, change, () => Task.CompletedTask);
+    private static Fault Change(string name, string target, Func<Task> change) =>
+        new(name, target, TimeSpan.Zero, change, () => Task.CompletedTask);
 
     /// <summary>Retries until the call succeeds or has nothing to do.</summary>
     private static async Task RetryAsync(Cluster cluster, Func<IAdminClient, Task> call)
@@ -90,12 +145,13 @@ internal static class Administration
         }
     }
 
-    private static IEnumerable<ErrorCode> CodesOf(KafkaException fault) => fault switch
-    {
-        CreateTopicsException create => create.Results.Select(result => result.Error.Code),
-        DeleteTopicsException delete => delete.Results.Select(result => result.Error.Code),
-        CreatePartitionsException grow => grow.Results.Select(result => result.Error.Code),
-        IncrementalAlterConfigsException alter => alter.Results.Select(result => result.Error.Code),
-        _ => [fault.Error.Code],
-    };
+    private static IEnumerable<ErrorCode> CodesOf(KafkaException fault) =>
+        fault switch
+        {
+            CreateTopicsException create => create.Results.Select(result => result.Error.Code),
+            DeleteTopicsException delete => delete.Results.Select(result => result.Error.Code),
+            CreatePartitionsException grow => grow.Results.Select(result => result.Error.Code),
+            IncrementalAlterConfigsException alter => alter.Results.Select(result => result.Error.Code),
+            _ => [fault.Error.Code],
+        };
 }

@@ -13,24 +13,41 @@ internal static class DiskFaults
     }
 
     /// <summary>Writes and flushes wait until the fault ends.</summary>
-    public static Fault Stall(Node node, TimeSpan duration) => Switch("stalled disk", node, duration, () => node.Faults.StallDisk(true), () => node.Faults.StallDisk(false));
+    public static Fault Stall(Node node, TimeSpan duration) =>
+        Switch("stalled disk", node, duration, () => node.Faults.StallDisk(true), () => node.Faults.StallDisk(false));
 
-    /// <summary>Writes and flushes fail. The node may end, because its metadata log is on the same disk. It is replaced by a start with a repaired disk.</summary>
+    /// <summary>
+    /// Writes and flushes fail. The node may end, because its metadata log is on the same disk. It is replaced by a start with a repaired
+    /// disk.
+    /// </summary>
     public static Fault Fail(Node node, int error, TimeSpan duration) =>
-        new(error == PreloadedFaults.ReadOnlyFileSystem ? "read-only disk" : "failing disk", $"{node}", duration, () =>
-        {
-            node.AllowEnd();
-            node.Faults.FailDisk(error);
-            return Task.CompletedTask;
-        }, async () =>
-        {
-            await node.KillAsync();
-            node.Faults.FailDisk(0);
-            await node.StartAsync();
-        });
+        new(
+            error == PreloadedFaults.ReadOnlyFileSystem ? "read-only disk" : "failing disk",
+            $"{node}",
+            duration,
+            () =>
+            {
+                node.AllowEnd();
+                node.Faults.FailDisk(error);
+                return Task.CompletedTask;
+            },
+            async () =>
+            {
+                await node.KillAsync();
+                node.Faults.FailDisk(0);
+                await node.StartAsync();
+            }
+        );
 
     public static Fault MoveClock(Node node, TimeSpan offset, TimeSpan duration) =>
-        Switch($"clock {offset.TotalMinutes:+0;-0} min", node, duration, () => node.Faults.MoveClock(offset), () => node.Faults.MoveClock(TimeSpan.Zero));
+        Switch(
+            $"clock {offset.TotalMinutes:+0;-0} min",
+            node,
+            duration,
+            () => node.Faults.MoveClock(offset),
+            () => node.Faults.MoveClock(TimeSpan.Zero)
+        );
 
-    private static Fault Switch(string name, Node node, TimeSpan duration, Action begin, Action end) => new(name, $"{node}", duration, () => Task.Run(begin), () => Task.Run(end));
+    private static Fault Switch(string name, Node node, TimeSpan duration, Action begin, Action end) =>
+        new(name, $"{node}", duration, () => Task.Run(begin), () => Task.Run(end));
 }

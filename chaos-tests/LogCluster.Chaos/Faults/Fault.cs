@@ -30,7 +30,8 @@ internal sealed record Fault(string Name, string Target, TimeSpan Duration, Func
 internal static class RandomChoices
 {
     /// <summary>A time between two numbers of seconds.</summary>
-    public static TimeSpan Seconds(this Random random, double min, double max) => TimeSpan.FromSeconds(min + (random.NextDouble() * (max - min)));
+    public static TimeSpan Seconds(this Random random, double min, double max) =>
+        TimeSpan.FromSeconds(min + (random.NextDouble() * (max - min)));
 
     public static T Any<T>(this Random random, IReadOnlyList<T> items) => items[random.Next(items.Count)];
 

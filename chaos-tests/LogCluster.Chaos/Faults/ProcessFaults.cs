@@ -9,16 +9,19 @@ internal static class ProcessFaults
 
     public static Fault Stop(Node node, TimeSpan downFor) => new("SIGTERM", $"{node}", downFor, node.TerminateAsync, node.StartAsync);
 
-    public static Fault Pause(Node node, TimeSpan duration) => new("SIGSTOP", $"{node}", duration, () => Done(node.Pause), () => Done(node.Resume));
+    public static Fault Pause(Node node, TimeSpan duration) =>
+        new("SIGSTOP", $"{node}", duration, () => Done(node.Pause), () => Done(node.Resume));
 
     /// <summary>Kills all nodes at the same time, and starts them one after the other.</summary>
-    public static Fault KillAll(Cluster cluster, Random random) => EndAll("kill -9", cluster, random, () => Task.WhenAll(cluster.Nodes.Select(node => node.KillAsync())));
+    public static Fault KillAll(Cluster cluster, Random random) =>
+        EndAll("kill -9", cluster, random, () => Task.WhenAll(cluster.Nodes.Select(node => node.KillAsync())));
 
     /// <summary>All nodes lose power at the same time, and with it everything that they did not flush.</summary>
     public static Fault PowerLossOfAll(Cluster cluster, Random random) =>
         EndAll("power loss", cluster, random, () => Task.WhenAll(cluster.Nodes.Select(LosePowerAsync)));
 
-    public static Fault PowerLoss(Node node, TimeSpan downFor) => new("power loss", $"{node}", downFor, () => LosePowerAsync(node), node.StartAsync);
+    public static Fault PowerLoss(Node node, TimeSpan downFor) =>
+        new("power loss", $"{node}", downFor, () => LosePowerAsync(node), node.StartAsync);
 
     private static async Task LosePowerAsync(Node node)
     {
@@ -42,8 +45,7 @@ internal static class ProcessFaults
             }
 
             await Task.WhenAll(starts);
-        })
-        { StopsService = true };
+        }) { StopsService = true };
     }
 
     private static Task Done(Action action)

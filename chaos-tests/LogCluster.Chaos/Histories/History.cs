@@ -14,12 +14,24 @@ internal sealed class History
     {
         _events = lines.Select(HistoryEvent.Parse).ToLookup(happened => happened.GetType());
         _producers = Of<ProducerStarted>().ToDictionary(producer => producer.Client, StringComparer.Ordinal);
-        _transactions = Of<TransactionEnded>().ToDictionary(transaction => transaction.Transaction, transaction => transaction.Outcome, StringComparer.Ordinal);
+        _transactions = Of<TransactionEnded>()
+            .ToDictionary(transaction => transaction.Transaction, transaction => transaction.Outcome, StringComparer.Ordinal);
         Trial = Of<Trial>().Single();
-        Logs = Of<RecordStored>().GroupBy(stored => stored.Partition, StringComparer.Ordinal)
-            .ToDictionary(log => log.Key, log => new SortedList<long, string>(log.ToDictionary(stored => stored.Offset, stored => stored.Value)), StringComparer.Ordinal);
-        _keys = Of<Produced>().Where(produced => produced.Key is not null).DistinctBy(produced => produced.Value).ToDictionary(produced => produced.Value, produced => produced.Key!, StringComparer.Ordinal);
-        Compacted = Of<Produced>().Where(produced => produced.Key is not null).Select(produced => produced.Partition).ToHashSet(StringComparer.Ordinal);
+        Logs = Of<RecordStored>()
+            .GroupBy(stored => stored.Partition, StringComparer.Ordinal)
+            .ToDictionary(
+                log => log.Key,
+                log => new SortedList<long, string>(log.ToDictionary(stored => stored.Offset, stored => stored.Value)),
+                StringComparer.Ordinal
+            );
+        _keys = Of<Produced>()
+            .Where(produced => produced.Key is not null)
+            .DistinctBy(produced => produced.Value)
+            .ToDictionary(produced => produced.Value, produced => produced.Key!, StringComparer.Ordinal);
+        Compacted = Of<Produced>()
+            .Where(produced => produced.Key is not null)
+            .Select(produced => produced.Partition)
+            .ToHashSet(StringComparer.Ordinal);
         Places = Of<RecordStored>().ToLookup(stored => stored.Value, StringComparer.Ordinal);
     }
 
@@ -46,7 +58,9 @@ internal sealed class History
 
     /// <summary>A compacted partition has a later record with the key of this one.</summary>
     public bool IsReplaced(Produced produced) =>
-        produced.Key is { } key && Logs.TryGetValue(produced.Partition, out var log) && log.Any(stored => stored.Key > produced.Offset && _keys.GetValueOrDefault(stored.Value) == key);
+        produced.Key is { } key
+        && Logs.TryGetValue(produced.Partition, out var log)
+        && log.Any(stored => stored.Key > produced.Offset && _keys.GetValueOrDefault(stored.Value) == key);
 
     /// <summary>A record of a transaction exists only if the transaction was committed.</summary>
     public Outcome OutcomeOf(Produced produced)

@@ -36,7 +36,8 @@ internal abstract record HistoryEvent
         DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
     };
 
-    public static HistoryEvent Parse(string line) => JsonSerializer.Deserialize<HistoryEvent>(line, Format) ?? throw new JsonException("an event is null");
+    public static HistoryEvent Parse(string line) =>
+        JsonSerializer.Deserialize<HistoryEvent>(line, Format) ?? throw new JsonException("an event is null");
 
     public string ToLine() => JsonSerializer.Serialize(this, Format);
 }
@@ -53,7 +54,8 @@ internal enum Outcome
 }
 
 /// <summary>The first line: what ran, and the limits that its scenario allows.</summary>
-internal sealed record Trial(string Scenario, string Product, int Seed, long StartMs, long SilenceMsMax, long ConvergenceMsMax) : HistoryEvent;
+internal sealed record Trial(string Scenario, string Product, int Seed, long StartMs, long SilenceMsMax, long ConvergenceMsMax)
+    : HistoryEvent;
 
 /// <param name="Acks">As in Kafka: 0, 1, or -1 for all.</param>
 internal sealed record ProducerStarted(string Client, int Acks, bool IsIdempotent) : HistoryEvent;
@@ -62,7 +64,17 @@ internal sealed record ProducerStarted(string Client, int Acks, bool IsIdempoten
 /// <param name="Source">For a copy: the value of its original.</param>
 /// <param name="Key">Only in compacted topics, which need not keep a record after a later one with its key.</param>
 internal sealed record Produced(
-    string Client, string Partition, string Value, long StartMs, long EndMs, Outcome Outcome, long? Offset = null, string? Transaction = null, string? Source = null, string? Key = null) : HistoryEvent;
+    string Client,
+    string Partition,
+    string Value,
+    long StartMs,
+    long EndMs,
+    Outcome Outcome,
+    long? Offset = null,
+    string? Transaction = null,
+    string? Source = null,
+    string? Key = null
+) : HistoryEvent;
 
 /// <param name="Outcome">Ok after a commit, Failed after an abort.</param>
 internal sealed record TransactionEnded(string Client, string Transaction, long StartMs, long EndMs, Outcome Outcome) : HistoryEvent;
@@ -71,7 +83,15 @@ internal sealed record TransactionEnded(string Client, string Transaction, long 
 internal sealed record ReaderStarted(string Reader, string[] Partitions) : HistoryEvent;
 
 /// <param name="AssignedMs">Only on the first record after the group assigned the partition to this client: when that was.</param>
-internal sealed record RecordRead(string Client, string Partition, long Offset, string Value, long AtMs, string? Group = null, long? AssignedMs = null) : HistoryEvent
+internal sealed record RecordRead(
+    string Client,
+    string Partition,
+    long Offset,
+    string Value,
+    long AtMs,
+    string? Group = null,
+    long? AssignedMs = null
+) : HistoryEvent
 {
     /// <summary>The group, or a consumer without one.</summary>
     [JsonIgnore]
@@ -93,7 +113,9 @@ internal sealed record ReplicasInSync(long AtMs) : HistoryEvent;
 /// <summary>A client ended although nothing asked it to.</summary>
 internal sealed record ClientEnded(string Client, long AtMs, string Reason) : HistoryEvent;
 
-/// <summary>A client hung in a call, longer than each of its requests may take, so another one took its place. That is no fault of the cluster.</summary>
+/// <summary>
+/// A client hung in a call, longer than each of its requests may take, so another one took its place. That is no fault of the cluster.
+/// </summary>
 internal sealed record ClientReplaced(string Client, long AtMs) : HistoryEvent;
 
 internal sealed record ClientsStopped(long AtMs) : HistoryEvent;

@@ -3,8 +3,8 @@ using System.Globalization;
 namespace LogCluster.Chaos.Histories;
 
 /// <summary>
-/// The value of a record, such as <c>idempotent.2/17</c>: the eighteenth record of the second producer that the client <c>idempotent</c> created. A
-/// producer sends its records in the order of their numbers.
+/// The value of a record, such as <c>idempotent.2/17</c>: the eighteenth record of the second producer that the client <c>idempotent</c>
+/// created. A producer sends its records in the order of their numbers.
 /// </summary>
 internal readonly record struct RecordId(string Client, int Producer, int Number)
 {

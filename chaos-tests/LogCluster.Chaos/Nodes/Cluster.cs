@@ -16,8 +16,14 @@ internal sealed class Cluster : IAsyncDisposable
     private static readonly TimeSpan ResponsePatience = TimeSpan.FromSeconds(5);
     private static readonly string[] Common =
     [
-        "default.replication.factor=3", "offsets.topic.replication.factor=3", "min.insync.replicas=2", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
-        "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=500", "log.initial.task.delay.ms=1000",
+        "default.replication.factor=3",
+        "offsets.topic.replication.factor=3",
+        "min.insync.replicas=2",
+        "offsets.topic.num.partitions=3",
+        "transaction.state.log.num.partitions=3",
+        "group.initial.rebalance.delay.ms=0",
+        "log.cleaner.backoff.ms=500",
+        "log.initial.task.delay.ms=1000",
     ];
 
     private readonly string _directory;
@@ -35,18 +41,33 @@ internal sealed class Cluster : IAsyncDisposable
 
     public string Bootstrap => string.Join(',', _nodes.Select(node => $"{node.Address}:{Node.Port}"));
 
-    public static async Task<Cluster> StartAsync(Product product, Network network, string directory, bool hasSmallDisks, string[] settings, HistoryWriter history)
+    public static async Task<Cluster> StartAsync(
+        Product product,
+        Network network,
+        string directory,
+        bool hasSmallDisks,
+        string[] settings,
+        HistoryWriter history
+    )
     {
         var cluster = new Cluster(network, directory);
         try
         {
             int[] ids = [.. Enumerable.Range(1, Size)];
-            string[] all = [$"controller.quorum.bootstrap.servers={string.Join(',', ids.Select(Node.ControllerOf))}", "controller.quorum.auto.join.enable=true", .. Common, .. settings];
+            string[] all =
+            [
+                $"controller.quorum.bootstrap.servers={string.Join(',', ids.Select(Node.ControllerOf))}",
+                "controller.quorum.auto.join.enable=true",
+                .. Common,
+                .. settings,
+            ];
             foreach (var id in ids)
             {
                 if (hasSmallDisks)
                     cluster._disks.Add(await SmallDisk.CreateAsync());
-                cluster._nodes.Add(new Node(id, product, cluster.DirectoryOf(id), hasSmallDisks ? cluster._disks[^1].Path : null, all, history));
+                cluster._nodes.Add(
+                    new Node(id, product, cluster.DirectoryOf(id), hasSmallDisks ? cluster._disks[^1].Path : null, all, history)
+                );
             }
 
             var voters = string.Join(',', cluster._nodes.Select(node => $"{node.Id}@{node.Controller}:{NewDirectoryId()}"));
@@ -73,7 +94,8 @@ internal sealed class Cluster : IAsyncDisposable
     /// <summary>Keeps the directories themselves, which may be disks.</summary>
     public static Task EmptyAsync(Node node) => new Tool("find", [.. node.LogDirectories, "-mindepth", "1", "-delete"]).RunAsync();
 
-    private static string NewDirectoryId() => Convert.ToBase64String(Guid.NewGuid().ToByteArray()).TrimEnd('=').Replace('+', 'A').Replace('/', 'B');
+    private static string NewDirectoryId() =>
+        Convert.ToBase64String(Guid.NewGuid().ToByteArray()).TrimEnd('=').Replace('+', 'A').Replace('/', 'B');
 
     /// <summary>The node that leads a partition.</summary>
     public Node LeaderOf(string topic, int partition)
@@ -81,14 +103,20 @@ internal sealed class Cluster : IAsyncDisposable
         using var admin = StockClient.Admin(Bootstrap);
         for (var clock = Stopwatch.StartNew(); clock.Elapsed < StockClient.Patience; Thread.Sleep(PollInterval))
         {
-            if (admin.GetMetadata(topic, ResponsePatience).Topics[0].Partitions.Find(found => found.PartitionId == partition) is { Leader: > 0 } led)
+            if (
+                admin.GetMetadata(topic, ResponsePatience).Topics[0].Partitions.Find(found => found.PartitionId == partition) is
+                { Leader: > 0 } led
+            )
                 return _nodes[led.Leader - 1];
         }
 
         throw new TimeoutException($"{topic}-{partition} has no leader");
     }
 
-    /// <summary>Completes when all nodes are there, vote, and have all replicas in sync; false if that takes longer than <paramref name="patience"/>.</summary>
+    /// <summary>
+    /// Completes when all nodes are there, vote, and have all replicas in sync; false if that takes longer than
+    /// <paramref name="patience"/>.
+    /// </summary>
     public async Task<bool> BecomesInSyncAsync(TimeSpan patience)
     {
         using var admin = StockClient.Admin(Bootstrap);
@@ -106,8 +134,10 @@ internal sealed class Cluster : IAsyncDisposable
         try
         {
             var metadata = admin.GetMetadata(ResponsePatience);
-            return metadata.Brokers.Count == Size && metadata.Topics.SelectMany(topic => topic.Partitions)
-                .All(partition => partition.Leader > 0 && partition.InSyncReplicas.Length == partition.Replicas.Length);
+            return metadata.Brokers.Count == Size
+                && metadata
+                    .Topics.SelectMany(topic => topic.Partitions)
+                    .All(partition => partition.Leader > 0 && partition.InSyncReplicas.Length == partition.Replicas.Length);
         }
         catch (KafkaException)
         {

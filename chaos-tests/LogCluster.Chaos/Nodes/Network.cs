@@ -4,8 +4,9 @@ using LogCluster.Interop.Processes;
 namespace LogCluster.Chaos.Nodes;
 
 /// <summary>
-/// A network with a namespace for each node, joined by a bridge. The clients are in the namespace of this process. Without the right to create
-/// namespaces all nodes share the loopback device, and the network cannot be disturbed. The kernel removes it when this process ends. Not thread-safe.
+/// A network with a namespace for each node, joined by a bridge. The clients are in the namespace of this process. Without the right to
+/// create namespaces all nodes share the loopback device, and the network cannot be disturbed. The kernel removes it when this process
+/// ends. Not thread-safe.
 /// </summary>
 internal sealed class Network
 {
@@ -29,10 +30,14 @@ internal sealed class Network
             return network;
         // After a cut ends, connections go on within a second. Older kernels lack the setting, and there it takes longer.
         const string QuickRetries = "sysctl -qw net.ipv4.tcp_rto_max_ms=1000 2>/dev/null || true";
-        await ShellAsync($"ip link set lo up; ip link add bridge0 type bridge; ip addr add {AddressOf(Clients)}/24 dev bridge0; ip link set bridge0 up; {QuickRetries}");
+        await ShellAsync(
+            $"ip link set lo up; ip link add bridge0 type bridge; ip addr add {AddressOf(Clients)}/24 dev bridge0; "
+                + $"ip link set bridge0 up; {QuickRetries}"
+        );
         foreach (var node in network._nodes)
         {
-            await ShellAsync($"""
+            await ShellAsync(
+                $"""
                 ip netns add node{node}
                 ip link add {LinkTo(node)} type veth peer name eth0 netns node{node}
                 ip link set {LinkTo(node)} master bridge0 up
@@ -40,11 +45,14 @@ internal sealed class Network
                 ip -n node{node} link set eth0 up
                 ip -n node{node} link set lo up
                 ip netns exec node{node} sh -c '{QuickRetries}'
-                """);
+                """
+            );
         }
 
         foreach (var place in network.Places)
-            await ShellAsync($"{Within(place)} nft 'add table ip {Rules}; add chain ip {Rules} input {{ type filter hook input priority 0; }}'");
+            await ShellAsync(
+                $"{Within(place)} nft 'add table ip {Rules}; add chain ip {Rules} input {{ type filter hook input priority 0; }}'"
+            );
         return network;
     }
 
@@ -72,7 +80,10 @@ internal sealed class Network
     public static Task SlowAsync(int node, int kilobitsPerSecond) =>
         ShellAsync($"{Within(node)} tc qdisc replace dev eth0 root tbf rate {kilobitsPerSecond}kbit burst 10kb latency 400ms");
 
-    /// <summary>Every packet to and from a node takes longer, each by another time. Many kernels lack netem, so <c>delay.c</c> takes its place in the bridge.</summary>
+    /// <summary>
+    /// Every packet to and from a node takes longer, each by another time. Many kernels lack netem, so <c>delay.c</c> takes its place in
+    /// the bridge.
+    /// </summary>
     public async Task DelayAsync(int node, int msMin, int msMax)
     {
         var (link, detour) = (LinkTo(node), $"delay{node}");

@@ -33,8 +33,13 @@ internal sealed class Node : IAsyncDisposable
         _log = new StreamWriter(Path.Combine(directory, "node.log")) { AutoFlush = true };
         _settings =
         [
-            $"node.id={id}", "process.roles=broker,controller", $"log.dirs={string.Join(',', LogDirectories)}", $"listeners=PLAINTEXT://{Address}:{Port},CONTROLLER://{Controller}",
-            "controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", .. settings,
+            $"node.id={id}",
+            "process.roles=broker,controller",
+            $"log.dirs={string.Join(',', LogDirectories)}",
+            $"listeners=PLAINTEXT://{Address}:{Port},CONTROLLER://{Controller}",
+            "controller.listener.names=CONTROLLER",
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            .. settings,
         ];
     }
 
@@ -54,11 +59,19 @@ internal sealed class Node : IAsyncDisposable
 
     private string[] Prepare(string[] command) => [.. Network.Enter(Id), "env", .. Faults.Environment, .. command];
 
-    /// <summary>A directory is formatted long before its node loses power, so the disk has all of it by then. Apache Kafka does not flush it.</summary>
+    /// <summary>
+    /// A directory is formatted long before its node loses power, so the disk has all of it by then. Apache Kafka does not flush it.
+    /// </summary>
     public async Task FormatAsync(params string[] options)
     {
         Directory.CreateDirectory(LogDirectories[0]);
-        foreach (var command in new[] { Prepare(_product.Format(_directory, _settings, options)), Prepare(["sync", "--file-system", LogDirectories[0]]) })
+        foreach (
+            var command in new[]
+            {
+                Prepare(_product.Format(_directory, _settings, options)),
+                Prepare(["sync", "--file-system", LogDirectories[0]]),
+            }
+        )
             await new Tool(command[0], command[1..]).RunAsync();
     }
 
@@ -67,7 +80,14 @@ internal sealed class Node : IAsyncDisposable
     {
         var command = Prepare(_product.Serve(_directory, _settings));
         var ready = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var process = Process.Start(new ProcessStartInfo(command[0], command[1..]) { UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true })!;
+        var process = Process.Start(
+            new ProcessStartInfo(command[0], command[1..])
+            {
+                UseShellExecute = false,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+            }
+        )!;
         process.OutputDataReceived += (_, line) => Log(process, line.Data, ready);
         process.ErrorDataReceived += (_, line) => Log(process, line.Data, ready);
         process.BeginOutputReadLine();
@@ -99,7 +119,9 @@ internal sealed class Node : IAsyncDisposable
 
     /// <summary>The directories of its replicas of a topic's partitions.</summary>
     public IEnumerable<string> ReplicasOf(string topic) =>
-        LogDirectories.SelectMany(directory => Directory.GetDirectories(directory, $"{topic}-*")).Where(replica => int.TryParse(Path.GetFileName(replica)[(topic.Length + 1)..], out _));
+        LogDirectories
+            .SelectMany(directory => Directory.GetDirectories(directory, $"{topic}-*"))
+            .Where(replica => int.TryParse(Path.GetFileName(replica)[(topic.Length + 1)..], out _));
 
     /// <summary>Until its next start, the node may end by itself and report failures.</summary>
     public void AllowEnd() => _mayEnd = _process;

@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Chaos.Nodes;
 
 /// <summary>
-/// Switches for the faults that preload.c injects into the process of a node. They are a file that the node maps, so they work at once and survive its
-/// restarts. Not thread-safe.
+/// Switches for the faults that preload.c injects into the process of a node. They are a file that the node maps, so they work at once and
+/// survive its restarts. Not thread-safe.
 /// </summary>
 internal sealed partial class PreloadedFaults
 {
@@ -42,8 +42,8 @@ internal sealed partial class PreloadedFaults
     }
 
     /// <summary>
-    /// Takes away what a power loss would: every file of the stopped node ends where its last flush found it. Names of files are durable at once, and so
-    /// is content that replaced flushed content.
+    /// Takes away what a power loss would: every file of the stopped node ends where its last flush found it. Names of files are durable at
+    /// once, and so is content that replaced flushed content.
     /// </summary>
     public void LoseUnflushed(string directory)
     {

@@ -25,7 +25,8 @@ internal sealed class OwnProduct() : Product("LogCluster", " is ready on ", stop
 {
     private static readonly string Executable = Environment.GetEnvironmentVariable("CHAOS_SERVER") ?? ServerExecutable.Path;
 
-    public override string[] Format(string directory, string[] settings, string[] options) => [ServerExecutable.Path, "format", .. options, .. Set(settings)];
+    public override string[] Format(string directory, string[] settings, string[] options) =>
+        [ServerExecutable.Path, "format", .. options, .. Set(settings)];
 
     public override string[] Serve(string directory, string[] settings) => [Executable, .. Set(settings)];
 
@@ -38,13 +39,17 @@ internal sealed class KafkaProduct() : Product("Apache Kafka", "Kafka Server sta
     public override string[] Format(string directory, string[] settings, string[] options) =>
         KafkaTools.NodeCommand("storage", ["format", "-c", WriteProperties(directory, settings), .. options]);
 
-    public override string[] Serve(string directory, string[] settings) => KafkaTools.NodeCommand("server", WriteProperties(directory, settings));
+    public override string[] Serve(string directory, string[] settings) =>
+        KafkaTools.NodeCommand("server", WriteProperties(directory, settings));
 
     private static string WriteProperties(string directory, string[] settings)
     {
         var path = Path.Combine(directory, "server.properties");
         // Kafka has no journal. To keep the same promise, it flushes each append.
-        File.WriteAllLines(path, settings.Select(setting => setting == "log.flush.policy=group" ? "log.flush.interval.messages=1" : setting));
+        File.WriteAllLines(
+            path,
+            settings.Select(setting => setting == "log.flush.policy=group" ? "log.flush.interval.messages=1" : setting)
+        );
         return path;
     }
 }

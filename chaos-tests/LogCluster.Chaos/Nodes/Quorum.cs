@@ -13,12 +13,22 @@ internal static class Quorum
     private const int RecentMs = 5_000;
 
     /// <summary>Throws <see cref="IOException"/> if the first node cannot be reached.</summary>
-    public static async Task<TResponse> RequestAsync<TRequest, TResponse>(Cluster cluster, IRequest<TRequest, TResponse> request, short version)
+    public static async Task<TResponse> RequestAsync<TRequest, TResponse>(
+        Cluster cluster,
+        IRequest<TRequest, TResponse> request,
+        short version
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
         var address = new PeerAddress(cluster.Nodes[0].Address, Node.Port);
-        using var client = await BrokerClient.ConnectAsync(new TcpNetwork(new TcpNetworkOptions()), address, "administrator", TimeProvider.System, StockClient.Patience);
+        using var client = await BrokerClient.ConnectAsync(
+            new TcpNetwork(new TcpNetworkOptions()),
+            address,
+            "administrator",
+            TimeProvider.System,
+            StockClient.Patience
+        );
         using var response = await client.SendAsync(request, version, StockClient.Patience);
         return response.Body;
     }
@@ -26,7 +36,10 @@ internal static class Quorum
     /// <summary>Null while no controller is active.</summary>
     public static async Task<DescribeQuorumResponse.PartitionData?> DescribeAsync(Cluster cluster)
     {
-        var request = new DescribeQuorumRequest { Topics = [new() { TopicName = MetadataTopic, Partitions = [new() { PartitionIndex = 0 }] }] };
+        var request = new DescribeQuorumRequest
+        {
+            Topics = [new() { TopicName = MetadataTopic, Partitions = [new() { PartitionIndex = 0 }] }],
+        };
         var response = await RequestAsync(cluster, request, version: 2);
         return response.Topics is [{ Partitions: [{ LeaderId: > 0 } partition] }] ? partition : null;
     }

@@ -6,8 +6,8 @@ using LogCluster.Chaos.Scenarios;
 namespace LogCluster.Chaos.Reports;
 
 /// <summary>
-/// Prints a line for each trial and writes <c>report.txt</c> and <c>report.html</c>. It deletes the files of a trial without a violation. Not
-/// thread-safe.
+/// Prints a line for each trial and writes <c>report.txt</c> and <c>report.html</c>. It deletes the files of a trial without a violation.
+/// Not thread-safe.
 /// </summary>
 /// <param name="mistake">The mistake that our nodes have on purpose; empty without one.</param>
 internal sealed class Report(string directory, string mistake)
@@ -41,8 +41,14 @@ internal sealed class Report(string directory, string mistake)
     public void Add(Scenario scenario, string path)
     {
         var history = History.Load(path);
-        var result = new TrialResult(scenario, history.Trial, Figures.Of(history), Checker.Check(history)) { Chart = TimelineChart.Draw(history) };
-        Say($"{(result.Findings.Count == 0 ? "passed" : "FAILED")} {scenario.Name} on {result.Trial.Product}, seed {result.Trial.Seed}: {result.Figures}");
+        var result = new TrialResult(scenario, history.Trial, Figures.Of(history), Checker.Check(history))
+        {
+            Chart = TimelineChart.Draw(history),
+        };
+        Say(
+            $"{(result.Findings.Count == 0 ? "passed" : "FAILED")} {scenario.Name} on {result.Trial.Product}, "
+                + $"seed {result.Trial.Seed}: {result.Figures}"
+        );
         Say($"  {string.Join("; ", history.Of<FaultInjected>().Select(fault => $"{fault.Name}, {fault.Target}"))}");
         if (mistake.Length > 0 && result.IsOwn)
             Say($"  the nodes had the mistake {mistake} on purpose");
@@ -61,10 +67,18 @@ internal sealed class Report(string directory, string mistake)
         if (result.Findings.Count == 0)
             Directory.Delete(Path.GetDirectoryName(path)!, recursive: true);
         else
-            Say($"  repeat it with: make chaos SCENARIO={scenario.Name} SEED={result.Trial.Seed}{(!result.IsOwn ? " KAFKA=yes" : mistake.Length > 0 ? $" MISTAKE={mistake}" : "")}; its files are in {Path.GetDirectoryName(path)} until then");
+            Say(
+                $"  repeat it with: make chaos SCENARIO={scenario.Name} "
+                    + $"SEED={result.Trial.Seed}{(!result.IsOwn ? " KAFKA=yes" : mistake.Length > 0 ? $" MISTAKE={mistake}" : "")}; "
+                    + $"its files are in {Path.GetDirectoryName(path)} until then"
+            );
 
         // A long run would fill the page with charts that look alike.
-        foreach (var earlier in _results.Where(earlier => earlier.Findings.Count == 0 && earlier.Scenario == scenario && earlier.Trial.Product == result.Trial.Product))
+        foreach (
+            var earlier in _results.Where(earlier =>
+                earlier.Findings.Count == 0 && earlier.Scenario == scenario && earlier.Trial.Product == result.Trial.Product
+            )
+        )
             earlier.Chart = "";
         _results.Add(result);
         Write();
@@ -76,7 +90,10 @@ internal sealed class Report(string directory, string mistake)
         foreach (var product in _results.GroupBy(result => result.Trial.Product, StringComparer.Ordinal))
         {
             var found = product.SelectMany(result => result.Findings).CountBy(finding => finding.Rule).ToDictionary(StringComparer.Ordinal);
-            Say($"{product.Key}: {product.Count()} trials, {product.Select(result => result.Figures).Aggregate(Figures.None, (sum, one) => sum + one)}");
+            Say(
+                $"{product.Key}: {product.Count()} trials, "
+                    + $"{product.Select(result => result.Figures).Aggregate(Figures.None, (sum, one) => sum + one)}"
+            );
             Say($"{product.Key}: violations: {string.Join(", ", Checker.Rules.Select(rule => $"{rule} {found.GetValueOrDefault(rule)}"))}");
         }
 
@@ -95,38 +112,53 @@ internal sealed class Report(string directory, string mistake)
     {
         File.WriteAllLines(Path.Combine(directory, "report.txt"), _lines);
         var scenarios = _results.GroupBy(result => result.Scenario).ToList();
-        File.WriteAllText(Path.Combine(directory, "report.html"), $"""
+        File.WriteAllText(
+            Path.Combine(directory, "report.html"),
+            $"""
             <!doctype html>
             <html lang="en"><meta charset="utf-8"><title>Chaos tests</title>
             {Styles}
             <h1>Chaos tests</h1>
             <table><tr><th>scenario<th><th>trials<th>faults<th>records with acks=all<th>lost with acks=1<th>longest wait<th>violations</tr>
-            {string.Concat(scenarios.SelectMany(scenario => scenario.GroupBy(result => result.Trial.Product, StringComparer.Ordinal).Select(Row)))}
+            {string.Concat(
+                scenarios.SelectMany(scenario => scenario.GroupBy(result => result.Trial.Product, StringComparer.Ordinal).Select(Row))
+            )}
             </table>
             <p class="legend"><span style="background:#f2b84b"></span>fault<span style="background:#5b8def"></span>successes per half second<span style="background:#c62f2f"></span>a client waits for more than a second<span style="background:#333;height:2px;vertical-align:middle"></span>latency, from 1 ms below to 30 s above
             {string.Concat(scenarios.Select(Section))}
-            """);
+            """
+        );
     }
 
     private static string Row(IGrouping<string, TrialResult> product)
     {
-        var (figures, violations) = (product.Select(result => result.Figures).Aggregate(Figures.None, (sum, one) => sum + one), product.Sum(result => result.Findings.Count));
+        var (figures, violations) = (
+            product.Select(result => result.Figures).Aggregate(Figures.None, (sum, one) => sum + one),
+            product.Sum(result => result.Findings.Count)
+        );
         return $"""
-            <tr><td>{product.First().Scenario.Name}<td class="text">{product.Key}<td>{product.Count()}<td>{figures.Faults}<td>{figures.Acknowledged:N0}<td>{figures.LeaderOnlyLost:N0}<td>{figures.LongestWaitMs / 1000.0:F1} s<td class="{(violations == 0 ? "good" : "bad")}">{violations}</tr>
+            <tr><td>{product.First().Scenario.Name}<td class="text">{product.Key}<td>{product.Count()}<td>{figures.Faults}<td>{figures.Acknowledged:N0}<td>{figures.LeaderOnlyLost:N0}<td>{figures.LongestWaitMs
+                / 1000.0:F1} s<td class="{(violations == 0 ? "good" : "bad")}">{violations}</tr>
 
             """;
     }
 
-    private static string Section(IGrouping<Scenario, TrialResult> scenario) => $"""
-        <h2>{scenario.Key.Name}</h2><p>{scenario.Key.Summary}</p><div class="side">
-        {string.Concat(scenario.Where(result => result.Chart.Length > 0).Select(Panel))}
-        </div>
+    private static string Section(IGrouping<Scenario, TrialResult> scenario) =>
+        $"""
+            <h2>{scenario.Key.Name}</h2><p>{scenario.Key.Summary}</p><div class="side">
+            {string.Concat(scenario.Where(result => result.Chart.Length > 0).Select(Panel))}
+            </div>
 
-        """;
+            """;
 
-    private static string Panel(TrialResult result) => $"""
-        <div><p><b>{result.Trial.Product}</b>, seed {result.Trial.Seed}: {result.Figures}</p>
-        {string.Concat(result.Findings.Take(FindingsShownMax).Select(finding => $"<p class=\"bad\">{finding.Rule}: {WebUtility.HtmlEncode(finding.Text)}</p>"))}{result.Chart}</div>
+    private static string Panel(TrialResult result) =>
+        $"""
+            <div><p><b>{result.Trial.Product}</b>, seed {result.Trial.Seed}: {result.Figures}</p>
+            {string.Concat(
+                result.Findings.Take(FindingsShownMax).Select(finding =>
+                    $"<p class=\"bad\">{finding.Rule}: {WebUtility.HtmlEncode(finding.Text)}</p>"
+                )
+            )}{result.Chart}</div>
 
-        """;
+            """;
 }

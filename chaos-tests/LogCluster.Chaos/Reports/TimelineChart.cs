@@ -6,7 +6,9 @@ using LogCluster.Chaos.Histories;
 
 namespace LogCluster.Chaos.Reports;
 
-/// <summary>Draws a trial as SVG: time from left to right, faults as bands, and a row for each client with its successes, latencies and waits.</summary>
+/// <summary>
+/// Draws a trial as SVG: time from left to right, faults as bands, and a row for each client with its successes, latencies and waits.
+/// </summary>
 internal sealed class TimelineChart
 {
     private const int BucketMs = 500;
@@ -32,19 +34,32 @@ internal sealed class TimelineChart
 
     public static string Draw(History history)
     {
-        var times = history.Of<Produced>().Select(produced => produced.EndMs).Concat(history.Of<RecordRead>().Select(read => read.AtMs)).ToList();
+        var times = history
+            .Of<Produced>()
+            .Select(produced => produced.EndMs)
+            .Concat(history.Of<RecordRead>().Select(read => read.AtMs))
+            .ToList();
         if (times.Count == 0)
             return "";
         var chart = new TimelineChart(times.Min(), times.Max() + 1);
-        var waits = Availability.Silences(history).Where(silence => silence.Ms > ShownWaitMs).ToLookup(silence => silence.Client, StringComparer.Ordinal);
-        foreach (var client in history.Of<Produced>().Where(produced => produced.Outcome == Outcome.Ok).GroupBy(produced => produced.Client, StringComparer.Ordinal))
+        var waits = Availability
+            .Silences(history)
+            .Where(silence => silence.Ms > ShownWaitMs)
+            .ToLookup(silence => silence.Client, StringComparer.Ordinal);
+        foreach (
+            var client in history
+                .Of<Produced>()
+                .Where(produced => produced.Outcome == Outcome.Ok)
+                .GroupBy(produced => produced.Client, StringComparer.Ordinal)
+        )
             chart.AddRow(client.Key, client.Select(produced => (produced.EndMs, produced.EndMs - produced.StartMs)), waits[client.Key]);
         foreach (var reader in history.Of<RecordRead>().GroupBy(read => read.Reader, StringComparer.Ordinal))
             chart.AddRow(reader.Key, reader.Select(read => (read.AtMs, 0L)), waits[reader.Key]);
         return chart.Complete(history.Of<FaultInjected>());
     }
 
-    private double X(long timeMs) => LabelWidth + (PlotWidth * (double)(Math.Clamp(timeMs, _startMs, _endMs) - _startMs) / (_endMs - _startMs));
+    private double X(long timeMs) =>
+        LabelWidth + (PlotWidth * (double)(Math.Clamp(timeMs, _startMs, _endMs) - _startMs) / (_endMs - _startMs));
 
     private void AddRow(string name, IEnumerable<(long AtMs, long LatencyMs)> successes, IEnumerable<Silence> waits)
     {
@@ -86,12 +101,15 @@ internal sealed class TimelineChart
             var y = (index % FaultLines * FaultLineHeight) + FaultLineHeight;
             var width = Math.Max(2, X(fault.EndMs) - X(fault.StartMs));
             Text($"<rect x='{X(fault.StartMs):F1}' y='{y}' width='{width:F1}' height='{_top - y}' fill='#f2b84b' opacity='.35'/>");
-            Text($"<text x='{X(fault.StartMs):F1}' y='{y - 2}' font-size='9'>{WebUtility.HtmlEncode($"{fault.Name} {fault.Target}")}</text>");
+            Text(
+                $"<text x='{X(fault.StartMs):F1}' y='{y - 2}' font-size='9'>{WebUtility.HtmlEncode($"{fault.Name} {fault.Target}")}</text>"
+            );
         }
 
         for (var tickMs = 0; tickMs < _endMs - _startMs; tickMs += TickMs)
             Text($"<text x='{X(_startMs + tickMs):F1}' y='{_top + 10}' font-size='10' fill='#667'>{tickMs / 1000} s</text>");
-        return $"<svg viewBox='0 0 {LabelWidth + PlotWidth + 10} {_top + 16}' font-family='system-ui, sans-serif' font-size='12'>{_svg}{rows}</svg>";
+        return $"<svg viewBox='0 0 {LabelWidth + PlotWidth + 10} {_top + 16}' font-family='system-ui, "
+            + $"sans-serif' font-size='12'>{_svg}{rows}</svg>";
     }
 
     private void Text(FormattableString text) => _svg.Append(text.ToString(CultureInfo.InvariantCulture));

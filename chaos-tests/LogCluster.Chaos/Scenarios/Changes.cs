@@ -8,10 +8,13 @@ internal sealed class Changes : Scenario
 {
     private const int Rounds = 2;
 
-    public override string Summary => "Topics are created, deleted, recreated, grown and configured, partitions and leaders move, and controllers leave and join, while nodes restart.";
+    public override string Summary =>
+        "Topics are created, deleted, recreated, grown and configured, partitions and leaders move, and controllers leave and join, "
+        + "while nodes restart.";
 
     /// <summary>
-    /// The faults do not wait until clients have recovered. Each new coordinator of a group gives a member that is gone another session, and the others wait for it.
+    /// The faults do not wait until clients have recovered. Each new coordinator of a group gives a member that is gone another session,
+    /// and the others wait for it.
     /// </summary>
     public override TimeSpan SilenceMax => TimeSpan.FromSeconds(60);
 
@@ -38,11 +41,18 @@ internal sealed class Changes : Scenario
         }
     }
 
-    private static int[] Replicas(Cluster cluster, Random random) => [.. random.InAnyOrder(cluster.Nodes).Select(node => node.Id).Take(random.Next(2, 4))];
+    private static int[] Replicas(Cluster cluster, Random random) =>
+        [.. random.InAnyOrder(cluster.Nodes).Select(node => node.Id).Take(random.Next(2, 4))];
 
     private static Fault Configure(Cluster cluster, Random random)
     {
-        (string Key, int Min, int Max, int Unit)[] ranges = [("segment.bytes", 1, 50, 1_048_576), ("flush.messages", 1, 1_000, 1), ("index.interval.bytes", 1, 10, 1_024), ("segment.ms", 10, 100, 1_000)];
+        (string Key, int Min, int Max, int Unit)[] ranges =
+        [
+            ("segment.bytes", 1, 50, 1_048_576),
+            ("flush.messages", 1, 1_000, 1),
+            ("index.interval.bytes", 1, 10, 1_024),
+            ("segment.ms", 10, 100, 1_000),
+        ];
         var (key, min, max, unit) = random.Any(ranges);
         return Administration.Configure(cluster, Workload.Ordered, key, random.Next(min, max) * unit);
     }

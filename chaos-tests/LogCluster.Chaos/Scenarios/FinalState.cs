@@ -21,7 +21,10 @@ internal static class FinalState
     public static void Read(Cluster cluster, HistoryWriter history)
     {
         using var consumer = StockClient.Consumer(cluster.Bootstrap, Workload.Ordered, reportsEnds: true);
-        var left = Workload.All.ToDictionary(partition => partition, partition => consumer.QueryWatermarkOffsets(partition, StockClient.Patience).High);
+        var left = Workload.All.ToDictionary(
+            partition => partition,
+            partition => consumer.QueryWatermarkOffsets(partition, StockClient.Patience).High
+        );
         // The last record of a transaction is a marker, which consumers do not get.
         foreach (var (partition, end) in left.Where(partition => partition.Key.Topic != Workload.Copied))
             history.Add(new LogEnd(RecordProducer.NameOf(partition), end));
@@ -34,12 +37,15 @@ internal static class FinalState
             if (read.IsPartitionEOF)
                 left.Remove(read.TopicPartition);
             else
-                history.Add(new RecordStored(RecordProducer.NameOf(read.TopicPartition), read.Offset, Encoding.UTF8.GetString(read.Message.Value)));
+                history.Add(
+                    new RecordStored(RecordProducer.NameOf(read.TopicPartition), read.Offset, Encoding.UTF8.GetString(read.Message.Value))
+                );
         }
     }
 
     /// <summary>
-    /// Followers copy the bytes of their leader, so in the end all replicas have the same, unless each compacts its own. The last records may take a moment.
+    /// Followers copy the bytes of their leader, so in the end all replicas have the same, unless each compacts its own. The last records
+    /// may take a moment.
     /// </summary>
     public static async Task CompareReplicasAsync(Cluster cluster, HistoryWriter history)
     {
@@ -62,16 +68,22 @@ internal static class FinalState
     public static async Task VerifyFilesAsync(Cluster cluster, HistoryWriter history)
     {
         var logctl = Path.Combine(
-            Repository.Root, "artifacts/bin/LogCluster.Cli", new DirectoryInfo(AppContext.BaseDirectory).Name, "logctl");
-        await Task.WhenAll(cluster.Nodes.Select(async node =>
-        {
-            await node.TerminateAsync();
-            foreach (var directory in node.LogDirectories)
+            Repository.Root,
+            "artifacts/bin/LogCluster.Cli",
+            new DirectoryInfo(AppContext.BaseDirectory).Name,
+            "logctl"
+        );
+        await Task.WhenAll(
+            cluster.Nodes.Select(async node =>
             {
-                var (exitCode, output, errors) = await new Tool(logctl, "log", "verify", directory).TryAsync();
-                history.Add(new DirectoryVerified(node.Id, exitCode, (output + errors).Trim()));
-            }
-        }));
+                await node.TerminateAsync();
+                foreach (var directory in node.LogDirectories)
+                {
+                    var (exitCode, output, errors) = await new Tool(logctl, "log", "verify", directory).TryAsync();
+                    history.Add(new DirectoryVerified(node.Id, exitCode, (output + errors).Trim()));
+                }
+            })
+        );
     }
 
     private static ReplicaContent? ContentOf(Node node, TopicPartition partition)

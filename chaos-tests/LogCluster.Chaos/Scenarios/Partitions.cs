@@ -6,7 +6,9 @@ namespace LogCluster.Chaos.Scenarios;
 
 internal sealed class Partitions : Scenario
 {
-    public override string Summary => "The network is cut between nodes, also in one direction, and between clients and nodes; it flaps, delays and loses packets, and is slow.";
+    public override string Summary =>
+        "The network is cut between nodes, also in one direction, and between clients and nodes; "
+        + "it flaps, delays and loses packets, and is slow.";
 
     public override bool NeedsNetwork => true;
 

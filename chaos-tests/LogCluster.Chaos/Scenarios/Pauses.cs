@@ -6,7 +6,9 @@ namespace LogCluster.Chaos.Scenarios;
 
 internal sealed class Pauses : Scenario
 {
-    public override string Summary => "Nodes stand still, shortly as in a garbage collection, or so long that others take over. Then they go on as if nothing had happened.";
+    public override string Summary =>
+        "Nodes stand still, shortly as in a garbage collection, or so long that others take over. "
+        + "Then they go on as if nothing had happened.";
 
     public override IEnumerable<Fault> Plan(Cluster cluster, Random random)
     {

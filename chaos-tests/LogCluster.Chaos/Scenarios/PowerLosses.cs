@@ -6,7 +6,8 @@ namespace LogCluster.Chaos.Scenarios;
 
 internal class PowerLosses : Scenario
 {
-    public override string Summary => "Nodes lose power, alone or all at once, and with it everything that they did not flush. The topics have flush.messages=1.";
+    public override string Summary =>
+        "Nodes lose power, alone or all at once, and with it everything that they did not flush. The topics have flush.messages=1.";
 
     public override string[] Settings => ["log.flush.interval.messages=1"];
 
@@ -20,7 +21,8 @@ internal class PowerLosses : Scenario
 
 internal sealed class JournaledPowerLosses : PowerLosses
 {
-    public override string Summary => "Nodes lose power, alone or all at once, and with it everything that they did not flush. The topics have flush.policy=group.";
+    public override string Summary =>
+        "Nodes lose power, alone or all at once, and with it everything that they did not flush. The topics have flush.policy=group.";
 
     public override string[] Settings => ["log.flush.policy=group"];
 }

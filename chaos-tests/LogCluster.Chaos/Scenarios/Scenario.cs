@@ -7,7 +7,18 @@ namespace LogCluster.Chaos.Scenarios;
 internal abstract class Scenario
 {
     public static IReadOnlyList<Scenario> All { get; } =
-        [new Kills(), new Pauses(), new Partitions(), new Disks(), new PowerLosses(), new JournaledPowerLosses(), new DamagedFiles(), new Clocks(), new Changes(), new Sample()];
+    [
+        new Kills(),
+        new Pauses(),
+        new Partitions(),
+        new Disks(),
+        new PowerLosses(),
+        new JournaledPowerLosses(),
+        new DamagedFiles(),
+        new Clocks(),
+        new Changes(),
+        new Sample(),
+    ];
 
     /// <summary>For the command line.</summary>
     public string Name => GetType().Name.ToLowerInvariant();
@@ -24,8 +35,8 @@ internal abstract class Scenario
     public virtual bool NeedsSmallDisks => false;
 
     /// <summary>
-    /// How long a client may wait. A fault that stops the service does not count. Most wait for seconds; a consumer in kafkajs sometimes gives up, and
-    /// the next one waits until the session of the former has expired.
+    /// How long a client may wait. A fault that stops the service does not count. Most wait for seconds; a consumer in kafkajs sometimes
+    /// gives up, and the next one waits until the session of the former has expired.
     /// </summary>
     public virtual TimeSpan SilenceMax => TimeSpan.FromSeconds(30);
 

@@ -20,10 +20,26 @@ internal static class TrialRun
         Directory.CreateDirectory(directory);
         var path = Path.Combine(directory, "history.jsonl");
         using var history = new HistoryWriter(path);
-        history.Add(new Trial(scenario.Name, product.Name, seed, HistoryWriter.NowMs, (long)scenario.SilenceMax.TotalMilliseconds, (long)ConvergenceMax.TotalMilliseconds));
+        history.Add(
+            new Trial(
+                scenario.Name,
+                product.Name,
+                seed,
+                HistoryWriter.NowMs,
+                (long)scenario.SilenceMax.TotalMilliseconds,
+                (long)ConvergenceMax.TotalMilliseconds
+            )
+        );
         try
         {
-            await using var cluster = await Cluster.StartAsync(product, network, directory, scenario.NeedsSmallDisks, scenario.Settings, history);
+            await using var cluster = await Cluster.StartAsync(
+                product,
+                network,
+                directory,
+                scenario.NeedsSmallDisks,
+                scenario.Settings,
+                history
+            );
             try
             {
                 await RunAsync(scenario, cluster, new Random(seed), history);
@@ -35,7 +51,8 @@ internal static class TrialRun
                 await cluster.KeepDataAsync();
             }
         }
-        catch (Exception e) when (e is TimeoutException or KafkaException or IOException or InvalidOperationException or OperationCanceledException)
+        catch (Exception e)
+            when (e is TimeoutException or KafkaException or IOException or InvalidOperationException or OperationCanceledException)
         {
             history.Add(new Interrupted(HistoryWriter.NowMs, e.Message));
             await network.HealAsync();

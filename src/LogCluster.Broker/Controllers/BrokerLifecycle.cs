@@ -13,15 +13,24 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// The broker's session with the controller (KIP-631): registration, then heartbeats, which also report how far it has applied the metadata. A controlled
-/// shutdown first moves its leaderships. When another controller takes over, the next heartbeat is sent at once. Started and stopped once.
+/// The broker's session with the controller (KIP-631): registration, then heartbeats, which also report how far it has applied the
+/// metadata. A controlled shutdown first moves its leaderships. When another controller takes over, the next heartbeat is sent at once.
+/// Started and stopped once.
 /// </summary>
 internal sealed partial class BrokerLifecycle(
-    BrokerIdentity identity, LogDirectorySet directories, ControllerClient controller, MetadataCache metadata, OffsetMonitor applied, RaftDriver raft, TimeProvider time, ILogger logger)
-    : IDisposable
+    BrokerIdentity identity,
+    LogDirectorySet directories,
+    ControllerClient controller,
+    MetadataCache metadata,
+    OffsetMonitor applied,
+    RaftDriver raft,
+    TimeProvider time,
+    ILogger logger
+) : IDisposable
 {
     /// <summary>
-    /// A stop no longer waits for a controller that has been silent for this long. An election takes less, and all nodes may be stopping at once.
+    /// A stop no longer waits for a controller that has been silent for this long. An election takes less, and all nodes may be stopping at
+    /// once.
     /// </summary>
     public static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(3);
 
@@ -38,7 +47,8 @@ internal sealed partial class BrokerLifecycle(
     private ErrorCode? _rejectedFor;
 
     /// <summary>
-    /// Closes after two heartbeat intervals without a response: the session takes longer, so the controller has not fenced this broker before.
+    /// Closes after two heartbeat intervals without a response: the session takes longer, so the controller has not fenced this broker
+    /// before.
     /// </summary>
     public FencingGate Gate { get; } = new(time, identity.HeartbeatInterval * 2);
 
@@ -49,8 +59,8 @@ internal sealed partial class BrokerLifecycle(
     public long EpochForShutdownMarker => BrokerEpoch >= 0 ? BrokerEpoch : identity.PreviousEpoch;
 
     /// <summary>
-    /// Registers this broker, and returns when it has applied its own registration. Throws <see cref="InvalidDataException"/> with one plain sentence when
-    /// the controller rejects it, or when none responds within <paramref name="timeout"/>.
+    /// Registers this broker, and returns when it has applied its own registration. Throws <see cref="InvalidDataException"/> with one
+    /// plain sentence when the controller rejects it, or when none responds within <paramref name="timeout"/>.
     /// </summary>
     /// <param name="stop">Does not end an attempt that is under way: the marker of a clean stop needs the epoch that it brings.</param>
     public async Task RegisterAsync(TimeSpan timeout, CancellationToken stop)
@@ -61,7 +71,9 @@ internal sealed partial class BrokerLifecycle(
             stop.ThrowIfCancellationRequested();
             var left = timeout - time.GetElapsedTime(started);
             if (_isEnded || left <= TimeSpan.Zero)
-                throw new InvalidDataException($"No controller registered this broker within {timeout.TotalMilliseconds} ms (initial.broker.registration.timeout.ms).");
+                throw new InvalidDataException(
+                    $"No controller registered this broker within {timeout.TotalMilliseconds} ms (initial.broker.registration.timeout.ms)."
+                );
             if (await TryRegisterAsync())
                 break;
             await Task.Delay(identity.HeartbeatInterval / 10, time, stop);
@@ -77,7 +89,8 @@ internal sealed partial class BrokerLifecycle(
         try
         {
             var response = await controller.RegisterBrokerAsync(
-                identity.Registration(directories.OnlineForPartitions.Select(directory => directory.Id)));
+                identity.Registration(directories.OnlineForPartitions.Select(directory => directory.Id))
+            );
             switch (response.ErrorCode)
             {
                 case ErrorCode.None:
@@ -111,7 +124,10 @@ internal sealed partial class BrokerLifecycle(
         while (true)
         {
             var seen = applied.Current;
-            if (metadata.Current.Brokers.GetValueOrDefault(identity.Self) is not { IsFenced: true } || await applied.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Closed)
+            if (
+                metadata.Current.Brokers.GetValueOrDefault(identity.Self) is not { IsFenced: true }
+                || await applied.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Closed
+            )
                 break;
         }
 
@@ -134,7 +150,8 @@ internal sealed partial class BrokerLifecycle(
     /// <summary>Waits until the next heartbeat is due. A new controller or a stop ends the wait.</summary>
     private async Task PauseAsync(long wakes, long changes, bool isAnswered)
     {
-        var interval = isAnswered && _unfenced.Task.IsCompleted && !_isStopping ? identity.HeartbeatInterval : identity.HeartbeatInterval / 20;
+        var interval =
+            isAnswered && _unfenced.Task.IsCompleted && !_isStopping ? identity.HeartbeatInterval : identity.HeartbeatInterval / 20;
         using var change = raft.LeadershipChanges.Register(changes + 1, new Waker(_wakes));
         await _wakes.WaitForAsync(wakes + 1, interval);
     }
@@ -143,16 +160,18 @@ internal sealed partial class BrokerLifecycle(
     {
         try
         {
-            var response = await controller.HeartbeatAsync(new BrokerHeartbeatRequest
-            {
-                BrokerId = identity.Self.Value,
-                BrokerEpoch = BrokerEpoch,
-                CurrentMetadataOffset = metadata.Current.NextOffset - 1,
-                WantFence = _wantsFence,
-                WantShutDown = _isStopping,
-                OfflineLogDirs = [.. directories.All.Where(directory => directory.IsOffline).Select(directory => directory.Id)],
-                CordonedLogDirs = [.. directories.All.Where(directory => directory.IsCordoned).Select(directory => directory.Id)],
-            });
+            var response = await controller.HeartbeatAsync(
+                new BrokerHeartbeatRequest
+                {
+                    BrokerId = identity.Self.Value,
+                    BrokerEpoch = BrokerEpoch,
+                    CurrentMetadataOffset = metadata.Current.NextOffset - 1,
+                    WantFence = _wantsFence,
+                    WantShutDown = _isStopping,
+                    OfflineLogDirs = [.. directories.All.Where(directory => directory.IsOffline).Select(directory => directory.Id)],
+                    CordonedLogDirs = [.. directories.All.Where(directory => directory.IsCordoned).Select(directory => directory.Id)],
+                }
+            );
             Volatile.Write(ref _answeredAt, time.GetTimestamp());
             await OnAnswerAsync(response);
             await ConfirmAsync();
@@ -171,7 +190,10 @@ internal sealed partial class BrokerLifecycle(
         if (Gate.IsInDoubt)
         {
             Gate.OnControllerBack();
-            if (await applied.WaitForAsync((await controller.DescribeQuorumAsync()).HighWatermark, identity.HeartbeatInterval) != WaitOutcome.Reached)
+            if (
+                await applied.WaitForAsync((await controller.DescribeQuorumAsync()).HighWatermark, identity.HeartbeatInterval)
+                != WaitOutcome.Reached
+            )
                 throw new LeaderUnavailableException("The metadata did not arrive in time.");
         }
 
@@ -196,7 +218,8 @@ internal sealed partial class BrokerLifecycle(
     }
 
     /// <summary>
-    /// Asks the controller to move this broker's leaderships. Returns when that is done, when no controller responds, or after <paramref name="timeout"/>.
+    /// Asks the controller to move this broker's leaderships. Returns when that is done, when no controller responds, or after
+    /// <paramref name="timeout"/>.
     /// </summary>
     public async Task LeaveAsync(TimeSpan timeout)
     {
@@ -242,10 +265,18 @@ internal sealed partial class BrokerLifecycle(
         public void Signal(WaitOutcome outcome) => wakes.Advance(wakes.Current + 1);
     }
 
-    [LoggerMessage(EventId = EventIds.RegistrationAccepted, Level = LogLevel.Debug, Message = "The controller registered this broker with epoch {Epoch}")]
+    [LoggerMessage(
+        EventId = EventIds.RegistrationAccepted,
+        Level = LogLevel.Debug,
+        Message = "The controller registered this broker with epoch {Epoch}"
+    )]
     private partial void LogRegistrationAccepted(long epoch);
 
-    [LoggerMessage(EventId = EventIds.RegistrationRejected, Level = LogLevel.Warning, Message = "The controller does not register this broker yet: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.RegistrationRejected,
+        Level = LogLevel.Warning,
+        Message = "The controller does not register this broker yet: {Reason}"
+    )]
     private partial void LogRegistrationRejected(ErrorCode reason);
 
     [LoggerMessage(EventId = EventIds.ServiceBegun, Level = LogLevel.Debug, Message = "The controller unfenced this broker")]
@@ -262,29 +293,37 @@ internal sealed record BrokerIdentity(
     IReadOnlyList<BrokerEndpoint> Endpoints,
     string? Rack,
     long PreviousEpoch,
-    TimeSpan HeartbeatInterval)
+    TimeSpan HeartbeatInterval
+)
 {
     /// <param name="directories">The ids of the log directories that are online (KIP-858).</param>
-    public BrokerRegistrationRequest Registration(IEnumerable<Uuid> directories) => new()
-    {
-        BrokerId = Self.Value,
-        ClusterId = ClusterId,
-        IncarnationId = IncarnationId,
-        Listeners = [.. Endpoints.Select(endpoint => new BrokerRegistrationRequest.Listener
+    public BrokerRegistrationRequest Registration(IEnumerable<Uuid> directories) =>
+        new()
         {
-            Name = endpoint.Listener,
-            Host = endpoint.Host,
-            Port = (ushort)endpoint.Port,
-            SecurityProtocol = endpoint.SecurityProtocol,
-        })],
-        Features = [.. FeatureLevels.Supported.Select(feature => new BrokerRegistrationRequest.Feature
-        {
-            Name = feature.Name,
-            MinSupportedVersion = feature.Min,
-            MaxSupportedVersion = feature.Max,
-        })],
-        Rack = Rack,
-        LogDirs = [.. directories],
-        PreviousBrokerEpoch = PreviousEpoch,
-    };
+            BrokerId = Self.Value,
+            ClusterId = ClusterId,
+            IncarnationId = IncarnationId,
+            Listeners =
+            [
+                .. Endpoints.Select(endpoint => new BrokerRegistrationRequest.Listener
+                {
+                    Name = endpoint.Listener,
+                    Host = endpoint.Host,
+                    Port = (ushort)endpoint.Port,
+                    SecurityProtocol = endpoint.SecurityProtocol,
+                }),
+            ],
+            Features =
+            [
+                .. FeatureLevels.Supported.Select(feature => new BrokerRegistrationRequest.Feature
+                {
+                    Name = feature.Name,
+                    MinSupportedVersion = feature.Min,
+                    MaxSupportedVersion = feature.Max,
+                }),
+            ],
+            Rack = Rack,
+            LogDirs = [.. directories],
+            PreviousBrokerEpoch = PreviousEpoch,
+        };
 }

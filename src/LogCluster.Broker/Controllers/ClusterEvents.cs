@@ -11,10 +11,16 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// Logs what happens to brokers and leaders. Only the active controller does, so each event has one line in the whole cluster. It compares the committed
-/// metadata with what it was shortly before, so leaders that move together share a line. One loop, from start to stop.
+/// Logs what happens to brokers and leaders. Only the active controller does, so each event has one line in the whole cluster. It compares
+/// the committed metadata with what it was shortly before, so leaders that move together share a line. One loop, from start to stop.
 /// </summary>
-internal sealed partial class ClusterEvents(StateMachineHost<ClusterController> host, RaftDriver raft, OffsetMonitor applied, TimeProvider time, ILogger logger)
+internal sealed partial class ClusterEvents(
+    StateMachineHost<ClusterController> host,
+    RaftDriver raft,
+    OffsetMonitor applied,
+    TimeProvider time,
+    ILogger logger
+)
 {
     /// <summary>Changes within this time share a line.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
@@ -73,10 +79,18 @@ internal sealed partial class ClusterEvents(StateMachineHost<ClusterController> 
         return await host.ExecuteAsync<Decided>(
             (controller, _) =>
             {
-                var fenced = controller.Image.Brokers.Values.Where(broker => broker.IsFenced && last.Brokers.GetValueOrDefault(broker.Id) is { IsFenced: false });
-                return new Decided(epoch, controller.Image, [.. fenced.Select(broker => (broker.Id, controller.ReasonForFencing(broker.Id)))], controller.UncleanElectionsSince(last.NextOffset));
+                var fenced = controller.Image.Brokers.Values.Where(broker =>
+                    broker.IsFenced && last.Brokers.GetValueOrDefault(broker.Id) is { IsFenced: false }
+                );
+                return new Decided(
+                    epoch,
+                    controller.Image,
+                    [.. fenced.Select(broker => (broker.Id, controller.ReasonForFencing(broker.Id)))],
+                    controller.UncleanElectionsSince(last.NextOffset)
+                );
             },
-            timeout);
+            timeout
+        );
     }
 
     private void Report(MetadataImage last, Decided next)
@@ -118,22 +132,31 @@ internal sealed partial class ClusterEvents(StateMachineHost<ClusterController> 
             LogDirectoriesOnline(broker.Id, found);
     }
 
-    private static string TextOf(FencingReason reason) => reason switch
-    {
-        FencingReason.Silent => "it sent no heartbeat within broker.session.timeout.ms",
-        FencingReason.Disconnected => "its connection broke and it did not come back",
-        FencingReason.Stopping => "it is stopping",
-        FencingReason.Requested => "it asked for it",
-        FencingReason.WithoutDirectories => "all its log directories are offline",
-        _ => "an earlier controller decided it",
-    };
+    private static string TextOf(FencingReason reason) =>
+        reason switch
+        {
+            FencingReason.Silent => "it sent no heartbeat within broker.session.timeout.ms",
+            FencingReason.Disconnected => "its connection broke and it did not come back",
+            FencingReason.Stopping => "it is stopping",
+            FencingReason.Requested => "it asked for it",
+            FencingReason.WithoutDirectories => "all its log directories are offline",
+            _ => "an earlier controller decided it",
+        };
 
     /// <summary>What the controller had decided at some moment of its leadership, all of it committed.</summary>
     /// <param name="Unclean">Partitions with an unclean election since the last comparison.</param>
     private sealed record Decided(
-        LeaderEpoch Epoch, MetadataImage Image, IReadOnlyList<(NodeId Broker, FencingReason Reason)> Fenced, IReadOnlyList<TopicPartition> Unclean);
+        LeaderEpoch Epoch,
+        MetadataImage Image,
+        IReadOnlyList<(NodeId Broker, FencingReason Reason)> Fenced,
+        IReadOnlyList<TopicPartition> Unclean
+    );
 
-    [LoggerMessage(EventId = EventIds.BrokerRegistered, Level = LogLevel.Information, Message = "Broker {Broker} registered with epoch {Epoch}")]
+    [LoggerMessage(
+        EventId = EventIds.BrokerRegistered,
+        Level = LogLevel.Information,
+        Message = "Broker {Broker} registered with epoch {Epoch}"
+    )]
     private partial void LogBrokerRegistered(NodeId broker, long epoch);
 
     [LoggerMessage(EventId = EventIds.BrokerFenced, Level = LogLevel.Warning, Message = "Broker {Broker} is fenced: {Reason}")]
@@ -142,19 +165,35 @@ internal sealed partial class ClusterEvents(StateMachineHost<ClusterController> 
     [LoggerMessage(EventId = EventIds.BrokerUnfenced, Level = LogLevel.Information, Message = "Broker {Broker} is unfenced")]
     private partial void LogBrokerUnfenced(NodeId broker);
 
-    [LoggerMessage(EventId = EventIds.BrokerUnregistered, Level = LogLevel.Information, Message = "Broker {Broker} was removed from the cluster")]
+    [LoggerMessage(
+        EventId = EventIds.BrokerUnregistered,
+        Level = LogLevel.Information,
+        Message = "Broker {Broker} was removed from the cluster"
+    )]
     private partial void LogBrokerUnregistered(NodeId broker);
 
-    [LoggerMessage(EventId = EventIds.DirectoriesOffline, Level = LogLevel.Warning, Message = "Broker {Broker} has {Count} fewer log directories online than before")]
+    [LoggerMessage(
+        EventId = EventIds.DirectoriesOffline,
+        Level = LogLevel.Warning,
+        Message = "Broker {Broker} has {Count} fewer log directories online than before"
+    )]
     private partial void LogDirectoriesOffline(NodeId broker, int count);
 
-    [LoggerMessage(EventId = EventIds.DirectoriesOnline, Level = LogLevel.Information, Message = "Broker {Broker} has {Count} more log directories online than before")]
+    [LoggerMessage(
+        EventId = EventIds.DirectoriesOnline,
+        Level = LogLevel.Information,
+        Message = "Broker {Broker} has {Count} more log directories online than before"
+    )]
     private partial void LogDirectoriesOnline(NodeId broker, int count);
 
     [LoggerMessage(EventId = EventIds.LeadersMoved, Level = LogLevel.Information, Message = "Leadership moved for {Partitions}")]
     private partial void LogLeadersMoved(PartitionList partitions);
 
-    [LoggerMessage(EventId = EventIds.UncleanLeadersElected, Level = LogLevel.Warning, Message = "The new leader may lack committed records of {Partitions}")]
+    [LoggerMessage(
+        EventId = EventIds.UncleanLeadersElected,
+        Level = LogLevel.Warning,
+        Message = "The new leader may lack committed records of {Partitions}"
+    )]
     private partial void LogUncleanLeadersElected(PartitionList partitions);
 
     [LoggerMessage(EventId = EventIds.PartitionsOffline, Level = LogLevel.Error, Message = "There is no leader for {Partitions}")]

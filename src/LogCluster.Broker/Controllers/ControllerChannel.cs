@@ -8,10 +8,12 @@ using LogCluster.StateMachines;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// A connection to the controller on another node, for one purpose. It forwards clients' requests in Kafka's Envelope (KIP-590), and sends the broker's own
-/// as they are. Fails with <see cref="LeaderUnavailableException"/> if that node is unreachable or not the active controller.
+/// A connection to the controller on another node, for one purpose. It forwards clients' requests in Kafka's Envelope (KIP-590), and sends
+/// the broker's own as they are. Fails with <see cref="LeaderUnavailableException"/> if that node is unreachable or not the active
+/// controller.
 /// </summary>
-internal sealed class ControllerChannel(QuorumPeers peers, INetwork network, string clientId, TimeProvider time, TimeSpan attemptTimeout) : IDisposable
+internal sealed class ControllerChannel(QuorumPeers peers, INetwork network, string clientId, TimeProvider time, TimeSpan attemptTimeout)
+    : IDisposable
 {
     private readonly PeerClient _client = new(network, clientId, time);
 
@@ -21,7 +23,9 @@ internal sealed class ControllerChannel(QuorumPeers peers, INetwork network, str
         set => _client.Broken = value;
     }
 
-    /// <summary>Ends the requests to a controller that another one has replaced: it may be dead, and its connection may not show that for long.</summary>
+    /// <summary>
+    /// Ends the requests to a controller that another one has replaced: it may be dead, and its connection may not show that for long.
+    /// </summary>
     public void Abandon(NodeId controller)
     {
         if (peers.AddressOf(controller) is { } address)
@@ -30,7 +34,10 @@ internal sealed class ControllerChannel(QuorumPeers peers, INetwork network, str
 
     /// <summary>Sends a request of this broker. <paramref name="errorOf"/> returns the error of the whole response.</summary>
     public async Task<TResponse> SendAsync<TRequest, TResponse>(
-        NodeId controller, IRequest<TRequest, TResponse> request, Func<TResponse, ErrorCode> errorOf)
+        NodeId controller,
+        IRequest<TRequest, TResponse> request,
+        Func<TResponse, ErrorCode> errorOf
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
@@ -40,19 +47,26 @@ internal sealed class ControllerChannel(QuorumPeers peers, INetwork network, str
 
     /// <summary>Forwards a client's request in the client's version: another version may lack fields that the request has.</summary>
     public async Task<TResponse> ForwardAsync<TRequest, TResponse>(
-        NodeId controller, IRequest<TRequest, TResponse> request, short version, Func<TResponse, ErrorCode> errorOf)
+        NodeId controller,
+        IRequest<TRequest, TResponse> request,
+        short version,
+        Func<TResponse, ErrorCode> errorOf
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
         using var inner = new WireWriter();
         RequestHeader.Write(inner, TRequest.Key, version, correlationId: 0, clientId);
         request.Write(inner, version);
-        using var response = await CallAsync(controller, new EnvelopeRequest
-        {
-            RequestData = inner.WrittenMemory,
-            RequestPrincipal = Principal.Anonymous,
-            ClientHostAddress = Principal.AnyAddress,
-        });
+        using var response = await CallAsync(
+            controller,
+            new EnvelopeRequest
+            {
+                RequestData = inner.WrittenMemory,
+                RequestPrincipal = Principal.Anonymous,
+                ClientHostAddress = Principal.AnyAddress,
+            }
+        );
         if (response.Body.ErrorCode == ErrorCode.NotController)
             throw NotActive(controller);
         if (response.Body.ErrorCode != ErrorCode.None || response.Body.ResponseData is not { } data)
@@ -61,7 +75,9 @@ internal sealed class ControllerChannel(QuorumPeers peers, INetwork network, str
         _ = ResponseHeader.Read(ref reader, TRequest.Key, version);
         var answer = TResponse.Read(ref reader, version);
         if (reader.Failed)
-            throw new LeaderUnavailableException($"Controller {controller} answered {TRequest.Key} with a malformed message: {reader.Error}.");
+            throw new LeaderUnavailableException(
+                $"Controller {controller} answered {TRequest.Key} with a malformed message: {reader.Error}."
+            );
         return errorOf(answer) == ErrorCode.NotController ? throw NotActive(controller) : answer;
     }
 

@@ -8,47 +8,84 @@ using LogCluster.StateMachines;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// Sends requests to the active controller, on this node or another. If that one is not active or does not respond, it tries the next, until the timeout; then
-/// it fails with <see cref="LeaderUnavailableException"/> (see <see cref="ControllerFaults"/>). After a lost response it retries, so a request may run twice,
-/// as in Kafka. Thread-safe.
+/// Sends requests to the active controller, on this node or another. If that one is not active or does not respond, it tries the next,
+/// until the timeout; then it fails with <see cref="LeaderUnavailableException"/> (see <see cref="ControllerFaults"/>). After a lost
+/// response it retries, so a request may run twice, as in Kafka. Thread-safe.
 /// </summary>
 /// <param name="local">Null on a node without a controller.</param>
 /// <param name="channel">Null where only the controller of this node may answer.</param>
-/// <param name="applied">How far this broker has applied the metadata. Responses of the local controller wait for it; null when they need not.</param>
+/// <param name="applied">
+/// How far this broker has applied the metadata. Responses of the local controller wait for it; null when they need not.
+/// </param>
 internal sealed class ControllerClient(
-    RaftDriver raft, LocalController? local, ControllerChannel? channel, OffsetMonitor? applied, TimeProvider time, TimeSpan timeout) : IDisposable
+    RaftDriver raft,
+    LocalController? local,
+    ControllerChannel? channel,
+    OffsetMonitor? applied,
+    TimeProvider time,
+    TimeSpan timeout
+) : IDisposable
 {
     private static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(50);
 
     private volatile bool _isDisposed;
 
     public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request, short version) =>
-        ForwardCommandAsync(request, version, response => First(response.Topics, topic => topic.ErrorCode), machine => machine.CreateTopics(request));
+        ForwardCommandAsync(
+            request,
+            version,
+            response => First(response.Topics, topic => topic.ErrorCode),
+            machine => machine.CreateTopics(request)
+        );
 
     /// <summary>For a topic that this broker creates on behalf of a client.</summary>
     public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
         CreateTopicsAsync(request, ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion);
 
     public Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request, short version) =>
-        ForwardCommandAsync(request, version, response => First(response.Responses, topic => topic.ErrorCode), machine => machine.DeleteTopics(request));
+        ForwardCommandAsync(
+            request,
+            version,
+            response => First(response.Responses, topic => topic.ErrorCode),
+            machine => machine.DeleteTopics(request)
+        );
 
     public Task<CreatePartitionsResponse> CreatePartitionsAsync(CreatePartitionsRequest request, short version) =>
-        ForwardCommandAsync(request, version, response => First(response.Results, topic => topic.ErrorCode), machine => machine.CreatePartitions(request));
+        ForwardCommandAsync(
+            request,
+            version,
+            response => First(response.Results, topic => topic.ErrorCode),
+            machine => machine.CreatePartitions(request)
+        );
 
     public Task<IncrementalAlterConfigsResponse> AlterConfigsAsync(IncrementalAlterConfigsRequest request, short version) =>
-        ForwardCommandAsync(request, version, response => First(response.Responses, resource => resource.ErrorCode), machine => machine.AlterConfigs(request));
+        ForwardCommandAsync(
+            request,
+            version,
+            response => First(response.Responses, resource => resource.ErrorCode),
+            machine => machine.AlterConfigs(request)
+        );
 
     public Task<AlterConfigsResponse> AlterConfigsAsync(AlterConfigsRequest request, short version) =>
-        ForwardCommandAsync(request, version, response => First(response.Responses, resource => resource.ErrorCode), machine => machine.AlterConfigs(request));
+        ForwardCommandAsync(
+            request,
+            version,
+            response => First(response.Responses, resource => resource.ErrorCode),
+            machine => machine.AlterConfigs(request)
+        );
 
     public Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request, short version) =>
         ForwardCommandAsync(request, version, response => response.ErrorCode, machine => machine.ElectLeaders(request));
 
-    public Task<AlterPartitionReassignmentsResponse> AlterPartitionReassignmentsAsync(AlterPartitionReassignmentsRequest request, short version) =>
-        ForwardCommandAsync(request, version, response => response.ErrorCode, machine => machine.AlterPartitionReassignments(request));
+    public Task<AlterPartitionReassignmentsResponse> AlterPartitionReassignmentsAsync(
+        AlterPartitionReassignmentsRequest request,
+        short version
+    ) => ForwardCommandAsync(request, version, response => response.ErrorCode, machine => machine.AlterPartitionReassignments(request));
 
-    public Task<ListPartitionReassignmentsResponse> ListPartitionReassignmentsAsync(ListPartitionReassignmentsRequest request, short version) =>
-        ForwardCommandAsync(request, version, response => response.ErrorCode, machine => machine.ListPartitionReassignments(request));
+    public Task<ListPartitionReassignmentsResponse> ListPartitionReassignmentsAsync(
+        ListPartitionReassignmentsRequest request,
+        short version
+    ) => ForwardCommandAsync(request, version, response => response.ErrorCode, machine => machine.ListPartitionReassignments(request));
 
     public Task<UpdateFeaturesResponse> UpdateFeaturesAsync(UpdateFeaturesRequest request, short version) =>
         ForwardAsync(request, version, response => response.ErrorCode, local => local.UpdateFeaturesAsync(request));
@@ -86,7 +123,8 @@ internal sealed class ControllerClient(
         SendAsync(request, response => OfLeader(response.ErrorCode), local => local.RemoveVoterAsync(request));
 
     /// <summary>Only for the controller on this node, which received the request.</summary>
-    public Task<UpdateRaftVoterResponse> UpdateVoterAsync(UpdateRaftVoterRequest request) => RunHereAsync(local => local.UpdateVoterAsync(request));
+    public Task<UpdateRaftVoterResponse> UpdateVoterAsync(UpdateRaftVoterRequest request) =>
+        RunHereAsync(local => local.UpdateVoterAsync(request));
 
     /// <summary>For the controller on this node, which is a voter.</summary>
     public Task<UpdateRaftVoterResponse> UpdateOwnVoterAsync(UpdateRaftVoterRequest request) =>
@@ -95,8 +133,12 @@ internal sealed class ControllerClient(
     /// <summary>The quorum's APIs have another error for a node that is not the active controller.</summary>
     private static ErrorCode OfLeader(ErrorCode error) => error == ErrorCode.NotLeaderOrFollower ? ErrorCode.NotController : error;
 
-    public Task<BrokerRegistrationResponse> RegisterBrokerAsync(BrokerRegistrationRequest request) => SendAsync(
-        request, response => response.ErrorCode, local => local.RunAsync((machine, offset) => machine.RegisterBroker(request, offset)));
+    public Task<BrokerRegistrationResponse> RegisterBrokerAsync(BrokerRegistrationRequest request) =>
+        SendAsync(
+            request,
+            response => response.ErrorCode,
+            local => local.RunAsync((machine, offset) => machine.RegisterBroker(request, offset))
+        );
 
     public Task<BrokerHeartbeatResponse> HeartbeatAsync(BrokerHeartbeatRequest request) =>
         SendCommandAsync(request, response => response.ErrorCode, machine => machine.Heartbeat(request));
@@ -117,30 +159,48 @@ internal sealed class ControllerClient(
     public Task<ControllerRegistrationResponse> RegisterControllerAsync(ControllerRegistrationRequest request) =>
         SendCommandAsync(request, response => response.ErrorCode, machine => machine.RegisterController(request));
 
-    private static ErrorCode First<TResult>(List<TResult> results, Func<TResult, ErrorCode> errorOf) => results.Count > 0 ? errorOf(results[0]) : ErrorCode.None;
+    private static ErrorCode First<TResult>(List<TResult> results, Func<TResult, ErrorCode> errorOf) =>
+        results.Count > 0 ? errorOf(results[0]) : ErrorCode.None;
 
     private Task<TResponse> ForwardCommandAsync<TRequest, TResponse>(
-        IRequest<TRequest, TResponse> request, short version, Func<TResponse, ErrorCode> errorOf, Func<ClusterController, Decision<TResponse>> command)
+        IRequest<TRequest, TResponse> request,
+        short version,
+        Func<TResponse, ErrorCode> errorOf,
+        Func<ClusterController, Decision<TResponse>> command
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse> =>
         ForwardAsync(request, version, errorOf, controller => controller.RunAsync((machine, _) => command(machine)));
 
     private Task<TResponse> SendCommandAsync<TRequest, TResponse>(
-        IRequest<TRequest, TResponse> request, Func<TResponse, ErrorCode> errorOf, Func<ClusterController, Decision<TResponse>> command)
+        IRequest<TRequest, TResponse> request,
+        Func<TResponse, ErrorCode> errorOf,
+        Func<ClusterController, Decision<TResponse>> command
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse> =>
         SendAsync(request, errorOf, controller => controller.RunAsync((machine, _) => command(machine)));
 
-    /// <summary>Forwards a client's request, which came in <paramref name="version"/>. <paramref name="errorOf"/> returns where NOT_CONTROLLER would be.</summary>
+    /// <summary>
+    /// Forwards a client's request, which came in <paramref name="version"/>. <paramref name="errorOf"/> returns where NOT_CONTROLLER would
+    /// be.
+    /// </summary>
     private Task<TResponse> ForwardAsync<TRequest, TResponse>(
-        IRequest<TRequest, TResponse> request, short version, Func<TResponse, ErrorCode> errorOf, Func<LocalController, Task<TResponse>> here)
+        IRequest<TRequest, TResponse> request,
+        short version,
+        Func<TResponse, ErrorCode> errorOf,
+        Func<LocalController, Task<TResponse>> here
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse> =>
         RunOnActiveControllerAsync(here, controller => channel!.ForwardAsync(controller, request, version, errorOf));
 
     /// <summary>Sends a request of this broker itself. <paramref name="errorOf"/> returns the error of the whole response.</summary>
     private Task<TResponse> SendAsync<TRequest, TResponse>(
-        IRequest<TRequest, TResponse> request, Func<TResponse, ErrorCode> errorOf, Func<LocalController, Task<TResponse>> here)
+        IRequest<TRequest, TResponse> request,
+        Func<TResponse, ErrorCode> errorOf,
+        Func<LocalController, Task<TResponse>> here
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse> =>
         RunOnActiveControllerAsync(here, controller => channel!.SendAsync(controller, request, errorOf));
@@ -149,7 +209,10 @@ internal sealed class ControllerClient(
     private Task<TReply> RunHereAsync<TReply>(Func<LocalController, Task<TReply>> here) =>
         local is not null ? here(local) : throw new LeaderUnavailableException("There is no controller on this node.");
 
-    private async Task<TResponse> RunOnActiveControllerAsync<TResponse>(Func<LocalController, Task<TResponse>> here, Func<NodeId, Task<TResponse>> there)
+    private async Task<TResponse> RunOnActiveControllerAsync<TResponse>(
+        Func<LocalController, Task<TResponse>> here,
+        Func<NodeId, Task<TResponse>> there
+    )
     {
         var started = time.GetTimestamp();
         while (true)
@@ -221,15 +284,18 @@ internal sealed class ControllerClient(
 /// <summary>The errors that a client gets when no controller can answer.</summary>
 internal static class ControllerFaults
 {
-    public static bool IsControllerFault(this Exception fault) => fault is IOException or LeaderUnavailableException or CommandFailedException;
+    public static bool IsControllerFault(this Exception fault) =>
+        fault is IOException or LeaderUnavailableException or CommandFailedException;
 
     /// <summary>NOT_CONTROLLER, on which clients retry, unless the failure is this node's own.</summary>
-    public static Fault Of(Exception fault) => new(
-        fault switch
-        {
-            CommandFailedException => ErrorCode.UnknownServerError,
-            IOException => ErrorCode.KafkaStorageError,
-            _ => ErrorCode.NotController,
-        },
-        fault.Message);
+    public static Fault Of(Exception fault) =>
+        new(
+            fault switch
+            {
+                CommandFailedException => ErrorCode.UnknownServerError,
+                IOException => ErrorCode.KafkaStorageError,
+                _ => ErrorCode.NotController,
+            },
+            fault.Message
+        );
 }

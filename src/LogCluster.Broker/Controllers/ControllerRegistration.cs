@@ -9,11 +9,18 @@ using LogCluster.StateMachines;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// Registers the controller of this node with the active one (KIP-919): once for each process, and again whenever the metadata says something else. So
-/// clients of <c>bootstrap.controllers</c> find every controller, and no feature is raised that one of them does not support. One loop, from start to stop.
+/// Registers the controller of this node with the active one (KIP-919): once for each process, and again whenever the metadata says
+/// something else. So clients of <c>bootstrap.controllers</c> find every controller, and no feature is raised that one of them does not
+/// support. One loop, from start to stop.
 /// </summary>
 internal sealed class ControllerRegistration(
-    RaftDriver raft, MetadataCache metadata, OffsetMonitor applied, ControllerClient client, IReadOnlyList<VoterEndpoint> endpoints, Uuid incarnation)
+    RaftDriver raft,
+    MetadataCache metadata,
+    OffsetMonitor applied,
+    ControllerClient client,
+    IReadOnlyList<VoterEndpoint> endpoints,
+    Uuid incarnation
+)
 {
     private const short Plaintext = 0;
 
@@ -50,24 +57,32 @@ internal sealed class ControllerRegistration(
     {
         try
         {
-            await client.RegisterControllerAsync(new ControllerRegistrationRequest
-            {
-                ControllerId = raft.Self.Id.Value,
-                IncarnationId = incarnation,
-                Listeners = [.. endpoints.Select(endpoint => new ControllerRegistrationRequest.Listener
+            await client.RegisterControllerAsync(
+                new ControllerRegistrationRequest
                 {
-                    Name = endpoint.Listener,
-                    Host = endpoint.Host,
-                    Port = endpoint.Port,
-                    SecurityProtocol = Plaintext,
-                })],
-                Features = [.. FeatureLevels.Supported.Select(feature => new ControllerRegistrationRequest.Feature
-                {
-                    Name = feature.Name,
-                    MinSupportedVersion = feature.Min,
-                    MaxSupportedVersion = feature.Max,
-                })],
-            });
+                    ControllerId = raft.Self.Id.Value,
+                    IncarnationId = incarnation,
+                    Listeners =
+                    [
+                        .. endpoints.Select(endpoint => new ControllerRegistrationRequest.Listener
+                        {
+                            Name = endpoint.Listener,
+                            Host = endpoint.Host,
+                            Port = endpoint.Port,
+                            SecurityProtocol = Plaintext,
+                        }),
+                    ],
+                    Features =
+                    [
+                        .. FeatureLevels.Supported.Select(feature => new ControllerRegistrationRequest.Feature
+                        {
+                            Name = feature.Name,
+                            MinSupportedVersion = feature.Min,
+                            MaxSupportedVersion = feature.Max,
+                        }),
+                    ],
+                }
+            );
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException)
         {

@@ -10,12 +10,18 @@ using LogCluster.StateMachines;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// What a controller does when it becomes the active one. It wakes its state machine, and probes all brokers: one may have died with the former controller,
-/// and only that one had its connection. A refused connection means that the broker is gone, which saves the wait for its session timeout. A broker that is
-/// only slow still accepts.
+/// What a controller does when it becomes the active one. It wakes its state machine, and probes all brokers: one may have died with the
+/// former controller, and only that one had its connection. A refused connection means that the broker is gone, which saves the wait for
+/// its session timeout. A broker that is only slow still accepts.
 /// </summary>
 internal sealed class ControllerTakeover(
-    StateMachineHost<ClusterController> host, RaftDriver raft, MetadataCache metadata, ClusterEvents events, NodeRuntime runtime, NodeSettings settings)
+    StateMachineHost<ClusterController> host,
+    RaftDriver raft,
+    MetadataCache metadata,
+    ClusterEvents events,
+    NodeRuntime runtime,
+    NodeSettings settings
+)
 {
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
 
@@ -42,7 +48,9 @@ internal sealed class ControllerTakeover(
         {
             // This completes when everything from the former leader is committed.
             await events.BeginAsync();
-            await Task.WhenAll(metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced && broker.Id != raft.Self.Id).Select(ProbeAsync));
+            await Task.WhenAll(
+                metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced && broker.Id != raft.Self.Id).Select(ProbeAsync)
+            );
             await new LogEndSurvey(host, raft, runtime, AddressOf).RunAsync();
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException)
@@ -53,7 +61,8 @@ internal sealed class ControllerTakeover(
 
     private PeerAddress? AddressOf(BrokerImage broker)
     {
-        var endpoint = broker.Endpoints.FirstOrDefault(endpoint => endpoint.Listener == settings.InterBrokerListener) ?? broker.Endpoints.FirstOrDefault();
+        var endpoint = broker.Endpoints.FirstOrDefault(endpoint => endpoint.Listener == settings.InterBrokerListener)
+            ?? broker.Endpoints.FirstOrDefault();
         return endpoint is null ? null : new PeerAddress(endpoint.Host, endpoint.Port);
     }
 

@@ -3,10 +3,10 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// Holds back clients' requests while this broker cannot know whether it still leads: after a long pause or disconnection the controller may have elected
-/// others. The requests wait for the next heartbeat, and for the metadata of that moment. They pass while no controller can be reached, as in Kafka.
-/// During a start they wait until the broker is unfenced, because a fenced broker might list only dead ones. No request waits longer than <paramref name="silenceMax"/>.
-/// Thread-safe; the heartbeat loop reports to it.
+/// Holds back clients' requests while this broker cannot know whether it still leads: after a long pause or disconnection the controller
+/// may have elected others. The requests wait for the next heartbeat, and for the metadata of that moment. They pass while no controller
+/// can be reached, as in Kafka. During a start they wait until the broker is unfenced, because a fenced broker might list only dead ones.
+/// No request waits longer than <paramref name="silenceMax"/>. Thread-safe; the heartbeat loop reports to it.
 /// </summary>
 internal sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
 {

@@ -9,7 +9,12 @@ using LogCluster.StateMachines;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>The controller on this node. It answers only while it is the active one. Thread-safe.</summary>
-internal sealed class LocalController(StateMachineHost<ClusterController> host, RaftDriver raft, QuorumDescription quorum, VoterAdministration voters)
+internal sealed class LocalController(
+    StateMachineHost<ClusterController> host,
+    RaftDriver raft,
+    QuorumDescription quorum,
+    VoterAdministration voters
+)
 {
     /// <summary>The offset up to which it has applied the metadata log, uncommitted records included.</summary>
     public OffsetMonitor Applied => host.Applied;
@@ -17,7 +22,8 @@ internal sealed class LocalController(StateMachineHost<ClusterController> host, 
     public bool IsActive => raft.IsLeader;
 
     /// <summary>
-    /// Completes when the records of the command are committed. Fails with <see cref="LeaderUnavailableException"/> if this is not the active controller.
+    /// Completes when the records of the command are committed. Fails with <see cref="LeaderUnavailableException"/> if this is not the
+    /// active controller.
     /// </summary>
     public Task<TReply> RunAsync<TReply>(Func<ClusterController, long, Decision<TReply>> command) => host.ExecuteAsync(command);
 
@@ -25,20 +31,32 @@ internal sealed class LocalController(StateMachineHost<ClusterController> host, 
         IsActive ? quorum.Describe(request) : throw new LeaderUnavailableException("This node does not lead the metadata quorum.");
 
     /// <summary>
-    /// The controller changes the levels in the metadata, the quorum that of kraft.version. The quorum goes first, after a check that nothing else would be
-    /// rejected: if it fails, nothing has changed. Kafka also raises kraft.version first, but may then reject the rest.
+    /// The controller changes the levels in the metadata, the quorum that of kraft.version. The quorum goes first, after a check that
+    /// nothing else would be rejected: if it fails, nothing has changed. Kafka also raises kraft.version first, but may then reject the
+    /// rest.
     /// </summary>
     public async Task<UpdateFeaturesResponse> UpdateFeaturesAsync(UpdateFeaturesRequest request)
     {
-        var upgrades = request.FeatureUpdates.Exists(update => update.Feature == FeatureLevels.KRaftVersionName && update.MaxVersionLevel > raft.Voters.KRaftVersion);
+        var upgrades = request.FeatureUpdates.Exists(update =>
+            update.Feature == FeatureLevels.KRaftVersionName && update.MaxVersionLevel > raft.Voters.KRaftVersion
+        );
         if (upgrades && !request.ValidateOnly)
         {
-            var check = new UpdateFeaturesRequest { TimeoutMs = request.TimeoutMs, FeatureUpdates = request.FeatureUpdates, ValidateOnly = true };
+            var check = new UpdateFeaturesRequest
+            {
+                TimeoutMs = request.TimeoutMs,
+                FeatureUpdates = request.FeatureUpdates,
+                ValidateOnly = true,
+            };
             var allowed = await RunAsync((machine, _) => machine.UpdateFeatures(check));
             if (allowed.ErrorCode != ErrorCode.None)
                 return allowed;
             if (await voters.UpgradeAsync() is { } fault)
-                return new() { ErrorCode = fault.Code == ErrorCode.NotLeaderOrFollower ? ErrorCode.NotController : fault.Code, ErrorMessage = fault.Message };
+                return new()
+                {
+                    ErrorCode = fault.Code == ErrorCode.NotLeaderOrFollower ? ErrorCode.NotController : fault.Code,
+                    ErrorMessage = fault.Message,
+                };
         }
 
         return await RunAsync((machine, _) => machine.UpdateFeatures(request));

@@ -15,7 +15,11 @@ namespace LogCluster.Broker.Controllers;
 /// </summary>
 /// <param name="addressOf">Where the controller reaches a broker; null if it has no listener.</param>
 internal sealed class LogEndSurvey(
-    StateMachineHost<ClusterController> host, RaftDriver raft, NodeRuntime runtime, Func<BrokerImage, PeerAddress?> addressOf)
+    StateMachineHost<ClusterController> host,
+    RaftDriver raft,
+    NodeRuntime runtime,
+    Func<BrokerImage, PeerAddress?> addressOf
+)
 {
     private const short Version = 4;
 
@@ -50,10 +54,10 @@ internal sealed class LogEndSurvey(
             return
             [
                 .. from topic in response.Body.Results.SelectMany(directory => directory.Topics)
-                   let known = image.FindTopic(topic.Name)
-                   from log in topic.Partitions
-                   where known is not null && log.EndOffset >= 0
-                   select new ReplicaLogEnd(known.Id, log.PartitionIndex, broker.Id, new LeaderEpoch(log.LatestEpoch), log.EndOffset),
+                let known = image.FindTopic(topic.Name)
+                from log in topic.Partitions
+                where known is not null && log.EndOffset >= 0
+                select new ReplicaLogEnd(known.Id, log.PartitionIndex, broker.Id, new LeaderEpoch(log.LatestEpoch), log.EndOffset),
             ];
         }
         catch (IOException)

@@ -8,14 +8,19 @@ using LogCluster.StateMachines;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// This node's view of the cluster. It applies the committed metadata log, and publishes an image after each batch. The first image of a broker has its own
-/// registration: an older one would delete the logs of topics that were created later. <see cref="Current"/> may be read from any thread; the rest belongs to
-/// its host.
+/// This node's view of the cluster. It applies the committed metadata log, and publishes an image after each batch. The first image of a
+/// broker has its own registration: an older one would delete the logs of topics that were created later. <see cref="Current"/> may be read
+/// from any thread; the rest belongs to its host.
 /// </summary>
-/// <param name="publish">Applies an image to this node's partitions and groups (<see cref="NodeReplicas.Apply"/>), with the topics that changed.</param>
+/// <param name="publish">
+/// Applies an image to this node's partitions and groups (<see cref="NodeReplicas.Apply"/>), with the topics that changed.
+/// </param>
 /// <param name="broker">The broker whose registration the first image must have; null publishes every image.</param>
 public sealed class MetadataCache(
-    (NodeId Id, Uuid IncarnationId)? broker, TimeProvider time, Action<MetadataImage, IReadOnlyCollection<Uuid>> publish) : IStateMachine
+    (NodeId Id, Uuid IncarnationId)? broker,
+    TimeProvider time,
+    Action<MetadataImage, IReadOnlyCollection<Uuid>> publish
+) : IStateMachine
 {
     /// <summary>After this long the node is cut off from the quorum: otherwise a change arrives within one fetch.</summary>
     private static readonly TimeSpan BehindMax = TimeSpan.FromSeconds(3);
@@ -37,7 +42,8 @@ public sealed class MetadataCache(
     public Task Registered => _registered.Task;
 
     /// <summary>
-    /// Waits until this node knows a change that the controller has just made. The wait is limited: a later change may have undone this one.
+    /// Waits until this node knows a change that the controller has just made. The wait is limited: a later change may have undone this
+    /// one.
     /// </summary>
     public async Task WaitUntilAsync(Func<MetadataImage, bool> isKnown)
     {
@@ -45,7 +51,10 @@ public sealed class MetadataCache(
         while (true)
         {
             var image = _current;
-            if (isKnown(image) || await _published.WaitForAsync(image.NextOffset + 1, BehindMax - time.GetElapsedTime(started)) != WaitOutcome.Reached)
+            if (
+                isKnown(image)
+                || await _published.WaitForAsync(image.NextOffset + 1, BehindMax - time.GetElapsedTime(started)) != WaitOutcome.Reached
+            )
                 return;
         }
     }
@@ -67,7 +76,10 @@ public sealed class MetadataCache(
         _features = image.Features;
         if (!_registered.Task.IsCompleted)
         {
-            if (broker is { } self && (!image.Brokers.TryGetValue(self.Id, out var registration) || registration.IncarnationId != self.IncarnationId))
+            if (
+                broker is { } self
+                && (!image.Brokers.TryGetValue(self.Id, out var registration) || registration.IncarnationId != self.IncarnationId)
+            )
                 return;
             touched = [.. image.TopicNamesById.Keys];
         }
@@ -89,5 +101,7 @@ public sealed class MetadataCache(
     }
 
     public IEnumerable<ReadOnlyMemory<byte>>? SnapshotRecords() =>
-        _builder.IsInTransaction || _current.NextOffset != _appliedOffset ? null : MetadataImageRecords.Of(_current).Select(record => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(record));
+        _builder.IsInTransaction || _current.NextOffset != _appliedOffset
+            ? null
+            : MetadataImageRecords.Of(_current).Select(record => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(record));
 }

@@ -21,8 +21,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// A stage of a node: its replica of the metadata log, with the controller where the node is one, and the loader that brings committed records to
-/// the rest of the node. Opened, started and stopped once.
+/// A stage of a node: its replica of the metadata log, with the controller where the node is one, and the loader that brings committed
+/// records to the rest of the node. Opened, started and stopped once.
 /// </summary>
 internal sealed partial class MetadataQuorum : IDisposable
 {
@@ -44,7 +44,15 @@ internal sealed partial class MetadataQuorum : IDisposable
     private readonly string _clusterId;
     private readonly List<ControllerClient> _clients = [];
 
-    private MetadataQuorum(NodeRuntime runtime, NodeSettings settings, NodeConfig config, PartitionLog log, MetaProperties meta, MetadataCache cache, HostRules rules)
+    private MetadataQuorum(
+        NodeRuntime runtime,
+        NodeSettings settings,
+        NodeConfig config,
+        PartitionLog log,
+        MetaProperties meta,
+        MetadataCache cache,
+        HostRules rules
+    )
     {
         (_runtime, _settings, _cache, _clusterId) = (runtime, settings, cache, meta.ClusterId);
         _logger = runtime.Logging.Of(LogArea.Controller);
@@ -57,8 +65,18 @@ internal sealed partial class MetadataQuorum : IDisposable
         foreach (var fault in snapshots.SetAside)
             LogSnapshotSetAside(fault);
         Raft = new RaftDriver(
-            log, snapshots, runtime.Disk, self, InitialVoters(settings, snapshots, self), settings.Quorum.Timers,
-            MetadataLogSettings.Snapshots(config), _transport, records, runtime.Time, runtime.OwnRandom());
+            log,
+            snapshots,
+            runtime.Disk,
+            self,
+            InitialVoters(settings, snapshots, self),
+            settings.Quorum.Timers,
+            MetadataLogSettings.Snapshots(config),
+            _transport,
+            records,
+            runtime.Time,
+            runtime.OwnRandom()
+        );
         _storedLevels = () => StoppedMetadata.ReadLevels(log, snapshots);
         _peers.Voters = () => Raft.Voters;
         Endpoint = new RaftEndpoint(Raft, wire, _peers);
@@ -73,9 +91,10 @@ internal sealed partial class MetadataQuorum : IDisposable
         var voters = new VoterAdministration(Raft, wire, OwnVoter(settings, self), runtime.Time);
         var defaults = new ControllerDefaults(config, meta.ClusterId)
         {
-            BootstrapRecords = Raft.LogEndOffset == 0
-                ? BootstrapFile.Read(runtime.Disk, settings.DataDirectory, records)
-                : BootstrapFile.TryRead(runtime.Disk, settings.DataDirectory, records),
+            BootstrapRecords =
+                Raft.LogEndOffset == 0
+                    ? BootstrapFile.Read(runtime.Disk, settings.DataDirectory, records)
+                    : BootstrapFile.TryRead(runtime.Disk, settings.DataDirectory, records),
             KRaftVersion = () => Raft.Voters.KRaftVersion,
             KRaftUpgradeFault = voters.UpgradeFault,
         };
@@ -84,7 +103,12 @@ internal sealed partial class MetadataQuorum : IDisposable
             Rules = rules,
             FailureReport = OnControllerFailure,
         };
-        LocalController = new LocalController(_controllerHost, Raft, new QuorumDescription(Raft, settings.ControllerEndpoints, runtime.Time), voters);
+        LocalController = new LocalController(
+            _controllerHost,
+            Raft,
+            new QuorumDescription(Raft, settings.ControllerEndpoints, runtime.Time),
+            voters
+        );
     }
 
     public RaftDriver Raft { get; }
@@ -100,9 +124,19 @@ internal sealed partial class MetadataQuorum : IDisposable
     /// <summary>The controller on this node; null on a node without one.</summary>
     public LocalController? LocalController { get; }
 
-    /// <summary>Opens the log. Throws <see cref="IOException"/> or <see cref="InvalidDataException"/> with one plain sentence when that is not possible.</summary>
+    /// <summary>
+    /// Opens the log. Throws <see cref="IOException"/> or <see cref="InvalidDataException"/> with one plain sentence when that is not
+    /// possible.
+    /// </summary>
     /// <param name="rules">Of the host of this node's controller.</param>
-    public static MetadataQuorum Open(NodeRuntime runtime, NodeSettings settings, NodeConfig config, LogDirectorySet directories, MetadataCache cache, HostRules rules)
+    public static MetadataQuorum Open(
+        NodeRuntime runtime,
+        NodeSettings settings,
+        NodeConfig config,
+        LogDirectorySet directories,
+        MetadataCache cache,
+        HostRules rules
+    )
     {
         var directory = directories.Metadata;
         var log = directory.OpenMetadataLog(MetadataLogSettings.Log(config), runtime.NowMs, settings.MakesItsOwnCluster);
@@ -111,7 +145,9 @@ internal sealed partial class MetadataQuorum : IDisposable
         {
             quorum.Dispose();
             throw new InvalidDataException(
-                $"{directory.Path} has no metadata log, but the log of {orphan.Partition} is there. Restore {LogDirectory.MetadataTopic}-0 from a backup: without it the node would know of no topic.");
+                $"{directory.Path} has no metadata log, but the log of {orphan.Partition} is there. "
+                    + $"Restore {LogDirectory.MetadataTopic}-0 from a backup: without it the node would know of no topic."
+            );
         }
 
         if (!quorum.Raft.HasLostRecords)
@@ -124,12 +160,14 @@ internal sealed partial class MetadataQuorum : IDisposable
 
         quorum.Dispose();
         throw new InvalidDataException(
-            $"The metadata log in {log.Directory} has lost records: it ends at offset {log.LogEndOffset}. Restore the directory from a backup. If this is the only controller, deleting its log-end file lets it go on without them.");
+            $"The metadata log in {log.Directory} has lost records: it ends at offset {log.LogEndOffset}. Restore the directory from "
+                + "a backup. If this is the only controller, deleting its log-end file lets it go on without them."
+        );
     }
 
     /// <summary>
-    /// The voters until the log names them: from the formatted directory, from the configuration, or this node alone. An empty set makes this node an
-    /// observer, until it is added to an existing quorum.
+    /// The voters until the log names them: from the formatted directory, from the configuration, or this node alone. An empty set makes
+    /// this node an observer, until it is added to an existing quorum.
     /// </summary>
     private static VoterSet InitialVoters(NodeSettings settings, SnapshotStore snapshots, ReplicaKey self)
     {
@@ -137,12 +175,14 @@ internal sealed partial class MetadataQuorum : IDisposable
             return formatted;
         if (settings.Quorum.StaticVoters.Count > 0)
             return settings.Quorum.StaticVoterSet();
-        return settings.Quorum.IsAlone ? VoterSet.Of(new Voter(self, settings.ControllerListeners.Count > 0 ? [.. settings.ControllerEndpoints] : [])) : VoterSet.Empty;
+        return settings.Quorum.IsAlone
+            ? VoterSet.Of(new Voter(self, settings.ControllerListeners.Count > 0 ? [.. settings.ControllerEndpoints] : []))
+            : VoterSet.Empty;
     }
 
     /// <summary>
-    /// The node ends when it cannot load its first metadata, or when the log is damaged. After any other failure it keeps the metadata that it has, and the loader
-    /// reads the log again.
+    /// The node ends when it cannot load its first metadata, or when the log is damaged. After any other failure it keeps the metadata that
+    /// it has, and the loader reads the log again.
     /// </summary>
     private void OnLoaderFailure(Exception reason)
     {
@@ -158,11 +198,21 @@ internal sealed partial class MetadataQuorum : IDisposable
         _runtime.Failures.Report(FailureDomain.Controller, _settings.Self.ToString(), reason);
     }
 
-    /// <summary>This node as a voter. Its addresses come from its listeners or, if those name no host, from the configured voters.</summary>
-    private static Voter OwnVoter(NodeSettings settings, ReplicaKey self) => new(
-        self, settings.NamesControllerHosts || settings.Quorum.StaticVoterSet().Find(self.Id) is not { } configured ? [.. settings.ControllerEndpoints] : configured.Endpoints);
+    /// <summary>
+    /// This node as a voter. Its addresses come from its listeners or, if those name no host, from the configured voters.
+    /// </summary>
+    private static Voter OwnVoter(NodeSettings settings, ReplicaKey self) =>
+        new(
+            self,
+            settings.NamesControllerHosts || settings.Quorum.StaticVoterSet().Find(self.Id) is not { } configured
+                ? [.. settings.ControllerEndpoints]
+                : configured.Endpoints
+        );
 
-    /// <summary>Begins to take part. A sole voter leads when this returns. A later failure that the node cannot survive goes to <paramref name="fail"/>.</summary>
+    /// <summary>
+    /// Begins to take part. A sole voter leads when this returns. A later failure that the node cannot survive goes to
+    /// <paramref name="fail"/>.
+    /// </summary>
     public void Start(Action<Exception> fail)
     {
         _transport.Answered = new ClusterIdCheck(_clusterId, _settings.OtherControllerCount, fail).OnAnswer;
@@ -173,7 +223,9 @@ internal sealed partial class MetadataQuorum : IDisposable
         if (_settings.Quorum.IsAlone && !Raft.IsLeader)
         {
             throw new InvalidDataException(
-                $"Node {Raft.Self.Id} is not the only voter of the metadata log; controller.quorum.voters or controller.quorum.bootstrap.servers must say where the others are.");
+                $"Node {Raft.Self.Id} is not the only voter of the metadata log; "
+                    + "controller.quorum.voters or controller.quorum.bootstrap.servers must say where the others are."
+            );
         }
 
         Raft.Failed.OnFailure(fail);
@@ -182,14 +234,21 @@ internal sealed partial class MetadataQuorum : IDisposable
         _ = _runtime.Loops.RunAsync("quorum events", _events.RunAsync);
         var timeout = TimeSpan.FromMilliseconds(_settings.Quorum.Timers.RequestTimeoutMs);
         var guard = new FeatureGuard(
-            _cache, Applied, OpenClient("features", timeout, timeout, waitsUntilApplied: false), _settings.IsBroker);
+            _cache,
+            Applied,
+            OpenClient("features", timeout, timeout, waitsUntilApplied: false),
+            _settings.IsBroker
+        );
         _ = _runtime.Loops.RunAsync("feature levels", () => guard.RunAsync(fail));
         if (_controllerHost is null)
             return;
         _controllerHost.Start().OnFailure(fail);
         var events = _clusterEvents = new ClusterEvents(_controllerHost, Raft, _metadataLoader.Applied, _runtime.Time, _logger);
         _ = _runtime.Loops.RunAsync("cluster events", events.RunAsync);
-        _ = _runtime.Loops.RunAsync("controller takeover", new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, _settings).RunAsync);
+        _ = _runtime.Loops.RunAsync(
+            "controller takeover",
+            new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, _settings).RunAsync
+        );
         if (_settings.ControllerListeners.Count > 0)
             StartAmongOthers(guard);
     }
@@ -219,20 +278,40 @@ internal sealed partial class MetadataQuorum : IDisposable
         var timers = _settings.Quorum.Timers;
         var timeout = TimeSpan.FromMilliseconds(timers.RequestTimeoutMs);
         var client = OpenClient("registration", timeout, timeout, waitsUntilApplied: false);
-        var registration = new ControllerRegistration(Raft, _cache, _metadataLoader.Applied, client, _settings.ControllerEndpoints, Uuid.Random(_runtime.OwnRandom()));
+        var registration = new ControllerRegistration(
+            Raft,
+            _cache,
+            _metadataLoader.Applied,
+            client,
+            _settings.ControllerEndpoints,
+            Uuid.Random(_runtime.OwnRandom())
+        );
         _ = _runtime.Loops.RunAsync("controller registration", registration.RunAsync);
         var membership = _membership = new VoterMembership(
-            Raft, client, OwnVoter(_settings, Raft.Self), _clusterId, _settings, guard, _runtime.Time);
+            Raft,
+            client,
+            OwnVoter(_settings, Raft.Self),
+            _clusterId,
+            _settings,
+            guard,
+            _runtime.Time
+        );
         _ = _runtime.Loops.RunAsync("voter membership", membership.RunAsync);
     }
 
     /// <summary>
-    /// A client for the active controller with its own connection, so a slow request does not delay other clients. With <paramref name="waitsUntilApplied"/> a
-    /// response of this node's controller waits until this broker has applied the change.
+    /// A client for the active controller with its own connection, so a slow request does not delay other clients. With
+    /// <paramref name="waitsUntilApplied"/> a response of this node's controller waits until this broker has applied the change.
     /// </summary>
     public ControllerClient OpenClient(string name, TimeSpan attemptTimeout, TimeSpan timeout, bool waitsUntilApplied)
     {
-        var channel = new ControllerChannel(_peers, _runtime.Network.ForControllers(), $"{name}-{Raft.Self.Id}", _runtime.Time, attemptTimeout);
+        var channel = new ControllerChannel(
+            _peers,
+            _runtime.Network.ForControllers(),
+            $"{name}-{Raft.Self.Id}",
+            _runtime.Time,
+            attemptTimeout
+        );
         return OpenClient(channel, timeout, waitsUntilApplied ? _metadataLoader.Applied : null);
     }
 
@@ -293,30 +372,36 @@ internal sealed partial class MetadataQuorum : IDisposable
     [LoggerMessage(EventId = EventIds.SnapshotSetAside, Level = LogLevel.Warning, Message = "{Reason} It was set aside.")]
     private partial void LogSnapshotSetAside(string reason);
 
-    [LoggerMessage(EventId = EventIds.MetadataRecordsLost, Level = LogLevel.Warning, Message = "The metadata log in {Directory} has lost records: it ends at offset {Offset}. It is copied again from the other controllers, and until then this one cannot lead. If they are lost for good, delete its log-end file.")]
+    [LoggerMessage(
+        EventId = EventIds.MetadataRecordsLost,
+        Level = LogLevel.Warning,
+        Message = "The metadata log in {Directory} has lost records: it ends at offset {Offset}. It is copied again from the other "
+            + "controllers, and until then this one cannot lead. If they are lost for good, delete its log-end file."
+    )]
     private partial void LogMetadataRecordsLost(string directory, long offset);
 
-    [LoggerMessage(EventId = EventIds.SnapshotFailed, Level = LogLevel.Warning, Message = "No snapshot of the metadata could be written: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.SnapshotFailed,
+        Level = LogLevel.Warning,
+        Message = "No snapshot of the metadata could be written: {Reason}"
+    )]
     private partial void LogSnapshotFailed(string reason);
 }
 
 /// <summary>The configuration of the metadata log's segments and snapshots (KIP-630).</summary>
 internal static class MetadataLogSettings
 {
-    public static LogConfig Log(NodeConfig config) => new()
-    {
-        SegmentBytes = config.Int("metadata.log.segment.bytes"),
-        SegmentMs = config.Long("metadata.log.segment.ms"),
-    };
+    public static LogConfig Log(NodeConfig config) =>
+        new() { SegmentBytes = config.Int("metadata.log.segment.bytes"), SegmentMs = config.Long("metadata.log.segment.ms") };
 
-    public static SnapshotOptions Snapshots(NodeConfig config) => new()
-    {
-        RetentionBytes = config.Long("metadata.max.retention.bytes"),
-        RetentionMs = config.Long("metadata.max.retention.ms"),
-    };
+    public static SnapshotOptions Snapshots(NodeConfig config) =>
+        new() { RetentionBytes = config.Long("metadata.max.retention.bytes"), RetentionMs = config.Long("metadata.max.retention.ms") };
 
     public static SnapshotPolicy SnapshotPolicy(NodeConfig config, Action<IOException> onFailed) =>
-        new(config.Long("metadata.log.max.record.bytes.between.snapshots"), config.Long("metadata.log.max.snapshot.interval.ms")) { OnFailed = onFailed };
+        new(config.Long("metadata.log.max.record.bytes.between.snapshots"), config.Long("metadata.log.max.snapshot.interval.ms"))
+        {
+            OnFailed = onFailed,
+        };
 }
 
 /// <summary>The metadata log for a reader that never leads.</summary>

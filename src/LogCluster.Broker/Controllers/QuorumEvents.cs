@@ -6,11 +6,17 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Controllers;
 
 /// <summary>
-/// Logs what happens to the controller as this node sees it: its own election and resignation, and the time without an active controller, with the controllers
-/// that do not respond. One loop, from start to stop.
+/// Logs what happens to the controller as this node sees it: its own election and resignation, and the time without an active controller,
+/// with the controllers that do not respond. One loop, from start to stop.
 /// </summary>
 /// <param name="isSilent">True for a node whose last request got no response.</param>
-internal sealed partial class QuorumEvents(RaftDriver raft, Func<NodeId, bool> isSilent, RaftOptions timers, TimeProvider time, ILogger logger)
+internal sealed partial class QuorumEvents(
+    RaftDriver raft,
+    Func<NodeId, bool> isSilent,
+    RaftOptions timers,
+    TimeProvider time,
+    ILogger logger
+)
 {
     /// <summary>An election that goes well takes less, and needs no warning.</summary>
     private readonly TimeSpan _electionMax = TimeSpan.FromMilliseconds(timers.FetchTimeoutMs + (2 * timers.ElectionTimeoutMs));
@@ -92,24 +98,52 @@ internal sealed partial class QuorumEvents(RaftDriver raft, Func<NodeId, bool> i
         if (view.Voters.Count - silent.Count < view.Voters.MajorityCount)
             LogNoControllerMajority(missing, view.Voters.MajorityCount, view.Voters.Count, new Duration(elapsed));
         else
-            LogNoActiveController(new Duration(elapsed), missing.Length == 0 ? "all controllers respond" : $"controllers without a response: {missing}");
+            LogNoActiveController(
+                new Duration(elapsed),
+                missing.Length == 0 ? "all controllers respond" : $"controllers without a response: {missing}"
+            );
     }
 
-    [LoggerMessage(EventId = EventIds.ControllerElected, Level = LogLevel.Information, Message = "Controller {Controller} was elected and is the active one in epoch {Epoch}")]
+    [LoggerMessage(
+        EventId = EventIds.ControllerElected,
+        Level = LogLevel.Information,
+        Message = "Controller {Controller} was elected and is the active one in epoch {Epoch}"
+    )]
     private partial void LogControllerElected(NodeId controller, LeaderEpoch epoch);
 
-    [LoggerMessage(EventId = EventIds.ControllerResigned, Level = LogLevel.Warning, Message = "Controller {Controller} resigned, active since epoch {Epoch}: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.ControllerResigned,
+        Level = LogLevel.Warning,
+        Message = "Controller {Controller} resigned, active since epoch {Epoch}: {Reason}"
+    )]
     private partial void LogControllerResigned(NodeId controller, LeaderEpoch epoch, string reason);
 
-    [LoggerMessage(EventId = EventIds.ControllerFollowed, Level = LogLevel.Information, Message = "Controller {Controller} is the active one in epoch {Epoch}; this node follows it")]
+    [LoggerMessage(
+        EventId = EventIds.ControllerFollowed,
+        Level = LogLevel.Information,
+        Message = "Controller {Controller} is the active one in epoch {Epoch}; this node follows it"
+    )]
     private partial void LogControllerFollowed(NodeId controller, LeaderEpoch epoch);
 
-    [LoggerMessage(EventId = EventIds.NoControllerMajority, Level = LogLevel.Error, Message = "No majority of controllers for {Duration}: {Missing} do not respond, and {Count} of {Voters} are needed. Until then no leader can be elected")]
+    [LoggerMessage(
+        EventId = EventIds.NoControllerMajority,
+        Level = LogLevel.Error,
+        Message = "No majority of controllers for {Duration}: {Missing} do not respond, and {Count} of {Voters} are needed. "
+            + "Until then no leader can be elected"
+    )]
     private partial void LogNoControllerMajority(string missing, int count, int voters, Duration duration);
 
-    [LoggerMessage(EventId = EventIds.NoActiveController, Level = LogLevel.Warning, Message = "There has been no active controller for {Duration}; {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.NoActiveController,
+        Level = LogLevel.Warning,
+        Message = "There has been no active controller for {Duration}; {Reason}"
+    )]
     private partial void LogNoActiveController(Duration duration, string reason);
 
-    [LoggerMessage(EventId = EventIds.ControllerFound, Level = LogLevel.Information, Message = "Controller {Controller} is active in epoch {Epoch}, after {Duration} without one")]
+    [LoggerMessage(
+        EventId = EventIds.ControllerFound,
+        Level = LogLevel.Information,
+        Message = "Controller {Controller} is active in epoch {Epoch}, after {Duration} without one"
+    )]
     private partial void LogControllerFound(NodeId controller, LeaderEpoch epoch, Duration duration);
 }

@@ -17,7 +17,12 @@ internal sealed class TopicCreator(ControllerClient controller, MetadataCache me
 
     public Task<CreateTopicsResponse> CreateWithDefaultsAsync(IEnumerable<string> names)
     {
-        var topics = names.Select(name => new CreateTopicsRequest.CreatableTopic { Name = name, NumPartitions = -1, ReplicationFactor = -1 });
+        var topics = names.Select(name => new CreateTopicsRequest.CreatableTopic
+        {
+            Name = name,
+            NumPartitions = -1,
+            ReplicationFactor = -1,
+        });
         return controller.CreateTopicsAsync(Completed(new() { Topics = [.. topics] }));
     }
 

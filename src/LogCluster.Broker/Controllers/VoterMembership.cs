@@ -10,12 +10,19 @@ namespace LogCluster.Broker.Controllers;
 
 /// <summary>
 /// Keeps the place of this controller among the voters (KIP-853). A voter whose endpoints changed updates them at the leader. With
-/// <c>controller.quorum.auto.join.enable</c> an observer asks to become a voter, and first removes a voter with its id and another directory. Under
-/// kraft.version 0 a voter reports to each new leader once, which needs that for an upgrade. Like Kafka it checks after every fetch
-/// timeout, but more often until its first join. One loop, from start to stop.
+/// <c>controller.quorum.auto.join.enable</c> an observer asks to become a voter, and first removes a voter with its id and another
+/// directory. Under kraft.version 0 a voter reports to each new leader once, which needs that for an upgrade. Like Kafka it checks after
+/// every fetch timeout, but more often until its first join. One loop, from start to stop.
 /// </summary>
 internal sealed class VoterMembership(
-    RaftDriver raft, ControllerClient client, Voter self, string clusterId, NodeSettings settings, FeatureGuard features, TimeProvider time)
+    RaftDriver raft,
+    ControllerClient client,
+    Voter self,
+    string clusterId,
+    NodeSettings settings,
+    FeatureGuard features,
+    TimeProvider time
+)
 {
     /// <summary>The checks of a new controller come this often: until it votes, the cluster depends on fewer nodes than it seems.</summary>
     private static readonly TimeSpan EagerPeriod = TimeSpan.FromMilliseconds(50);
@@ -86,23 +93,41 @@ internal sealed class VoterMembership(
         }
     }
 
-    private Task JoinAsync() => !Joins ? Task.CompletedTask : client.JoinVotersAsync(new AddRaftVoterRequest
-    {
-        ClusterId = clusterId,
-        TimeoutMs = Timers.RequestTimeoutMs,
-        VoterId = self.Key.Id.Value,
-        VoterDirectoryId = self.Key.DirectoryId,
-        Listeners = [.. self.Endpoints.Select(endpoint => new AddRaftVoterRequest.Listener { Name = endpoint.Listener, Host = endpoint.Host, Port = endpoint.Port })],
-        // The commit may need this node, which does not fetch while it waits.
-        AckWhenCommitted = false,
-    });
+    private Task JoinAsync() =>
+        !Joins
+            ? Task.CompletedTask
+            : client.JoinVotersAsync(
+                new AddRaftVoterRequest
+                {
+                    ClusterId = clusterId,
+                    TimeoutMs = Timers.RequestTimeoutMs,
+                    VoterId = self.Key.Id.Value,
+                    VoterDirectoryId = self.Key.DirectoryId,
+                    Listeners =
+                    [
+                        .. self.Endpoints.Select(endpoint => new AddRaftVoterRequest.Listener
+                        {
+                            Name = endpoint.Listener,
+                            Host = endpoint.Host,
+                            Port = endpoint.Port,
+                        }),
+                    ],
+                    // The commit may need this node, which does not fetch while it waits.
+                    AckWhenCommitted = false,
+                }
+            );
 
-    private Task LeaveAsync(ReplicaKey former) => !Joins ? Task.CompletedTask : client.LeaveVotersAsync(new RemoveRaftVoterRequest
-    {
-        ClusterId = clusterId,
-        VoterId = former.Id.Value,
-        VoterDirectoryId = former.DirectoryId,
-    });
+    private Task LeaveAsync(ReplicaKey former) =>
+        !Joins
+            ? Task.CompletedTask
+            : client.LeaveVotersAsync(
+                new RemoveRaftVoterRequest
+                {
+                    ClusterId = clusterId,
+                    VoterId = former.Id.Value,
+                    VoterDirectoryId = former.DirectoryId,
+                }
+            );
 
     /// <summary>Does nothing on the leader, nor before this node's log names the voters.</summary>
     private async Task UpdateOnceAsync(bool isVoter)
@@ -112,13 +137,24 @@ internal sealed class VoterMembership(
             _updatedEpoch = epoch;
     }
 
-    private Task<UpdateRaftVoterResponse> UpdateAsync() => client.UpdateOwnVoterAsync(new UpdateRaftVoterRequest
-    {
-        ClusterId = clusterId,
-        CurrentLeaderEpoch = raft.LeaderEpoch.Value,
-        VoterId = self.Key.Id.Value,
-        VoterDirectoryId = self.Key.DirectoryId,
-        Listeners = [.. self.Endpoints.Select(endpoint => new UpdateRaftVoterRequest.Listener { Name = endpoint.Listener, Host = endpoint.Host, Port = endpoint.Port })],
-        KRaftVersionFeature = new() { MinSupportedVersion = self.KRaftVersionMin, MaxSupportedVersion = self.KRaftVersionMax },
-    });
+    private Task<UpdateRaftVoterResponse> UpdateAsync() =>
+        client.UpdateOwnVoterAsync(
+            new UpdateRaftVoterRequest
+            {
+                ClusterId = clusterId,
+                CurrentLeaderEpoch = raft.LeaderEpoch.Value,
+                VoterId = self.Key.Id.Value,
+                VoterDirectoryId = self.Key.DirectoryId,
+                Listeners =
+                [
+                    .. self.Endpoints.Select(endpoint => new UpdateRaftVoterRequest.Listener
+                    {
+                        Name = endpoint.Listener,
+                        Host = endpoint.Host,
+                        Port = endpoint.Port,
+                    }),
+                ],
+                KRaftVersionFeature = new() { MinSupportedVersion = self.KRaftVersionMin, MaxSupportedVersion = self.KRaftVersionMax },
+            }
+        );
 }

@@ -9,12 +9,18 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Coordination;
 
 /// <summary>
-/// Tells a coordinator which partitions of its topic this node leads. The metadata loader calls <see cref="Apply"/> after the partitions have applied the image; replica
-/// recovery calls <see cref="Refresh"/>.
+/// Tells a coordinator which partitions of its topic this node leads. The metadata loader calls <see cref="Apply"/> after the partitions
+/// have applied the image; replica recovery calls <see cref="Refresh"/>.
 /// </summary>
 /// <param name="open">Wraps the log that the coordinator writes to.</param>
 internal sealed class CoordinatorLeadership(
-    string topicName, ICoordinator coordinator, NodeId self, PartitionTable partitions, Func<IReplicatedLog, IReplicatedLog> open, TimeProvider time)
+    string topicName,
+    ICoordinator coordinator,
+    NodeId self,
+    PartitionTable partitions,
+    Func<IReplicatedLog, IReplicatedLog> open,
+    TimeProvider time
+)
 {
     private readonly Lock _lock = new();
     private readonly SortedDictionary<int, (Partition Partition, LeaderEpoch Epoch)> _led = [];
@@ -38,7 +44,10 @@ internal sealed class CoordinatorLeadership(
         lock (_lock)
         {
             var topic = image.FindTopic(topicName);
-            if ((topic is not null && touched.Contains(topic.Id)) || (_previous.FindTopic(topicName) is { } former && topic?.Id != former.Id))
+            if (
+                (topic is not null && touched.Contains(topic.Id))
+                || (_previous.FindTopic(topicName) is { } former && topic?.Id != former.Id)
+            )
                 FollowMetadata(topic);
             _previous = image;
         }

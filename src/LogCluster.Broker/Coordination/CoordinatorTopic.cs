@@ -7,10 +7,17 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Coordination;
 
-/// <summary>A topic in which coordinators keep their state. It is created when the first client looks for its coordinator. Thread-safe.</summary>
+/// <summary>
+/// A topic in which coordinators keep their state. It is created when the first client looks for its coordinator. Thread-safe.
+/// </summary>
 /// <param name="reportMissing">Receives the reason when the topic cannot be created, once for each reason: clients retry.</param>
 internal sealed class CoordinatorTopic(
-    InternalTopic kind, MetadataCache metadata, TopicCreator creator, NodeConfig config, Action<string> reportMissing)
+    InternalTopic kind,
+    MetadataCache metadata,
+    TopicCreator creator,
+    NodeConfig config,
+    Action<string> reportMissing
+)
 {
     private volatile string? _reported;
 
@@ -39,9 +46,10 @@ internal sealed class CoordinatorTopic(
     private void Report(CreateTopicsResponse.CreatableTopicResult refused)
     {
         var (factor, registered) = (config.Int(kind.ReplicationKey), metadata.Current.Brokers.Count);
-        var reason = refused.ErrorCode == ErrorCode.InvalidReplicationFactor && registered < factor
-            ? $"{kind.ReplicationKey} is {factor}, but the number of registered brokers is {registered}"
-            : refused.ErrorMessage ?? refused.ErrorCode.ToString();
+        var reason =
+            refused.ErrorCode == ErrorCode.InvalidReplicationFactor && registered < factor
+                ? $"{kind.ReplicationKey} is {factor}, but the number of registered brokers is {registered}"
+                : refused.ErrorMessage ?? refused.ErrorCode.ToString();
         if (reason == _reported)
             return;
         _reported = reason;

@@ -6,7 +6,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Coordination;
 
-/// <summary>Hands out producer ids from blocks that the controller allocates (KIP-730). No id is used twice in the life of a cluster. Thread-safe.</summary>
+/// <summary>
+/// Hands out producer ids from blocks that the controller allocates (KIP-730). No id is used twice in the life of a cluster. Thread-safe.
+/// </summary>
 /// <param name="brokerEpoch">The epoch of this broker's registration.</param>
 internal sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch)
 {
@@ -46,7 +48,9 @@ internal sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch)
             return null;
         try
         {
-            var response = await Controller.AllocateProducerIdsAsync(new AllocateProducerIdsRequest { BrokerId = self.Value, BrokerEpoch = brokerEpoch() });
+            var response = await Controller.AllocateProducerIdsAsync(
+                new AllocateProducerIdsRequest { BrokerId = self.Value, BrokerEpoch = brokerEpoch() }
+            );
             return response.ErrorCode == ErrorCode.None ? new ProducerIdBlock(response.ProducerIdStart, response.ProducerIdLen) : null;
         }
         catch (Exception e) when (e.IsControllerFault())

@@ -7,13 +7,21 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Fetching;
 
 /// <summary>
-/// Reads partitions for one fetch, as a consumer or as a replica, within its limits. A consumer may be sent to a replica in its rack (KIP-392). A replica
-/// outside the ISR gets no more than the throttle allows (KIP-73). Belongs to one request.
+/// Reads partitions for one fetch, as a consumer or as a replica, within its limits. A consumer may be sent to a replica in its rack
+/// (KIP-392). A replica outside the ISR gets no more than the throttle allows (KIP-73). Belongs to one request.
 /// </summary>
 /// <param name="replica"><see cref="NodeId.None"/> for a consumer.</param>
 /// <param name="replicaEpoch">The epoch of the replica's broker; -1 if the request has none.</param>
 internal sealed class FetchReader(
-    BrokerEnvironment broker, NodeId replica, long replicaEpoch, bool readCommitted, bool alsoFromFollower, bool usesTopicIds, int bytesMax, string rack)
+    BrokerEnvironment broker,
+    NodeId replica,
+    long replicaEpoch,
+    bool readCommitted,
+    bool alsoFromFollower,
+    bool usesTopicIds,
+    int bytesMax,
+    string rack
+)
 {
     private const sbyte ReadCommitted = 1;
 
@@ -23,7 +31,13 @@ internal sealed class FetchReader(
     private bool SendsHighWatermark => IsReplica && broker.SelectsReplicasByRack;
 
     public static FetchReader Of(
-        BrokerEnvironment broker, FetchRequest request, bool hasReplicaState, bool mayReadFromFollower, bool usesTopicIds, int bytesMax)
+        BrokerEnvironment broker,
+        FetchRequest request,
+        bool hasReplicaState,
+        bool mayReadFromFollower,
+        bool usesTopicIds,
+        int bytesMax
+    )
     {
         var id = hasReplicaState ? request.ReplicaState?.ReplicaId ?? NodeId.None.Value : request.ReplicaId;
         var replica = id >= 0 ? new NodeId(id) : NodeId.None;
@@ -35,7 +49,8 @@ internal sealed class FetchReader(
             mayReadFromFollower && replica == NodeId.None,
             usesTopicIds,
             Math.Min(request.MaxBytes, bytesMax),
-            request.RackId);
+            request.RackId
+        );
     }
 
     /// <summary>Reads all targets once. The first pass of a replica's fetch reports its progress to the leader.</summary>
@@ -48,11 +63,24 @@ internal sealed class FetchReader(
             var key = target.Key;
             var partition = target.Partition;
             if (partition is not { IsClosed: false })
-                target.Partition = partition = usesTopicIds ? broker.Partitions.Find(key.TopicId, key.Partition) : broker.Partitions.Find(key.TopicName, key.Partition);
+                target.Partition = partition = usesTopicIds
+                    ? broker.Partitions.Find(key.TopicId, key.Partition)
+                    : broker.Partitions.Find(key.TopicName, key.Partition);
             var read = partition is null
                 ? PartitionRead.Failed(broker.MissingPartition(usesTopicIds, key.TopicId, key.TopicName, key.Partition))
-                : Read(partition, target, Math.Max(Math.Min(target.Wanted.PartitionMaxBytes, bytesLeft), 0), minOneBatch: round.TotalBytes == 0, isFirst);
-            round.Add(target, partition, read, isUrgent: SendsHighWatermark && target.SentHighWatermark >= 0 && read.HighWatermark > target.SentHighWatermark);
+                : Read(
+                    partition,
+                    target,
+                    Math.Max(Math.Min(target.Wanted.PartitionMaxBytes, bytesLeft), 0),
+                    minOneBatch: round.TotalBytes == 0,
+                    isFirst
+                );
+            round.Add(
+                target,
+                partition,
+                read,
+                isUrgent: SendsHighWatermark && target.SentHighWatermark >= 0 && read.HighWatermark > target.SentHighWatermark
+            );
             bytesLeft -= read.LengthBytes;
         }
 
@@ -64,10 +92,23 @@ internal sealed class FetchReader(
         if (!IsReplica && PreferredOver(partition, target) is { } preferred)
             return partition.Reading.Redirect(target.CurrentEpoch, preferred);
         if (!IsReplica)
-            return partition.Reading.Read(target.FetchOffset, target.CurrentEpoch, limitBytes, minOneBatch, readCommitted, alsoFromFollower);
+            return partition.Reading.Read(
+                target.FetchOffset,
+                target.CurrentEpoch,
+                limitBytes,
+                minOneBatch,
+                readCommitted,
+                alsoFromFollower
+            );
         var fetch = new ReplicaFetch(
-            replica, replicaEpoch, target.CurrentEpoch, new(target.Wanted.LastFetchedEpoch), target.FetchOffset,
-            target.Wanted.LogStartOffset, LacksSpace: target.Wanted.PartitionMaxBytes == 0);
+            replica,
+            replicaEpoch,
+            target.CurrentEpoch,
+            new(target.Wanted.LastFetchedEpoch),
+            target.FetchOffset,
+            target.Wanted.LogStartOffset,
+            LacksSpace: target.Wanted.PartitionMaxBytes == 0
+        );
         var isThrottled = partition.Settings.ThrottledAsLeader.Contains(partition.TopicPartition.Partition);
         if (isThrottled && broker.Quotas.Leader.IsExceeded && !partition.Reading.IsInSync(replica))
             (limitBytes, minOneBatch) = (0, false);
@@ -103,8 +144,10 @@ internal sealed class FetchReader(
     {
         foreach (var (target, partition, read) in round.Reads)
         {
-            target.IsResting = read is { Error: ErrorCode.None, LengthBytes: 0, Diverging: null, PreferredReplica: null } && target.FetchOffset == read.HighWatermark &&
-                (!IsReplica || (read.LogEndOffset == read.HighWatermark && partition!.Reading.IsInSync(replica)));
+            target.IsResting =
+                read is { Error: ErrorCode.None, LengthBytes: 0, Diverging: null, PreferredReplica: null }
+                && target.FetchOffset == read.HighWatermark
+                && (!IsReplica || (read.LogEndOffset == read.HighWatermark && partition!.Reading.IsInSync(replica)));
             if (target.IsResting)
                 WakeOnNews(target, partition!, read);
         }

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Fetching;
 
 /// <summary>
-/// An incremental fetch session (KIP-227): the partitions that a client fetches, so that its requests have only changes. A partition whose records were sent
-/// moves to the end, so each gets its turn. One fetch at a time: see <see cref="FetchSessionCache"/>.
+/// An incremental fetch session (KIP-227): the partitions that a client fetches, so that its requests have only changes. A partition whose
+/// records were sent moves to the end, so each gets its turn. One fetch at a time: see <see cref="FetchSessionCache"/>.
 /// </summary>
 internal sealed class FetchSession(int id, bool usesTopicIds, TimeProvider time)
 {
@@ -101,7 +101,9 @@ internal sealed class FetchSession(int id, bool usesTopicIds, TimeProvider time)
     private void Forget(List<FetchRequest.ForgottenTopic> topics)
     {
         HashSet<FetchTarget> forgotten = [];
-        foreach (var key in topics.SelectMany(topic => topic.Partitions.Select(partition => new FetchKey(topic.TopicId, topic.Topic, partition))))
+        foreach (
+            var key in topics.SelectMany(topic => topic.Partitions.Select(partition => new FetchKey(topic.TopicId, topic.Topic, partition)))
+        )
         {
             if (_byKey.Remove(key, out var target))
                 forgotten.Add(target);

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Fetching;
 
 /// <summary>
-/// The fetch sessions of all clients (KIP-227), at most <c>max.incremental.fetch.session.cache.slots</c>. A new session replaces the one that was unused for
-/// longest, if that is at least <see cref="EvictAfter"/>. Otherwise its client fetches without a session. Thread-safe.
+/// The fetch sessions of all clients (KIP-227), at most <c>max.incremental.fetch.session.cache.slots</c>. A new session replaces the one
+/// that was unused for longest, if that is at least <see cref="EvictAfter"/>. Otherwise its client fetches without a session. Thread-safe.
 /// </summary>
 internal sealed class FetchSessionCache(int slots, TimeProvider time, Random random)
 {
@@ -36,8 +36,8 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
     }
 
     /// <summary>
-    /// Finds or creates the session of a request, and applies the request's changes. A null session without an error means a fetch without one. Call <see
-    /// cref="Release"/> when the response is ready.
+    /// Finds or creates the session of a request, and applies the request's changes. A null session without an error means a fetch without
+    /// one. Call <see cref="Release"/> when the response is ready.
     /// </summary>
     public ErrorCode Begin(FetchRequest request, bool usesTopicIds, Connection connection, out FetchSession? session)
     {
@@ -76,8 +76,8 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
     }
 
     /// <summary>
-    /// Ends the long poll of the previous fetch of the same session and connection, and completes when that fetch has ended. A replica adds partitions in
-    /// this way. KIP-227 allows one fetch of a session at a time.
+    /// Ends the long poll of the previous fetch of the same session and connection, and completes when that fetch has ended. A replica adds
+    /// partitions in this way. KIP-227 allows one fetch of a session at a time.
     /// </summary>
     public async ValueTask EndPreviousFetchAsync(FetchRequest request, Connection connection)
     {
@@ -85,7 +85,11 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
         long fetch;
         lock (_lock)
         {
-            if (!_sessions.TryGetValue(request.SessionId, out session) || session.UsedBy != connection || session.NextEpoch != request.SessionEpoch)
+            if (
+                !_sessions.TryGetValue(request.SessionId, out session)
+                || session.UsedBy != connection
+                || session.NextEpoch != request.SessionEpoch
+            )
                 return;
             fetch = session.Fetches;
             session.Overtake();
@@ -130,8 +134,7 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
         do
         {
             id = random.Next(1, int.MaxValue);
-        }
-        while (_sessions.ContainsKey(id));
+        } while (_sessions.ContainsKey(id));
         return _sessions[id] = new FetchSession(id, usesTopicIds, time) { LastUsed = time.GetTimestamp() };
     }
 

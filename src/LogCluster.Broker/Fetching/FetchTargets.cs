@@ -6,13 +6,15 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Fetching;
 
 /// <summary>
-/// The partitions of a fetch, or of all fetches of a session. A partition that the client has read to its end rests until it has more, so a fetch costs little for
-/// idle partitions. Belongs to one fetch at a time, but any thread may call <see cref="Wake"/>. Disposing ends the watches of all targets.
+/// The partitions of a fetch, or of all fetches of a session. A partition that the client has read to its end rests until it has more, so a
+/// fetch costs little for idle partitions. Belongs to one fetch at a time, but any thread may call <see cref="Wake"/>. Disposing ends the
+/// watches of all targets.
 /// </summary>
 internal sealed class FetchTargets(TimeProvider time) : IDisposable
 {
     /// <summary>
-    /// After this time a fetch reads the resting partitions, too. That shows the leader that a follower is alive, and finds what wakes no target, such as a new log start offset.
+    /// After this time a fetch reads the resting partitions, too. That shows the leader that a follower is alive, and finds what wakes no
+    /// target, such as a new log start offset.
     /// </summary>
     private static readonly TimeSpan FullReadInterval = TimeSpan.FromMilliseconds(100);
 

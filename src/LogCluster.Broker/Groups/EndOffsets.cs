@@ -29,7 +29,11 @@ internal sealed class EndOffsets(NodeId self, PartitionTable partitions, Metadat
         {
             if (partitions.Find(id.Topic, id.Partition) is { IsLeader: true } led)
                 found[id] = new ReadableOffsets(led.Log.LogStartOffset, led.HighWatermark.Current);
-            else if (image.FindTopic(id.Topic)?.Partitions.GetValueOrDefault(id.Partition)?.Leader is { } leader && leader != NodeId.None && leader != self)
+            else if (
+                image.FindTopic(id.Topic)?.Partitions.GetValueOrDefault(id.Partition)?.Leader is { } leader
+                && leader != NodeId.None
+                && leader != self
+            )
                 (elsewhere.TryGetValue(leader, out var known) ? known : elsewhere[leader] = []).Add(id);
         }
 
@@ -45,8 +49,8 @@ internal sealed class EndOffsets(NodeId self, PartitionTable partitions, Metadat
     private async Task<IEnumerable<(TopicPartition Id, ReadableOffsets Offsets)>> AskAsync(NodeId leader, List<TopicPartition> asked)
     {
         var both = await Task.WhenAll(AskAsync(leader, asked, OffsetQuery.Earliest), AskAsync(leader, asked, OffsetQuery.Latest));
-        return both[0].Join(
-            both[1], start => start.Id, end => end.Id, (start, end) => (start.Id, new ReadableOffsets(start.Offset, end.Offset)));
+        return both[0]
+            .Join(both[1], start => start.Id, end => end.Id, (start, end) => (start.Id, new ReadableOffsets(start.Offset, end.Offset)));
     }
 
     private async Task<IEnumerable<(TopicPartition Id, long Offset)>> AskAsync(NodeId leader, List<TopicPartition> asked, long query)
@@ -54,23 +58,36 @@ internal sealed class EndOffsets(NodeId self, PartitionTable partitions, Metadat
         var request = new ListOffsetsRequest
         {
             ReplicaId = NodeId.None.Value,
-            Topics = [.. asked.GroupBy(id => id.Topic, StringComparer.Ordinal).Select(topic => new ListOffsetsRequest.ListOffsetsTopic
-            {
-                Name = topic.Key,
-                Partitions = [.. topic.Select(id => new ListOffsetsRequest.ListOffsetsPartition
-                {
-                    PartitionIndex = id.Partition,
-                    CurrentLeaderEpoch = LeaderEpoch.None.Value,
-                    Timestamp = query,
-                })],
-            })],
+            Topics =
+            [
+                .. asked
+                    .GroupBy(id => id.Topic, StringComparer.Ordinal)
+                    .Select(topic => new ListOffsetsRequest.ListOffsetsTopic
+                    {
+                        Name = topic.Key,
+                        Partitions =
+                        [
+                            .. topic.Select(id => new ListOffsetsRequest.ListOffsetsPartition
+                            {
+                                PartitionIndex = id.Partition,
+                                CurrentLeaderEpoch = LeaderEpoch.None.Value,
+                                Timestamp = query,
+                            }),
+                        ],
+                    }),
+            ],
         };
         try
         {
             using var response = await brokers.SendAsync(leader, request, ListOffsetsVersion, Timeout);
-            return [.. response.Body.Topics.SelectMany(topic => topic.Partitions
-                .Where(partition => partition.ErrorCode == ErrorCode.None)
-                .Select(partition => (new TopicPartition(topic.Name, partition.PartitionIndex), partition.Offset)))];
+            return
+            [
+                .. response.Body.Topics.SelectMany(topic =>
+                    topic
+                        .Partitions.Where(partition => partition.ErrorCode == ErrorCode.None)
+                        .Select(partition => (new TopicPartition(topic.Name, partition.PartitionIndex), partition.Offset))
+                ),
+            ];
         }
         catch (IOException)
         {

@@ -14,11 +14,20 @@ internal static partial class GroupEvents
     public static void Report(this ILogger logger, GroupRebalance rebalance)
     {
         if (logger.IsEnabled(LogLevel.Information))
-            LogGroupRebalanced(logger, Excerpt.Of(rebalance.GroupId), new Duration(rebalance.Duration), rebalance.Generation, rebalance.MemberCount, ReasonOf(rebalance));
+            LogGroupRebalanced(
+                logger,
+                Excerpt.Of(rebalance.GroupId),
+                new Duration(rebalance.Duration),
+                rebalance.Generation,
+                rebalance.MemberCount,
+                ReasonOf(rebalance)
+            );
     }
 
     private static string ReasonOf(in GroupRebalance rebalance) =>
-        rebalance.Missing.Count == 0 ? Excerpt.Of(rebalance.Reason.Text) : $"{Excerpt.Of(rebalance.Reason.Text)}; it waited for {NamesOf(rebalance.Missing)}, which did not join again";
+        rebalance.Missing.Count == 0
+            ? Excerpt.Of(rebalance.Reason.Text)
+            : $"{Excerpt.Of(rebalance.Reason.Text)}; it waited for {NamesOf(rebalance.Missing)}, which did not join again";
 
     public static void Report(this ILogger logger, GroupWait wait)
     {
@@ -27,20 +36,41 @@ internal static partial class GroupEvents
     }
 
     private static string NamesOf(IReadOnlyList<string> members) =>
-        string.Join(", ", members.Take(MembersMax).Select(member => Excerpt.Of(member))) + (members.Count > MembersMax ? $" and {members.Count - MembersMax} more" : "");
+        string.Join(", ", members.Take(MembersMax).Select(member => Excerpt.Of(member)))
+        + (members.Count > MembersMax ? $" and {members.Count - MembersMax} more" : "");
 
-    [LoggerMessage(EventId = EventIds.GroupRebalanced, Level = LogLevel.Information, Message = "Group {Group} rebalanced in {Duration}, because {Reason}. Generation: {Epoch}, members: {Count}")]
+    [LoggerMessage(
+        EventId = EventIds.GroupRebalanced,
+        Level = LogLevel.Information,
+        Message = "Group {Group} rebalanced in {Duration}, because {Reason}. Generation: {Epoch}, members: {Count}"
+    )]
     private static partial void LogGroupRebalanced(ILogger logger, string group, Duration duration, int epoch, int count, string reason);
 
-    [LoggerMessage(EventId = EventIds.GroupWaiting, Level = LogLevel.Warning, Message = "Group {Group} has been rebalancing for {Duration}, because these members have not joined again: {Missing}")]
+    [LoggerMessage(
+        EventId = EventIds.GroupWaiting,
+        Level = LogLevel.Warning,
+        Message = "Group {Group} has been rebalancing for {Duration}, because these members have not joined again: {Missing}"
+    )]
     private static partial void LogGroupWaiting(ILogger logger, string group, Duration duration, string missing);
 
-    [LoggerMessage(EventId = EventIds.GroupsLoaded, Level = LogLevel.Information, Message = "This broker coordinates the groups of {Partitions}. Loaded {Count} groups in {Duration}")]
+    [LoggerMessage(
+        EventId = EventIds.GroupsLoaded,
+        Level = LogLevel.Information,
+        Message = "This broker coordinates the groups of {Partitions}. Loaded {Count} groups in {Duration}"
+    )]
     public static partial void LogGroupsLoaded(this ILogger logger, PartitionList partitions, int count, Duration duration);
 
-    [LoggerMessage(EventId = EventIds.GroupsMoved, Level = LogLevel.Information, Message = "This broker no longer coordinates the groups of {Partitions}")]
+    [LoggerMessage(
+        EventId = EventIds.GroupsMoved,
+        Level = LogLevel.Information,
+        Message = "This broker no longer coordinates the groups of {Partitions}"
+    )]
     public static partial void LogGroupsMoved(this ILogger logger, PartitionList partitions);
 
-    [LoggerMessage(EventId = EventIds.OffsetsTopicMissing, Level = LogLevel.Warning, Message = "Consumer groups have to wait, because __consumer_offsets cannot be created yet: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.OffsetsTopicMissing,
+        Level = LogLevel.Warning,
+        Message = "Consumer groups have to wait, because __consumer_offsets cannot be created yet: {Reason}"
+    )]
     public static partial void LogOffsetsTopicMissing(this ILogger logger, string reason);
 }

@@ -27,8 +27,8 @@ public sealed class GroupReports
     public async Task<ListGroupsResponse> ListAsync() => await _groups.ListGroupsAsync(new ListGroupsRequest());
 
     /// <summary>
-    /// The lag of a group by partition. It reads committed offsets before high watermarks, so no lag is negative. Only partitions that this node leads have a lag
-    /// in seconds, and those whose leader does not respond have none.
+    /// The lag of a group by partition. It reads committed offsets before high watermarks, so no lag is negative. Only partitions that this
+    /// node leads have a lag in seconds, and those whose leader does not respond have none.
     /// </summary>
     public async Task<(ErrorCode Error, IReadOnlyList<GroupPartitionLag> Lags)> LagAsync(string group)
     {
@@ -39,11 +39,15 @@ public sealed class GroupReports
             return (ErrorCode.GroupIdNotFound, []);
         var committed = await CommittedAsync(group);
         var ends = await _ends.FindAsync(committed.Offsets.Select(entry => entry.Id));
-        return (committed.Error, [.. committed.Offsets.Select(entry => Lag(entry.Id, entry.Offset, ends.TryGetValue(entry.Id, out var end) ? end : null))]);
+        return (
+            committed.Error,
+            [.. committed.Offsets.Select(entry => Lag(entry.Id, entry.Offset, ends.TryGetValue(entry.Id, out var end) ? end : null))]
+        );
     }
 
     /// <summary>
-    /// The number of groups by state, and the progress of the first <paramref name="groupsMax"/> groups by name. Null while groups are being loaded.
+    /// The number of groups by state, and the progress of the first <paramref name="groupsMax"/> groups by name. Null while groups are
+    /// being loaded.
     /// </summary>
     internal async Task<GroupFigures?> FiguresAsync(int groupsMax)
     {
@@ -62,8 +66,13 @@ public sealed class GroupReports
 
         var ends = await _ends.FindAsync(offsets.Values.SelectMany(committed => committed.Select(entry => entry.Id)));
         // A group has no lag while the leader of one of its partitions does not respond; 0 would look healthy.
-        var lags = offsets.Where(group => group.Value.All(entry => ends.ContainsKey(entry.Id))).ToDictionary(
-            group => group.Key, group => group.Value.Sum(entry => ends[entry.Id].LagOf(entry.Offset)), StringComparer.Ordinal);
+        var lags = offsets
+            .Where(group => group.Value.All(entry => ends.ContainsKey(entry.Id)))
+            .ToDictionary(
+                group => group.Key,
+                group => group.Value.Sum(entry => ends[entry.Id].LagOf(entry.Offset)),
+                StringComparer.Ordinal
+            );
 
         var states = new SortedDictionary<string, long>(StringComparer.Ordinal);
         foreach (var group in listed.Groups)
@@ -81,15 +90,20 @@ public sealed class GroupReports
         var committed = await _groups.FetchOffsetsAsync(group, topics: null, requireStable: false);
         if (committed.ErrorCode != ErrorCode.None)
             return (committed.ErrorCode, []);
-        var offsets = committed.Topics
-            .SelectMany(topic => topic.Partitions.Select(partition => (Id: new TopicPartition(topic.Name, partition.PartitionIndex), Offset: partition.CommittedOffset)))
+        var offsets = committed
+            .Topics.SelectMany(topic =>
+                topic.Partitions.Select(partition =>
+                    (Id: new TopicPartition(topic.Name, partition.PartitionIndex), Offset: partition.CommittedOffset)
+                )
+            )
             .Where(entry => entry.Offset >= 0)
             .OrderBy(entry => entry.Id);
         return (ErrorCode.None, [.. offsets]);
     }
 
     /// <summary>Null if this node does not lead the partition.</summary>
-    private Partition? LedHere(TopicPartition id) => _partitions.Find(id.Topic, id.Partition) is { IsLeader: true } partition ? partition : null;
+    private Partition? LedHere(TopicPartition id) =>
+        _partitions.Find(id.Topic, id.Partition) is { IsLeader: true } partition ? partition : null;
 
     private GroupPartitionLag Lag(TopicPartition id, long committed, ReadableOffsets? readable)
     {
@@ -99,7 +113,10 @@ public sealed class GroupReports
         if (lag.End is not { } end || LedHere(id) is not { } partition)
             return lag;
         return TimestampAt(partition.Log, Math.Max(committed, partition.Log.LogStartOffset), end) is { } writtenMs and >= 0
-            ? lag with { LagSeconds = Math.Max(0, _time.GetUtcNow().ToUnixTimeMilliseconds() - writtenMs) / 1000.0 }
+            ? lag with
+            {
+                LagSeconds = Math.Max(0, _time.GetUtcNow().ToUnixTimeMilliseconds() - writtenMs) / 1000.0,
+            }
             : lag;
     }
 
@@ -126,6 +143,13 @@ public sealed class GroupReports
 /// <summary>The lag of a group in one partition. Null stands for what this node does not know, or a record does not tell.</summary>
 public sealed record GroupPartitionLag(TopicPartition Partition, long Committed, long? End, long? LagRecords, double? LagSeconds);
 
-/// <summary>The groups of a node in numbers: groups by state, and by group whether it has members, the sum of its committed offsets, and its lag in records.</summary>
+/// <summary>
+/// The groups of a node in numbers: groups by state, and by group whether it has members, the sum of its committed offsets, and its lag in
+/// records.
+/// </summary>
 internal sealed record GroupFigures(
-    IReadOnlyDictionary<string, long> States, IReadOnlyDictionary<string, long> Active, IReadOnlyDictionary<string, long> Committed, IReadOnlyDictionary<string, long> LagRecords);
+    IReadOnlyDictionary<string, long> States,
+    IReadOnlyDictionary<string, long> Active,
+    IReadOnlyDictionary<string, long> Committed,
+    IReadOnlyDictionary<string, long> LagRecords
+);

@@ -8,65 +8,115 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
 
-/// <summary>AlterConfigs 0-2 (KIP-133): replaces all values of a resource, and removes those that the request does not name. It does not know loggers.</summary>
+/// <summary>
+/// AlterConfigs 0-2 (KIP-133): replaces all values of a resource, and removes those that the request does not name. It does not know
+/// loggers.
+/// </summary>
 internal sealed class AlterConfigsHandler(BrokerEnvironment node)
-    : ConfigHandler<AlterConfigsRequest, AlterConfigsResponse, AlterConfigsRequest.AlterConfigsResource, AlterConfigsResponse.AlterConfigsResourceResponse>(
-        node, knowsLoggers: false)
+    : ConfigHandler<
+        AlterConfigsRequest,
+        AlterConfigsResponse,
+        AlterConfigsRequest.AlterConfigsResource,
+        AlterConfigsResponse.AlterConfigsResourceResponse
+    >(node, knowsLoggers: false)
 {
     protected override List<AlterConfigsRequest.AlterConfigsResource> ResourcesOf(AlterConfigsRequest request) => request.Resources;
 
-    protected override List<AlterConfigsResponse.AlterConfigsResourceResponse> ResultsOf(AlterConfigsResponse response) => response.Responses;
+    protected override List<AlterConfigsResponse.AlterConfigsResourceResponse> ResultsOf(AlterConfigsResponse response) =>
+        response.Responses;
 
-    protected override RequestedChange Describe(AlterConfigsRequest.AlterConfigsResource resource) => new(
-        new ConfigResource(resource.ResourceType, resource.ResourceName),
-        resource.Configs.ConvertAll(config => config.Name),
-        [.. resource.Configs.Where(config => config.Value is null).Select(config => config.Name)],
-        resource.Configs.Find(config => config.Name == CordonedDirectories.Key)?.Value);
+    protected override RequestedChange Describe(AlterConfigsRequest.AlterConfigsResource resource) =>
+        new(
+            new ConfigResource(resource.ResourceType, resource.ResourceName),
+            resource.Configs.ConvertAll(config => config.Name),
+            [.. resource.Configs.Where(config => config.Value is null).Select(config => config.Name)],
+            resource.Configs.Find(config => config.Name == CordonedDirectories.Key)?.Value
+        );
 
     protected override Task<AlterConfigsResponse> SendAsync(ControllerClient controller, AlterConfigsRequest request, short version) =>
         controller.AlterConfigsAsync(request, version);
 
     protected override AlterConfigsResponse.AlterConfigsResourceResponse Answer(ConfigResource resource, Fault fault) =>
-        new() { ResourceType = resource.Type, ResourceName = resource.Name, ErrorCode = fault.Code, ErrorMessage = fault.Message };
+        new()
+        {
+            ResourceType = resource.Type,
+            ResourceName = resource.Name,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
 }
 
 /// <summary>IncrementalAlterConfigs 0-1 (KIP-339): sets, removes, appends to and subtracts from single values of a resource.</summary>
 internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
     : ConfigHandler<
-        IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, IncrementalAlterConfigsRequest.AlterConfigsResource,
-        IncrementalAlterConfigsResponse.AlterConfigsResourceResponse>(node, knowsLoggers: true)
+        IncrementalAlterConfigsRequest,
+        IncrementalAlterConfigsResponse,
+        IncrementalAlterConfigsRequest.AlterConfigsResource,
+        IncrementalAlterConfigsResponse.AlterConfigsResourceResponse
+    >(node, knowsLoggers: true)
 {
-    protected override List<IncrementalAlterConfigsRequest.AlterConfigsResource> ResourcesOf(IncrementalAlterConfigsRequest request) => request.Resources;
+    protected override List<IncrementalAlterConfigsRequest.AlterConfigsResource> ResourcesOf(IncrementalAlterConfigsRequest request) =>
+        request.Resources;
 
-    protected override List<IncrementalAlterConfigsResponse.AlterConfigsResourceResponse> ResultsOf(IncrementalAlterConfigsResponse response) => response.Responses;
+    protected override List<IncrementalAlterConfigsResponse.AlterConfigsResourceResponse> ResultsOf(
+        IncrementalAlterConfigsResponse response
+    ) => response.Responses;
 
-    protected override RequestedChange Describe(IncrementalAlterConfigsRequest.AlterConfigsResource resource) => new(
-        new ConfigResource(resource.ResourceType, resource.ResourceName),
-        resource.Configs.ConvertAll(config => config.Name),
-        [.. resource.Configs.Where(config => config.Value is null && config.ConfigOperation != (sbyte)ConfigOperation.Delete).Select(config => config.Name)],
-        resource.Configs.Find(config => config.Name == CordonedDirectories.Key && config.ConfigOperation is (sbyte)ConfigOperation.Set or (sbyte)ConfigOperation.Append)?.Value);
+    protected override RequestedChange Describe(IncrementalAlterConfigsRequest.AlterConfigsResource resource) =>
+        new(
+            new ConfigResource(resource.ResourceType, resource.ResourceName),
+            resource.Configs.ConvertAll(config => config.Name),
+            [
+                .. resource
+                    .Configs.Where(config => config.Value is null && config.ConfigOperation != (sbyte)ConfigOperation.Delete)
+                    .Select(config => config.Name),
+            ],
+            resource
+                .Configs.Find(config =>
+                    config.Name == CordonedDirectories.Key
+                    && config.ConfigOperation is (sbyte)ConfigOperation.Set or (sbyte)ConfigOperation.Append
+                )
+                ?.Value
+        );
 
-    protected override Fault? ChangeLoggers(IncrementalAlterConfigsRequest request, IncrementalAlterConfigsRequest.AlterConfigsResource resource) =>
-        BrokerLoggers.Change(Node.Logging, resource.Configs, request.ValidateOnly);
+    protected override Fault? ChangeLoggers(
+        IncrementalAlterConfigsRequest request,
+        IncrementalAlterConfigsRequest.AlterConfigsResource resource
+    ) => BrokerLoggers.Change(Node.Logging, resource.Configs, request.ValidateOnly);
 
-    protected override Task<IncrementalAlterConfigsResponse> SendAsync(ControllerClient controller, IncrementalAlterConfigsRequest request, short version) =>
-        controller.AlterConfigsAsync(request, version);
+    protected override Task<IncrementalAlterConfigsResponse> SendAsync(
+        ControllerClient controller,
+        IncrementalAlterConfigsRequest request,
+        short version
+    ) => controller.AlterConfigsAsync(request, version);
 
     protected override IncrementalAlterConfigsResponse.AlterConfigsResourceResponse Answer(ConfigResource resource, Fault fault) =>
-        new() { ResourceType = resource.Type, ResourceName = resource.Name, ErrorCode = fault.Code, ErrorMessage = fault.Message };
+        new()
+        {
+            ResourceType = resource.Type,
+            ResourceName = resource.Name,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
 }
 
 /// <summary>The keys that a request changes of one resource.</summary>
 /// <param name="Cordoned">The new <c>cordoned.log.dirs</c>, or what is added to them. Only the broker itself can check them.</param>
-internal readonly record struct RequestedChange(ConfigResource Resource, List<string> Keys, List<string> KeysWithoutValue, string? Cordoned);
+internal readonly record struct RequestedChange(
+    ConfigResource Resource,
+    List<string> Keys,
+    List<string> KeysWithoutValue,
+    string? Cordoned
+);
 
 /// <summary>
-/// Changes the configuration of topics, brokers, groups and client metrics. This node changes its own loggers, and refuses what a request names twice and changes of
-/// another broker; the controller decides the rest. A change is in force when the response is sent.
+/// Changes the configuration of topics, brokers, groups and client metrics. This node changes its own loggers, and refuses what a request
+/// names twice and changes of another broker; the controller decides the rest. A change is in force when the response is sent.
 /// </summary>
 /// <typeparam name="TResource">A resource in the request.</typeparam>
 /// <typeparam name="TResult">The result of a resource in the response.</typeparam>
-internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(BrokerEnvironment node, bool knowsLoggers) : ApiHandler<TRequest, TResponse>
+internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(BrokerEnvironment node, bool knowsLoggers)
+    : ApiHandler<TRequest, TResponse>
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>, new()
 {
@@ -91,16 +141,21 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
     {
         var response = new TResponse();
         var results = ResultsOf(response);
-        var repeated = ResourcesOf(request).GroupBy(resource => Describe(resource).Resource).Where(group => group.Skip(1).Any()).Select(group => group.Key).ToHashSet();
-        ResourcesOf(request).RemoveAll(resource =>
-        {
-            var change = Describe(resource);
-            var fault = repeated.Contains(change.Resource) ? RepeatedResource : FaultOf(change);
-            if (fault is null && change.Resource.Type != ConfigResource.BrokerLoggerType)
-                return false;
-            results.Add(Answer(change.Resource, fault ?? ChangeLoggers(request, resource) ?? new Fault(ErrorCode.None, null)));
-            return true;
-        });
+        var repeated = ResourcesOf(request)
+            .GroupBy(resource => Describe(resource).Resource)
+            .Where(group => group.Skip(1).Any())
+            .Select(group => group.Key)
+            .ToHashSet();
+        ResourcesOf(request)
+            .RemoveAll(resource =>
+            {
+                var change = Describe(resource);
+                var fault = repeated.Contains(change.Resource) ? RepeatedResource : FaultOf(change);
+                if (fault is null && change.Resource.Type != ConfigResource.BrokerLoggerType)
+                    return false;
+                results.Add(Answer(change.Resource, fault ?? ChangeLoggers(request, resource) ?? new Fault(ErrorCode.None, null)));
+                return true;
+            });
         if (ResourcesOf(request).Count == 0)
             return response;
         try
@@ -123,14 +178,24 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
         if (change.Keys.Distinct(StringComparer.Ordinal).Count() < change.Keys.Count)
             return new Fault(ErrorCode.InvalidRequest, "Error due to duplicate config keys");
         if (change.KeysWithoutValue.Count > 0)
-            return new Fault(ErrorCode.InvalidRequest, $"Null value not supported for : {Excerpt.Of(string.Join(',', change.KeysWithoutValue))}");
-        if (type == ConfigResource.BrokerType && name == node.Self.ToString() && CordonedDirectories.FaultOf(change.Cordoned, node.Config) is { } fault)
+            return new Fault(
+                ErrorCode.InvalidRequest,
+                $"Null value not supported for : {Excerpt.Of(string.Join(',', change.KeysWithoutValue))}"
+            );
+        if (
+            type == ConfigResource.BrokerType
+            && name == node.Self.ToString()
+            && CordonedDirectories.FaultOf(change.Cordoned, node.Config) is { } fault
+        )
             return new Fault(ErrorCode.InvalidRequest, fault);
         return type switch
         {
             ConfigResource.BrokerLoggerType => NodeResources.FaultOf(name, node.Self, "Unexpected node id. Expected {0}, but received {1}"),
-            ConfigResource.BrokerType when name.Length > 0 && !node.AnswersAsController =>
-                NodeResources.FaultOf(name, node.Self, "Unexpected broker id, expected {0}, but received {1}"),
+            ConfigResource.BrokerType when name.Length > 0 && !node.AnswersAsController => NodeResources.FaultOf(
+                name,
+                node.Self,
+                "Unexpected broker id, expected {0}, but received {1}"
+            ),
             ConfigResource.BrokerType or ConfigResource.TopicType or ConfigResource.ClientMetricsType or ConfigResource.GroupType => null,
             _ => UnknownType(type),
         };

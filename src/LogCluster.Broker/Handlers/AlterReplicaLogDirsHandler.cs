@@ -6,23 +6,51 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// AlterReplicaLogDirs 1-2 (KIP-113): moves replicas of this node between its log directories. The response says that a move has begun, and DescribeLogDirs how far it is. For a replica that is not
-/// here yet, this node notes the directory and answers REPLICA_NOT_AVAILABLE.
+/// AlterReplicaLogDirs 1-2 (KIP-113): moves replicas of this node between its log directories. The response says that a move has begun, and
+/// DescribeLogDirs how far it is. For a replica that is not here yet, this node notes the directory and answers REPLICA_NOT_AVAILABLE.
 /// </summary>
-internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker) : ApiHandler<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>
+internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker)
+    : ApiHandler<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>
 {
     protected override ValueTask<AlterReplicaLogDirsResponse?> HandleAsync(AlterReplicaLogDirsRequest request, RequestContext context)
     {
-        var results = request.Dirs.SelectMany(directory => directory.Topics.SelectMany(topic => topic.Partitions.Distinct().Select(
-            index => (Topic: topic.Name, Index: index, Error: Move(new TopicPartition(topic.Name, index), Path.TrimEndingDirectorySeparator(directory.Path)))))).ToList();
-        return new(new AlterReplicaLogDirsResponse
-        {
-            Results = [.. results.GroupBy(result => result.Topic, StringComparer.Ordinal).Select(topic => new AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult
+        var results = request
+            .Dirs.SelectMany(directory =>
+                directory.Topics.SelectMany(topic =>
+                    topic
+                        .Partitions.Distinct()
+                        .Select(index =>
+                            (
+                                Topic: topic.Name,
+                                Index: index,
+                                Error: Move(new TopicPartition(topic.Name, index), Path.TrimEndingDirectorySeparator(directory.Path))
+                            )
+                        )
+                )
+            )
+            .ToList();
+        return new(
+            new AlterReplicaLogDirsResponse
             {
-                TopicName = topic.Key,
-                Partitions = [.. topic.Select(result => new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult { PartitionIndex = result.Index, ErrorCode = result.Error })],
-            })],
-        });
+                Results =
+                [
+                    .. results
+                        .GroupBy(result => result.Topic, StringComparer.Ordinal)
+                        .Select(topic => new AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult
+                        {
+                            TopicName = topic.Key,
+                            Partitions =
+                            [
+                                .. topic.Select(result => new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult
+                                {
+                                    PartitionIndex = result.Index,
+                                    ErrorCode = result.Error,
+                                }),
+                            ],
+                        }),
+                ],
+            }
+        );
     }
 
     private ErrorCode Move(TopicPartition name, string path)

@@ -8,8 +8,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// ApiVersions 0-4: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on the client must
-/// name its software in a form that suits metrics (KIP-511).
+/// ApiVersions 0-4: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on
+/// the client must name its software in a form that suits metrics (KIP-511).
 /// </summary>
 internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<ApiVersionsRequest, ApiVersionsResponse>
 {
@@ -18,18 +18,29 @@ internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<Ap
         if (context.Version >= 3 && !(IsSoftwareName(request.ClientSoftwareName) && IsSoftwareName(request.ClientSoftwareVersion)))
             return new(new ApiVersionsResponse { ErrorCode = ErrorCode.InvalidRequest });
         var image = node.Metadata.Current;
-        return new(new ApiVersionsResponse
-        {
-            ApiKeys = [.. context.Table.Offered.Select(Describe)],
-            SupportedFeatures = [.. FeatureLevels.Supported.Where(feature => feature.Max > 0 && (feature.Min > 0 || context.Version >= 4)).Select(Describe)],
-            FinalizedFeaturesEpoch = image.NextOffset - 1,
-            FinalizedFeatures = [.. Finalized(image).Select(feature => new ApiVersionsResponse.FinalizedFeatureKey
+        return new(
+            new ApiVersionsResponse
             {
-                Name = feature.Key,
-                MinVersionLevel = feature.Value,
-                MaxVersionLevel = feature.Value,
-            })],
-        });
+                ApiKeys = [.. context.Table.Offered.Select(Describe)],
+                SupportedFeatures =
+                [
+                    .. FeatureLevels
+                        .Supported.Where(feature => feature.Max > 0 && (feature.Min > 0 || context.Version >= 4))
+                        .Select(Describe),
+                ],
+                FinalizedFeaturesEpoch = image.NextOffset - 1,
+                FinalizedFeatures =
+                [
+                    .. Finalized(image)
+                        .Select(feature => new ApiVersionsResponse.FinalizedFeatureKey
+                        {
+                            Name = feature.Key,
+                            MinVersionLevel = feature.Value,
+                            MaxVersionLevel = feature.Value,
+                        }),
+                ],
+            }
+        );
     }
 
     /// <summary>The levels in the metadata, and kraft.version, which the voters of the metadata log have.</summary>
@@ -37,13 +48,25 @@ internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<Ap
         node.Raft.Voters.KRaftVersion is var level and > 0 ? image.Features.SetItem(FeatureLevels.KRaftVersionName, level) : image.Features;
 
     private static ApiVersionsResponse.ApiVersion Describe(ApiInfo api) =>
-        new() { ApiKey = (short)api.Key, MinVersion = api.AdvertisedLowestVersion, MaxVersion = api.HighestStableVersion };
+        new()
+        {
+            ApiKey = (short)api.Key,
+            MinVersion = api.AdvertisedLowestVersion,
+            MaxVersion = api.HighestStableVersion,
+        };
 
     private static ApiVersionsResponse.SupportedFeatureKey Describe((string Name, short Min, short Max) feature) =>
-        new() { Name = feature.Name, MinVersion = feature.Min, MaxVersion = feature.Max };
+        new()
+        {
+            Name = feature.Name,
+            MinVersion = feature.Min,
+            MaxVersion = feature.Max,
+        };
 
     /// <summary>Letters, digits, '-' and '.', beginning and ending with a letter or digit.</summary>
     private static bool IsSoftwareName(string name) =>
-        name.Length > 0 && char.IsAsciiLetterOrDigit(name[0]) && char.IsAsciiLetterOrDigit(name[^1]) &&
-        name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.');
+        name.Length > 0
+        && char.IsAsciiLetterOrDigit(name[0])
+        && char.IsAsciiLetterOrDigit(name[^1])
+        && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.');
 }

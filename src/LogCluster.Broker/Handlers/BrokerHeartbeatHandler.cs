@@ -8,8 +8,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// BrokerHeartbeat 0-2 (KIP-631): keeps a broker's session, and unfences it or lets it shut down. The controller learns at once when the connection that
-/// brings the heartbeats breaks: a process that died closes its connections, one that is only slow does not.
+/// BrokerHeartbeat 0-2 (KIP-631): keeps a broker's session, and unfences it or lets it shut down. The controller learns at once when the
+/// connection that brings the heartbeats breaks: a process that died closes its connections, one that is only slow does not.
 /// </summary>
 internal sealed class BrokerHeartbeatHandler(ControllerClient controller) : ApiHandler<BrokerHeartbeatRequest, BrokerHeartbeatResponse>
 {

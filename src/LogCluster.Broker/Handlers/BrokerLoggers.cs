@@ -7,22 +7,30 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Handlers;
 
-/// <summary>The loggers of this node as clients see and change them (KIP-412). A change is in force at once, until the node stops.</summary>
+/// <summary>
+/// The loggers of this node as clients see and change them (KIP-412). A change is in force at once, until the node stops.
+/// </summary>
 internal static partial class BrokerLoggers
 {
     public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> Describe(LogLevels levels, ConfigEntries entries) =>
-    [
-        .. levels.All.Where(logger => entries.IsWanted(logger.Logger)).Select(logger => new DescribeConfigsResponse.DescribeConfigsResourceResult
-        {
-            Name = logger.Logger,
-            Value = logger.Level,
-            ConfigSource = (sbyte)ConfigSource.DynamicBrokerLogger,
-            Documentation = "",
-        }),
-    ];
+        [
+            .. levels
+                .All.Where(logger => entries.IsWanted(logger.Logger))
+                .Select(logger => new DescribeConfigsResponse.DescribeConfigsResourceResult
+                {
+                    Name = logger.Logger,
+                    Value = logger.Level,
+                    ConfigSource = (sbyte)ConfigSource.DynamicBrokerLogger,
+                    Documentation = "",
+                }),
+        ];
 
     /// <summary>Changes all loggers of the request or none. Returns null when that is done.</summary>
-    public static Fault? Change(NodeLogging logging, IReadOnlyList<IncrementalAlterConfigsRequest.AlterableConfig> changes, bool validateOnly)
+    public static Fault? Change(
+        NodeLogging logging,
+        IReadOnlyList<IncrementalAlterConfigsRequest.AlterableConfig> changes,
+        bool validateOnly
+    )
     {
         foreach (var change in changes)
         {
@@ -48,16 +56,29 @@ internal static partial class BrokerLoggers
     {
         var operation = (ConfigOperation)change.ConfigOperation;
         if (operation is not (ConfigOperation.Set or ConfigOperation.Delete))
-            return new Fault(ErrorCode.InvalidRequest, $"{operation.ToString().ToUpperInvariant()} operation is not allowed for the BROKER_LOGGER resource");
+            return new Fault(
+                ErrorCode.InvalidRequest,
+                $"{operation.ToString().ToUpperInvariant()} operation is not allowed for the BROKER_LOGGER resource"
+            );
         if (!LogLevels.Exists(change.Name))
             return new Fault(ErrorCode.InvalidConfig, $"Logger {Excerpt.Of(change.Name)} does not exist!");
         if (operation == ConfigOperation.Delete)
-            return change.Name == LogLevels.Root ? new Fault(ErrorCode.InvalidRequest, $"Removing the log level of the {LogLevels.Root} logger is not allowed") : null;
-        return LogLevels.IsLevel(change.Value!) ? null : new Fault(
-            ErrorCode.InvalidConfig,
-            $"Cannot set the log level of {change.Name} to {Excerpt.Of(change.Value!)} as it is not a supported log level. Valid log levels are {string.Join(", ", LogLevels.ValidLevels)}");
+            return change.Name == LogLevels.Root
+                ? new Fault(ErrorCode.InvalidRequest, $"Removing the log level of the {LogLevels.Root} logger is not allowed")
+                : null;
+        return LogLevels.IsLevel(change.Value!)
+            ? null
+            : new Fault(
+                ErrorCode.InvalidConfig,
+                $"Cannot set the log level of {change.Name} to {Excerpt.Of(change.Value!)} as it is not a supported log level. "
+                    + $"Valid log levels are {string.Join(", ", LogLevels.ValidLevels)}"
+            );
     }
 
-    [LoggerMessage(EventId = EventIds.LevelChanged, Level = LogLevel.Information, Message = "A client set the log level of {Logger} to {NewLevel}")]
+    [LoggerMessage(
+        EventId = EventIds.LevelChanged,
+        Level = LogLevel.Information,
+        Message = "A client set the log level of {Logger} to {NewLevel}"
+    )]
     private static partial void LogLevelChanged(ILogger output, string logger, string newLevel);
 }

@@ -16,8 +16,12 @@ internal sealed class CreateTopicsHandler(BrokerEnvironment broker) : ApiHandler
             if (!request.ValidateOnly)
             {
                 // Compares ids too: a former topic of the same name may still be here. Before version 7 the response has none.
-                await broker.Metadata.WaitUntilAsync(image => response.Topics.TrueForAll(topic => topic.ErrorCode != ErrorCode.None
-                    || (image.FindTopic(topic.Name) is { } known && (topic.TopicId.IsZero || topic.TopicId == known.Id))));
+                await broker.Metadata.WaitUntilAsync(image =>
+                    response.Topics.TrueForAll(topic =>
+                        topic.ErrorCode != ErrorCode.None
+                        || (image.FindTopic(topic.Name) is { } known && (topic.TopicId.IsZero || topic.TopicId == known.Id))
+                    )
+                );
             }
 
             return response;
@@ -38,8 +42,8 @@ internal sealed class CreateTopicsHandler(BrokerEnvironment broker) : ApiHandler
 }
 
 /// <summary>
-/// DeleteTopics 1-6: by name, or from version 6 on by id. This node waits until it has closed the logs: otherwise it could acknowledge records for a new topic of
-/// the same name, and delete them with the old one.
+/// DeleteTopics 1-6: by name, or from version 6 on by id. This node waits until it has closed the logs: otherwise it could acknowledge
+/// records for a new topic of the same name, and delete them with the old one.
 /// </summary>
 internal sealed class DeleteTopicsHandler(BrokerEnvironment broker) : ApiHandler<DeleteTopicsRequest, DeleteTopicsResponse>
 {
@@ -48,13 +52,18 @@ internal sealed class DeleteTopicsHandler(BrokerEnvironment broker) : ApiHandler
     protected override async ValueTask<DeleteTopicsResponse?> HandleAsync(DeleteTopicsRequest request, RequestContext context)
     {
         if (!_isEnabled)
-            return Fail(request, new Fault(context.Version < 3 ? ErrorCode.InvalidRequest : ErrorCode.TopicDeletionDisabled, "Topic deletion is disabled."));
+            return Fail(
+                request,
+                new Fault(context.Version < 3 ? ErrorCode.InvalidRequest : ErrorCode.TopicDeletionDisabled, "Topic deletion is disabled.")
+            );
         try
         {
             var before = broker.Metadata.Current;
             var response = await broker.ControllerClient.DeleteTopicsAsync(request, context.Version);
-            var deleted = response.Responses.Where(result => result.ErrorCode == ErrorCode.None)
-                .Select(result => result.TopicId.IsZero ? before.FindTopic(result.Name ?? "")?.Id ?? Uuid.Zero : result.TopicId).ToList();
+            var deleted = response
+                .Responses.Where(result => result.ErrorCode == ErrorCode.None)
+                .Select(result => result.TopicId.IsZero ? before.FindTopic(result.Name ?? "")?.Id ?? Uuid.Zero : result.TopicId)
+                .ToList();
             await broker.Metadata.WaitUntilAsync(image => deleted.TrueForAll(id => image.FindTopic(id) is null));
             return response;
         }
@@ -67,7 +76,11 @@ internal sealed class DeleteTopicsHandler(BrokerEnvironment broker) : ApiHandler
     private static DeleteTopicsResponse Fail(DeleteTopicsRequest request, Fault fault)
     {
         var byName = request.TopicNames.Select(name => new DeleteTopicsResponse.DeletableTopicResult { Name = name });
-        var states = request.Topics.Select(topic => new DeleteTopicsResponse.DeletableTopicResult { Name = topic.Name, TopicId = topic.TopicId });
+        var states = request.Topics.Select(topic => new DeleteTopicsResponse.DeletableTopicResult
+        {
+            Name = topic.Name,
+            TopicId = topic.TopicId,
+        });
         var response = new DeleteTopicsResponse { Responses = [.. byName, .. states] };
         foreach (var result in response.Responses)
             (result.ErrorCode, result.ErrorMessage) = (fault.Code, fault.Message);

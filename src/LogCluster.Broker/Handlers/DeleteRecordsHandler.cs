@@ -6,8 +6,8 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// DeleteRecords 0-2 (KIP-107): raises the log start offset, to the high watermark for offset -1. The response waits for the live replicas. Logs that are
-/// only compacted keep their records (POLICY_VIOLATION), and so do the cluster's own topics.
+/// DeleteRecords 0-2 (KIP-107): raises the log start offset, to the high watermark for offset -1. The response waits for the live replicas.
+/// Logs that are only compacted keep their records (POLICY_VIOLATION), and so do the cluster's own topics.
 /// </summary>
 internal sealed class DeleteRecordsHandler(BrokerEnvironment broker) : ApiHandler<DeleteRecordsRequest, DeleteRecordsResponse>
 {
@@ -17,8 +17,12 @@ internal sealed class DeleteRecordsHandler(BrokerEnvironment broker) : ApiHandle
     {
         var timeout = TimeSpan.FromMilliseconds(Math.Max(request.TimeoutMs, 0));
         // Start all deletions before the first wait, so their replicas follow side by side.
-        var started = request.Topics.ConvertAll(
-            topic => (topic.Name, Partitions: topic.Partitions.ConvertAll(wanted => (wanted.PartitionIndex, Outcome: Delete(topic.Name, wanted, timeout)))));
+        var started = request.Topics.ConvertAll(topic =>
+            (
+                topic.Name,
+                Partitions: topic.Partitions.ConvertAll(wanted => (wanted.PartitionIndex, Outcome: Delete(topic.Name, wanted, timeout)))
+            )
+        );
         var response = new DeleteRecordsResponse();
         foreach (var (name, partitions) in started)
         {
@@ -27,14 +31,25 @@ internal sealed class DeleteRecordsHandler(BrokerEnvironment broker) : ApiHandle
             foreach (var (index, outcome) in partitions)
             {
                 var (error, lowWatermark) = await outcome;
-                topic.Partitions.Add(new() { PartitionIndex = index, ErrorCode = error, LowWatermark = lowWatermark });
+                topic.Partitions.Add(
+                    new()
+                    {
+                        PartitionIndex = index,
+                        ErrorCode = error,
+                        LowWatermark = lowWatermark,
+                    }
+                );
             }
         }
 
         return response;
     }
 
-    private Task<(ErrorCode Error, long LowWatermark)> Delete(string topic, DeleteRecordsRequest.DeleteRecordsPartition wanted, TimeSpan timeout)
+    private Task<(ErrorCode Error, long LowWatermark)> Delete(
+        string topic,
+        DeleteRecordsRequest.DeleteRecordsPartition wanted,
+        TimeSpan timeout
+    )
     {
         var partition = broker.Partitions.Find(topic, wanted.PartitionIndex);
         if (partition is null)

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// DescribeCluster 0-2 (KIP-700). A broker lists the brokers, from version 2 on also fenced ones if asked. A controller lists the registered voters and
-/// names the active one, for clients of <c>bootstrap.controllers</c> (KIP-919).
+/// DescribeCluster 0-2 (KIP-700). A broker lists the brokers, from version 2 on also fenced ones if asked. A controller lists the
+/// registered voters and names the active one, for clients of <c>bootstrap.controllers</c> (KIP-919).
 /// </summary>
 internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
 {
@@ -23,7 +23,9 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
         {
             EndpointType = EndpointTypeIn(context.Version),
             ClusterId = node.ClusterId,
-            ClusterAuthorizedOperations = request.IncludeClusterAuthorizedOperations ? AuthorizedOperations.OnCluster : AuthorizedOperations.NotAsked,
+            ClusterAuthorizedOperations = request.IncludeClusterAuthorizedOperations
+                ? AuthorizedOperations.OnCluster
+                : AuthorizedOperations.NotAsked,
         };
         if (node.AnswersAsController)
             AddControllers(response, context);
@@ -38,18 +40,22 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
         {
             if (node.Advertised.AddressOf(broker, context.Connection) is { } address)
             {
-                response.Brokers.Add(new()
-                {
-                    BrokerId = broker.Id.Value,
-                    Host = address.Host,
-                    Port = address.Port,
-                    Rack = broker.Rack,
-                    IsFenced = broker.IsFenced,
-                });
+                response.Brokers.Add(
+                    new()
+                    {
+                        BrokerId = broker.Id.Value,
+                        Host = address.Host,
+                        Port = address.Port,
+                        Rack = broker.Rack,
+                        IsFenced = broker.IsFenced,
+                    }
+                );
             }
         }
 
-        response.ControllerId = node.ControllerAmong([.. response.Brokers.Where(listed => !listed.IsFenced).Select(listed => listed.BrokerId)]);
+        response.ControllerId = node.ControllerAmong([
+            .. response.Brokers.Where(listed => !listed.IsFenced).Select(listed => listed.BrokerId),
+        ]);
     }
 
     private void AddControllers(DescribeClusterResponse response, RequestContext context)
@@ -60,7 +66,14 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
         foreach (var controller in node.Metadata.Current.Controllers.Values.Where(controller => voters.Find(controller.Id) is not null))
         {
             foreach (var endpoint in controller.Endpoints.Where(endpoint => endpoint.Listener == context.Connection.Listener))
-                response.Brokers.Add(new() { BrokerId = controller.Id.Value, Host = endpoint.Host, Port = endpoint.Port });
+                response.Brokers.Add(
+                    new()
+                    {
+                        BrokerId = controller.Id.Value,
+                        Host = endpoint.Host,
+                        Port = endpoint.Port,
+                    }
+                );
         }
     }
 
@@ -77,7 +90,8 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
             ControllerId = NodeId.None.Value,
             ErrorCode = isKnown ? ErrorCode.MismatchedEndpointType : ErrorCode.UnsupportedEndpointType,
             ErrorMessage = isKnown
-                ? $"The request was sent to an endpoint of type {NameOf(OwnEndpointType)}, but we wanted an endpoint of type {NameOf(endpointType)}"
+                ? $"The request was sent to an endpoint of type {NameOf(OwnEndpointType)}, "
+                    + $"but we wanted an endpoint of type {NameOf(endpointType)}"
                 : $"Unsupported endpoint type {endpointType}",
         };
     }

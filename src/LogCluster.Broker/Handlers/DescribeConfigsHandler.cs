@@ -9,20 +9,24 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// DescribeConfigs 1-4 for topics, this broker and its loggers, all brokers, groups and client metrics: each value with its source. On request also the values that it
-/// shadows (KIP-226) and its documentation (KIP-569).
+/// DescribeConfigs 1-4 for topics, this broker and its loggers, all brokers, groups and client metrics: each value with its source. On
+/// request also the values that it shadows (KIP-226) and its documentation (KIP-569).
 /// </summary>
 internal sealed class DescribeConfigsHandler(BrokerEnvironment broker) : ApiHandler<DescribeConfigsRequest, DescribeConfigsResponse>
 {
     private static readonly Fault UnknownType = new(
         ErrorCode.InvalidRequest,
-        "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details.");
+        "This most likely occurs because of a request being malformed by the client library or the message was sent to an "
+            + "incompatible broker. See the broker logs for more details."
+    );
 
     protected override ValueTask<DescribeConfigsResponse?> HandleAsync(DescribeConfigsRequest request, RequestContext context) =>
         new(new DescribeConfigsResponse { Results = [.. request.Resources.Select(resource => Describe(resource, request))] });
 
     private DescribeConfigsResponse.DescribeConfigsResult Describe(
-        DescribeConfigsRequest.DescribeConfigsResource resource, DescribeConfigsRequest request)
+        DescribeConfigsRequest.DescribeConfigsResource resource,
+        DescribeConfigsRequest request
+    )
     {
         var fault = FaultOf(resource.ResourceType, resource.ResourceName);
         return new()
@@ -31,24 +35,40 @@ internal sealed class DescribeConfigsHandler(BrokerEnvironment broker) : ApiHand
             ResourceName = resource.ResourceName,
             ErrorCode = fault?.Code ?? ErrorCode.None,
             ErrorMessage = fault?.Message ?? "",
-            Configs = fault is null ? EntriesOf(new ConfigResource(resource.ResourceType, resource.ResourceName), new ConfigEntries(request, resource)) : [],
+            Configs = fault is null
+                ? EntriesOf(new ConfigResource(resource.ResourceType, resource.ResourceName), new ConfigEntries(request, resource))
+                : [],
         };
     }
 
-    private Fault? FaultOf(sbyte type, string name) => type switch
-    {
-        ConfigResource.TopicType when TopicNames.FaultOf(name) is { } badName => new Fault(ErrorCode.InvalidTopicException, badName),
-        ConfigResource.TopicType => broker.Metadata.Current.FindTopic(name) is null ? new Fault(ErrorCode.UnknownTopicOrPartition, null) : null,
-        ConfigResource.BrokerType =>
-            name.Length == 0 ? null : NodeResources.FaultOf(name, broker.Self, "Unexpected broker id, expected {0} or empty string, but received {1}", "Broker"),
-        ConfigResource.BrokerLoggerType when name.Length == 0 => new Fault(ErrorCode.InvalidRequest, "Broker id must not be empty"),
-        ConfigResource.BrokerLoggerType =>
-            NodeResources.FaultOf(name, broker.Self, "Unexpected broker id, expected {0} but received {1}", "Broker"),
-        ConfigResource.ClientMetricsType =>
-            name.Length == 0 ? new Fault(ErrorCode.InvalidRequest, "Client metrics subscription name must not be empty") : null,
-        ConfigResource.GroupType => name.Length == 0 ? new Fault(ErrorCode.InvalidRequest, "Group name must not be empty") : null,
-        _ => UnknownType,
-    };
+    private Fault? FaultOf(sbyte type, string name) =>
+        type switch
+        {
+            ConfigResource.TopicType when TopicNames.FaultOf(name) is { } badName => new Fault(ErrorCode.InvalidTopicException, badName),
+            ConfigResource.TopicType => broker.Metadata.Current.FindTopic(name) is null
+                ? new Fault(ErrorCode.UnknownTopicOrPartition, null)
+                : null,
+            ConfigResource.BrokerType => name.Length == 0
+                ? null
+                : NodeResources.FaultOf(
+                    name,
+                    broker.Self,
+                    "Unexpected broker id, expected {0} or empty string, but received {1}",
+                    "Broker"
+                ),
+            ConfigResource.BrokerLoggerType when name.Length == 0 => new Fault(ErrorCode.InvalidRequest, "Broker id must not be empty"),
+            ConfigResource.BrokerLoggerType => NodeResources.FaultOf(
+                name,
+                broker.Self,
+                "Unexpected broker id, expected {0} but received {1}",
+                "Broker"
+            ),
+            ConfigResource.ClientMetricsType => name.Length == 0
+                ? new Fault(ErrorCode.InvalidRequest, "Client metrics subscription name must not be empty")
+                : null,
+            ConfigResource.GroupType => name.Length == 0 ? new Fault(ErrorCode.InvalidRequest, "Group name must not be empty") : null,
+            _ => UnknownType,
+        };
 
     private List<DescribeConfigsResponse.DescribeConfigsResourceResult> EntriesOf(ConfigResource resource, ConfigEntries entries)
     {
@@ -66,7 +86,9 @@ internal sealed class DescribeConfigsHandler(BrokerEnvironment broker) : ApiHand
     }
 }
 
-/// <summary>Checks of the configuration resources that are named after a node: its broker and its loggers. A node knows only its own.</summary>
+/// <summary>
+/// Checks of the configuration resources that are named after a node: its broker and its loggers. A node knows only its own.
+/// </summary>
 internal static class NodeResources
 {
     /// <param name="name">The resource's name.</param>
@@ -75,6 +97,8 @@ internal static class NodeResources
     {
         if (!int.TryParse(name, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var id))
             return new Fault(ErrorCode.InvalidRequest, $"{kind} id must be an integer, but it is: {Excerpt.Of(name)}");
-        return id == self.Value ? null : new Fault(ErrorCode.InvalidRequest, string.Format(CultureInfo.InvariantCulture, unexpected, self.Value, id));
+        return id == self.Value
+            ? null
+            : new Fault(ErrorCode.InvalidRequest, string.Format(CultureInfo.InvariantCulture, unexpected, self.Value, id));
     }
 }

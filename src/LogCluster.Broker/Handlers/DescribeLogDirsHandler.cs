@@ -7,8 +7,9 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// DescribeLogDirs 1-5 (KIP-113, KIP-827): the log directories of this node with the sizes of the requested logs, or of all. It omits partitions that are not
-/// here. An offline directory has only an error. A log that moves to another directory is in both, there as a future log.
+/// DescribeLogDirs 1-5 (KIP-113, KIP-827): the log directories of this node with the sizes of the requested logs, or of all. It omits
+/// partitions that are not here. An offline directory has only an error. A log that moves to another directory is in both, there as a
+/// future log.
 /// </summary>
 internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHandler<DescribeLogDirsRequest, DescribeLogDirsResponse>
 {
@@ -20,17 +21,23 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
         var directories = broker.Partitions.Directories;
         var moves = directories.Moves.ToLookup(move => move.Log);
         var places = Wanted(request).SelectMany(partition => LogsOf(partition, moves[partition.Log])).ToLookup(log => log.Directory);
-        return new(new DescribeLogDirsResponse
-        {
-            Results =
-            [
-                .. directories.ForPartitions.Select(directory => Describe(directory, places[directory], context.Version)),
-                .. directories.Unopened.Select(directory => Offline(directory.Path)),
-            ],
-        });
+        return new(
+            new DescribeLogDirsResponse
+            {
+                Results =
+                [
+                    .. directories.ForPartitions.Select(directory => Describe(directory, places[directory], context.Version)),
+                    .. directories.Unopened.Select(directory => Offline(directory.Path)),
+                ],
+            }
+        );
     }
 
-    private static DescribeLogDirsResponse.DescribeLogDirsResult Describe(LogDirectory directory, IEnumerable<DescribedLog> logs, short version)
+    private static DescribeLogDirsResponse.DescribeLogDirsResult Describe(
+        LogDirectory directory,
+        IEnumerable<DescribedLog> logs,
+        short version
+    )
     {
         if (directory.IsOffline)
             return Offline(directory.Path);
@@ -50,11 +57,15 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
         return result;
     }
 
-    private static DescribeLogDirsResponse.DescribeLogDirsResult Offline(string path) => new() { LogDir = path, ErrorCode = ErrorCode.KafkaStorageError };
+    private static DescribeLogDirsResponse.DescribeLogDirsResult Offline(string path) =>
+        new() { LogDir = path, ErrorCode = ErrorCode.KafkaStorageError };
 
-    private IEnumerable<Partition> Wanted(DescribeLogDirsRequest request) => request.Topics is null
-        ? broker.Partitions.All
-        : request.Topics.SelectMany(topic => topic.Partitions.Distinct().Select(index => broker.Partitions.Find(topic.Topic, index))).OfType<Partition>();
+    private IEnumerable<Partition> Wanted(DescribeLogDirsRequest request) =>
+        request.Topics is null
+            ? broker.Partitions.All
+            : request
+                .Topics.SelectMany(topic => topic.Partitions.Distinct().Select(index => broker.Partitions.Find(topic.Topic, index)))
+                .OfType<Partition>();
 
     private IEnumerable<DescribedLog> LogsOf(Partition partition, IEnumerable<LogMove> moves)
     {
@@ -65,26 +76,28 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
             yield return new DescribedLog(move.Target, partition.TopicPartition.Topic, Describe(partition, move));
     }
 
-    private static DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition) => new()
-    {
-        PartitionIndex = partition.TopicPartition.Partition,
-        PartitionSize = partition.Log.SizeBytes,
-        OffsetLag = Math.Max(partition.HighWatermark.Current - partition.Log.LogEndOffset, 0),
-        DamagedOffset = partition.Damage?.Offset ?? -1,
-        DamagedFile = partition.Damage?.File ?? "",
-        EndOffset = IsInDoubt(partition) ? partition.Log.LogEndOffset : -1,
-        LatestEpoch = IsInDoubt(partition) ? partition.Log.LeaderEpochs.Latest.Value : -1,
-    };
+    private static DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition) =>
+        new()
+        {
+            PartitionIndex = partition.TopicPartition.Partition,
+            PartitionSize = partition.Log.SizeBytes,
+            OffsetLag = Math.Max(partition.HighWatermark.Current - partition.Log.LogEndOffset, 0),
+            DamagedOffset = partition.Damage?.Offset ?? -1,
+            DamagedFile = partition.Damage?.File ?? "",
+            EndOffset = IsInDoubt(partition) ? partition.Log.LogEndOffset : -1,
+            LatestEpoch = IsInDoubt(partition) ? partition.Log.LeaderEpochs.Latest.Value : -1,
+        };
 
     private static bool IsInDoubt(Partition partition) => partition.Leadership is { IsRecovering: true, InSyncReplicas.IsEmpty: true };
 
-    private static DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition, LogMove move) => new()
-    {
-        PartitionIndex = partition.TopicPartition.Partition,
-        PartitionSize = move.SizeBytes,
-        OffsetLag = Math.Max(partition.Log.LogEndOffset - move.NextOffset, 0),
-        IsFutureKey = true,
-    };
+    private static DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition, LogMove move) =>
+        new()
+        {
+            PartitionIndex = partition.TopicPartition.Partition,
+            PartitionSize = move.SizeBytes,
+            OffsetLag = Math.Max(partition.Log.LogEndOffset - move.NextOffset, 0),
+            IsFutureKey = true,
+        };
 
     private sealed record DescribedLog(LogDirectory Directory, string Topic, DescribeLogDirsResponse.DescribeLogDirsPartition Partition);
 }

@@ -17,11 +17,18 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
         foreach (var topic in request.Topics)
         {
             var fault = FaultOf(topic.Name);
-            response.Topics.Add(new()
-            {
-                Name = topic.Name,
-                Partitions = [.. topic.PartitionIndexes.Where(index => described.Add((topic.Name, index))).Select(index => fault is null ? Describe(topic.Name, index) : Reject(index, fault))],
-            });
+            response.Topics.Add(
+                new()
+                {
+                    Name = topic.Name,
+                    Partitions =
+                    [
+                        .. topic
+                            .PartitionIndexes.Where(index => described.Add((topic.Name, index)))
+                            .Select(index => fault is null ? Describe(topic.Name, index) : Reject(index, fault)),
+                    ],
+                }
+            );
         }
 
         return new(response);
@@ -33,7 +40,12 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
         : null;
 
     private static DescribeProducersResponse.PartitionResponse Reject(int index, Fault fault) =>
-        new() { PartitionIndex = index, ErrorCode = fault.Code, ErrorMessage = fault.Message };
+        new()
+        {
+            PartitionIndex = index,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
 
     private DescribeProducersResponse.PartitionResponse Describe(string topic, int index)
     {
@@ -46,13 +58,14 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
         return new() { PartitionIndex = index, ActiveProducers = [.. partition!.Log.GetProducers().Select(Describe)] };
     }
 
-    private static DescribeProducersResponse.ProducerState Describe(ProducerState producer) => new()
-    {
-        ProducerId = producer.ProducerId,
-        ProducerEpoch = producer.Epoch,
-        LastSequence = producer.LastSequence,
-        LastTimestamp = producer.LastTimestampMs,
-        CoordinatorEpoch = producer.CoordinatorEpoch,
-        CurrentTxnStartOffset = producer.TransactionFirstOffset ?? -1,
-    };
+    private static DescribeProducersResponse.ProducerState Describe(ProducerState producer) =>
+        new()
+        {
+            ProducerId = producer.ProducerId,
+            ProducerEpoch = producer.Epoch,
+            LastSequence = producer.LastSequence,
+            LastTimestamp = producer.LastTimestampMs,
+            CoordinatorEpoch = producer.CoordinatorEpoch,
+            CurrentTxnStartOffset = producer.TransactionFirstOffset ?? -1,
+        };
 }

@@ -29,7 +29,11 @@ internal sealed class DescribeQuorumHandler(BrokerEnvironment broker) : ApiHandl
         if (version >= NodesVersion)
             return response;
         response.Nodes.Clear();
-        foreach (var replica in response.Topics.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.CurrentVoters.Concat(partition.Observers)))
+        foreach (
+            var replica in response
+                .Topics.SelectMany(topic => topic.Partitions)
+                .SelectMany(partition => partition.CurrentVoters.Concat(partition.Observers))
+        )
             replica.ReplicaDirectoryId = Uuid.Zero;
         return response;
     }

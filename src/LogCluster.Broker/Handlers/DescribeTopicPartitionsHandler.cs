@@ -7,19 +7,24 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// DescribeTopicPartitions 0 (KIP-966): the requested topics, or all, sorted by name. A response has a limited number of partitions, and a cursor to the next
-/// page.
+/// DescribeTopicPartitions 0 (KIP-966): the requested topics, or all, sorted by name. A response has a limited number of partitions, and a
+/// cursor to the next page.
 /// </summary>
-internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker) : ApiHandler<DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse>
+internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker)
+    : ApiHandler<DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse>
 {
     private readonly int _partitionsMax = broker.Config.Int("max.request.partition.size.limit");
 
-    protected override ValueTask<DescribeTopicPartitionsResponse?> HandleAsync(DescribeTopicPartitionsRequest request, RequestContext context)
+    protected override ValueTask<DescribeTopicPartitionsResponse?> HandleAsync(
+        DescribeTopicPartitionsRequest request,
+        RequestContext context
+    )
     {
         var image = broker.Metadata.Current;
-        var names = request.Topics.Count == 0
-            ? image.Topics.Keys
-            : request.Topics.Select(topic => topic.Name).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
+        var names =
+            request.Topics.Count == 0
+                ? image.Topics.Keys
+                : request.Topics.Select(topic => topic.Name).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
         var cursor = request.Cursor;
         if (cursor is not null && FaultOf(cursor, request) is { } fault)
             return new(new DescribeTopicPartitionsResponse { Topics = [.. names.Select(name => Reject(name, fault))] });
@@ -61,7 +66,8 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker) :
         return cursor.PartitionIndex < 0 || !isAsked ? ErrorCode.InvalidRequest : null;
     }
 
-    private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic Reject(string name, ErrorCode error) => new() { Name = name, ErrorCode = error };
+    private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic Reject(string name, ErrorCode error) =>
+        new() { Name = name, ErrorCode = error };
 
     private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic Unknown(string name)
     {
@@ -71,7 +77,11 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker) :
     }
 
     private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic Describe(
-        MetadataImage image, TopicImage topic, IEnumerable<KeyValuePair<int, PartitionImage>> partitions) => new()
+        MetadataImage image,
+        TopicImage topic,
+        IEnumerable<KeyValuePair<int, PartitionImage>> partitions
+    ) =>
+        new()
         {
             Name = topic.Name,
             TopicId = topic.Id,
@@ -80,16 +90,21 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker) :
             Partitions = [.. partitions.Select(partition => Describe(image, partition.Key, partition.Value))],
         };
 
-    private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition Describe(MetadataImage image, int index, PartitionImage partition) => new()
-    {
-        PartitionIndex = index,
-        ErrorCode = image.LeaderForClients(partition) == NodeId.None ? ErrorCode.LeaderNotAvailable : ErrorCode.None,
-        LeaderId = image.LeaderForClients(partition).Value,
-        LeaderEpoch = partition.LeaderEpoch.Value,
-        ReplicaNodes = [.. partition.Replicas.Select(id => id.Value)],
-        IsrNodes = [.. partition.InSyncReplicas.Select(id => id.Value)],
-        OfflineReplicas = [.. image.OfflineReplicas(partition).Select(id => id.Value)],
-        EligibleLeaderReplicas = [.. partition.EligibleLeaderReplicas.Select(id => id.Value)],
-        LastKnownElr = [.. partition.LastKnownEligibleLeaderReplicas.Select(id => id.Value)],
-    };
+    private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition Describe(
+        MetadataImage image,
+        int index,
+        PartitionImage partition
+    ) =>
+        new()
+        {
+            PartitionIndex = index,
+            ErrorCode = image.LeaderForClients(partition) == NodeId.None ? ErrorCode.LeaderNotAvailable : ErrorCode.None,
+            LeaderId = image.LeaderForClients(partition).Value,
+            LeaderEpoch = partition.LeaderEpoch.Value,
+            ReplicaNodes = [.. partition.Replicas.Select(id => id.Value)],
+            IsrNodes = [.. partition.InSyncReplicas.Select(id => id.Value)],
+            OfflineReplicas = [.. image.OfflineReplicas(partition).Select(id => id.Value)],
+            EligibleLeaderReplicas = [.. partition.EligibleLeaderReplicas.Select(id => id.Value)],
+            LastKnownElr = [.. partition.LastKnownEligibleLeaderReplicas.Select(id => id.Value)],
+        };
 }

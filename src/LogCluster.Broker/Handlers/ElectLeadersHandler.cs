@@ -6,8 +6,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// ElectLeaders 0-2 (KIP-183, KIP-460). A request for all partitions gets results only of those that had an election or should have had one. Version 0
-/// has no error for the whole request.
+/// ElectLeaders 0-2 (KIP-183, KIP-460). A request for all partitions gets results only of those that had an election or should have had
+/// one. Version 0 has no error for the whole request.
 /// </summary>
 internal sealed class ElectLeadersHandler(BrokerEnvironment broker) : ApiHandler<ElectLeadersRequest, ElectLeadersResponse>
 {
@@ -25,18 +25,25 @@ internal sealed class ElectLeadersHandler(BrokerEnvironment broker) : ApiHandler
         }
     }
 
-    private static ElectLeadersResponse Fail(ElectLeadersRequest request, Fault fault, short version) => new()
-    {
-        ErrorCode = version >= ErrorVersion ? fault.Code : ErrorCode.None,
-        ReplicaElectionResults = [.. (request.TopicPartitions ?? []).Select(topic => new ElectLeadersResponse.ReplicaElectionResult
+    private static ElectLeadersResponse Fail(ElectLeadersRequest request, Fault fault, short version) =>
+        new()
         {
-            Topic = topic.Topic,
-            PartitionResult = [.. topic.Partitions.Select(partition => new ElectLeadersResponse.PartitionResult
-            {
-                PartitionId = partition,
-                ErrorCode = fault.Code,
-                ErrorMessage = fault.Message,
-            })],
-        })],
-    };
+            ErrorCode = version >= ErrorVersion ? fault.Code : ErrorCode.None,
+            ReplicaElectionResults =
+            [
+                .. (request.TopicPartitions ?? []).Select(topic => new ElectLeadersResponse.ReplicaElectionResult
+                {
+                    Topic = topic.Topic,
+                    PartitionResult =
+                    [
+                        .. topic.Partitions.Select(partition => new ElectLeadersResponse.PartitionResult
+                        {
+                            PartitionId = partition,
+                            ErrorCode = fault.Code,
+                            ErrorMessage = fault.Message,
+                        }),
+                    ],
+                }),
+            ],
+        };
 }

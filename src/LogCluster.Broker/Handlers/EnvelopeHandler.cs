@@ -9,8 +9,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// Envelope 0 (KIP-590): a broker forwards the request of a client to the active controller, which handles it as if it had come to this listener. Only
-/// the APIs that Kafka's brokers forward are allowed.
+/// Envelope 0 (KIP-590): a broker forwards the request of a client to the active controller, which handles it as if it had come to this
+/// listener. Only the APIs that Kafka's brokers forward are allowed.
 /// </summary>
 internal sealed class EnvelopeHandler(LocalController controller) : ApiHandler<EnvelopeRequest, EnvelopeResponse>
 {

@@ -71,10 +71,22 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         using var targets = session is null ? TargetsOf(request) : null;
         context.ReleaseRequest();
         using var wait = BudgetedWait.Begin(
-            _broker.WaitingBudget, request.MaxWaitMs, ShortWaitMax, (session?.Targets ?? targets!).Count, context.RequestBytes);
+            _broker.WaitingBudget,
+            request.MaxWaitMs,
+            ShortWaitMax,
+            (session?.Targets ?? targets!).Count,
+            context.RequestBytes
+        );
         try
         {
-            var reader = FetchReader.Of(_broker, request, context.Version >= ReplicaStateVersion, context.Version >= FollowerReadVersion, usesTopicIds, _bytesMax);
+            var reader = FetchReader.Of(
+                _broker,
+                request,
+                context.Version >= ReplicaStateVersion,
+                context.Version >= FollowerReadVersion,
+                usesTopicIds,
+                _bytesMax
+            );
             if (reader.IsReplica)
                 context.Connection.UseBudget(_broker.InterBrokerBudget);
             using var round = await ReadEnoughAsync(request, reader, session, session?.Targets ?? targets!, wait.Time, context.Connection);
@@ -112,15 +124,26 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
     }
 
     private async ValueTask<FetchRound> ReadEnoughAsync(
-        FetchRequest request, FetchReader reader, FetchSession? session, FetchTargets targets, TimeSpan maxWait, Connection connection)
+        FetchRequest request,
+        FetchReader reader,
+        FetchSession? session,
+        FetchTargets targets,
+        TimeSpan maxWait,
+        Connection connection
+    )
     {
         var started = _broker.Time.GetTimestamp();
         for (var isFirst = true; ; isFirst = false)
         {
             var round = reader.Read(targets.CollectDue(), isFirst);
             var left = maxWait - _broker.Time.GetElapsedTime(started);
-            if (round.AvailableBytes >= request.MinBytes || round.IsUrgent || targets.Count == 0 || left <= TimeSpan.Zero ||
-                session is { IsOvertaken: true })
+            if (
+                round.AvailableBytes >= request.MinBytes
+                || round.IsUrgent
+                || targets.Count == 0
+                || left <= TimeSpan.Zero
+                || session is { IsOvertaken: true }
+            )
             {
                 return round;
             }
@@ -149,7 +172,12 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
 
     private async ValueTask WaitAsync(FetchReader reader, FetchRound round, FetchTargets targets, TimeSpan timeout)
     {
-        using var deadline = _broker.Time.CreateTimer(static waiting => ((FetchTargets)waiting!).Wake(), targets, timeout, Timeout.InfiniteTimeSpan);
+        using var deadline = _broker.Time.CreateTimer(
+            static waiting => ((FetchTargets)waiting!).Wake(),
+            targets,
+            timeout,
+            Timeout.InfiniteTimeSpan
+        );
         foreach (var (target, partition, read) in round.Reads)
             reader.WakeOnNews(target, partition!, read);
         _broker.Metrics?.Records.FetchesWaiting(1);
@@ -166,7 +194,9 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
             if (!isFull && !HasNews(target, read))
                 continue;
             // A replica that must truncate ignores the rest, so send these offsets again later.
-            (target.SentHighWatermark, target.SentLogStartOffset) = read.Diverging is null ? (read.HighWatermark, read.LogStartOffset) : (-1, -1);
+            (target.SentHighWatermark, target.SentLogStartOffset) = read.Diverging is null
+                ? (read.HighWatermark, read.LogStartOffset)
+                : (-1, -1);
             if (topic is null || topic.TopicId != target.Key.TopicId || topic.Topic != target.Key.TopicName)
             {
                 topic = new() { Topic = target.Key.TopicName, TopicId = target.Key.TopicId };
@@ -182,8 +212,12 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
     }
 
     private static bool HasNews(FetchTarget target, in PartitionRead read) =>
-        read.LengthBytes > 0 || read.Error != ErrorCode.None || read.Diverging is not null || read.PreferredReplica is not null ||
-        read.HighWatermark != target.SentHighWatermark || read.LogStartOffset != target.SentLogStartOffset;
+        read.LengthBytes > 0
+        || read.Error != ErrorCode.None
+        || read.Diverging is not null
+        || read.PreferredReplica is not null
+        || read.HighWatermark != target.SentHighWatermark
+        || read.LogStartOffset != target.SentLogStartOffset;
 
     private static FetchResponse.PartitionData Describe(FetchTarget target, Partition? partition, in PartitionRead read)
     {
@@ -194,9 +228,18 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
             HighWatermark = read.HighWatermark,
             LastStableOffset = read.LastStableOffset,
             LogStartOffset = read.LogStartOffset,
-            AbortedTransactions = read.AbortedTransactions is { } aborted
-                ? [.. aborted.Select(transaction => new FetchResponse.AbortedTransaction { ProducerId = transaction.ProducerId, FirstOffset = transaction.FirstOffset })]
-                : partition is null && read.Error != ErrorCode.NotLeaderOrFollower ? [] : null,
+            AbortedTransactions =
+                read.AbortedTransactions is { } aborted
+                    ?
+                    [
+                        .. aborted.Select(transaction => new FetchResponse.AbortedTransaction
+                        {
+                            ProducerId = transaction.ProducerId,
+                            FirstOffset = transaction.FirstOffset,
+                        }),
+                    ]
+                : partition is null && read.Error != ErrorCode.NotLeaderOrFollower ? []
+                : null,
             PreferredReadReplica = read.PreferredReplica?.Value ?? NodeId.None.Value,
             OffsetAfterDamage = read.OffsetAfterDamage,
             Records = read.Slice is { } slice ? new RecordData(slice) : RecordData.Empty,
@@ -224,6 +267,14 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         if (hints is null || context.Version < NodeEndpointsVersion)
             return;
         foreach (var (id, address, rack) in hints.Nodes)
-            response.NodeEndpoints.Add(new() { NodeId = id.Value, Host = address.Host, Port = address.Port, Rack = rack });
+            response.NodeEndpoints.Add(
+                new()
+                {
+                    NodeId = id.Value,
+                    Host = address.Host,
+                    Port = address.Port,
+                    Rack = rack,
+                }
+            );
     }
 }

@@ -11,8 +11,9 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// FindCoordinator 0-6: the coordinator of a group is the leader of its partition of <c>__consumer_offsets</c>, that of a transactional id the leader of its partition of
-/// <c>__transaction_state</c>. The first request creates the topic. From version 4 on it has several keys. Share groups are not served; clients get an error that they do not retry.
+/// FindCoordinator 0-6: the coordinator of a group is the leader of its partition of <c>__consumer_offsets</c>, that of a transactional id
+/// the leader of its partition of <c>__transaction_state</c>. The first request creates the topic. From version 4 on it has several keys.
+/// Share groups are not served; clients get an error that they do not retry.
 /// </summary>
 internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHandler<FindCoordinatorRequest, FindCoordinatorResponse>
 {
@@ -27,9 +28,14 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
     private const string NoErrorMessage = "NONE";
 
     private readonly CoordinatorTopic _offsetsTopic = OffsetsTopicOf(broker);
-    private readonly CoordinatorTopic _transactionTopic = TopicOf(InternalTopic.Transactions, broker, broker.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing);
+    private readonly CoordinatorTopic _transactionTopic = TopicOf(
+        InternalTopic.Transactions,
+        broker,
+        broker.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing
+    );
 
-    public static CoordinatorTopic OffsetsTopicOf(BrokerEnvironment broker) => TopicOf(InternalTopic.Offsets, broker, broker.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
+    public static CoordinatorTopic OffsetsTopicOf(BrokerEnvironment broker) =>
+        TopicOf(InternalTopic.Offsets, broker, broker.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
 
     private static CoordinatorTopic TopicOf(InternalTopic kind, BrokerEnvironment broker, Action<string> reportMissing) =>
         new(kind, broker.Metadata, broker.TopicCreator, broker.Config, reportMissing);
@@ -53,13 +59,14 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
         };
     }
 
-    private async ValueTask<FindCoordinatorResponse.Coordinator> FindAsync(sbyte type, string key, Connection connection) => type switch
-    {
-        GroupType => await FindAsync(_offsetsTopic, key, connection),
-        TransactionType => await FindAsync(_transactionTopic, key, connection),
-        ShareType => Rejected(key, ErrorCode.InvalidRequest, "This cluster does not serve share groups."),
-        _ => Rejected(key, ErrorCode.InvalidRequest, $"There is no coordinator of type {type}."),
-    };
+    private async ValueTask<FindCoordinatorResponse.Coordinator> FindAsync(sbyte type, string key, Connection connection) =>
+        type switch
+        {
+            GroupType => await FindAsync(_offsetsTopic, key, connection),
+            TransactionType => await FindAsync(_transactionTopic, key, connection),
+            ShareType => Rejected(key, ErrorCode.InvalidRequest, "This cluster does not serve share groups."),
+            _ => Rejected(key, ErrorCode.InvalidRequest, $"There is no coordinator of type {type}."),
+        };
 
     private async ValueTask<FindCoordinatorResponse.Coordinator> FindAsync(CoordinatorTopic keys, string key, Connection connection)
     {
@@ -67,18 +74,29 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
             return Rejected(key, ErrorCode.CoordinatorNotAvailable, "The topic of this coordinator does not exist yet.");
         var image = broker.Metadata.Current;
         var partition = topic.Partitions[KeyPartitioner.PartitionOf(key, topic.Partitions.Count)];
-        if (!image.Brokers.TryGetValue(image.LeaderForClients(partition), out var leader) || broker.Advertised.AddressOf(leader, connection) is not { } address)
+        if (
+            !image.Brokers.TryGetValue(image.LeaderForClients(partition), out var leader)
+            || broker.Advertised.AddressOf(leader, connection) is not { } address
+        )
             return Rejected(key, ErrorCode.CoordinatorNotAvailable, $"{topic.Name} has no leader for this key.");
-        return new FindCoordinatorResponse.Coordinator { Key = key, NodeId = leader.Id.Value, Host = address.Host, Port = address.Port, ErrorMessage = "" };
+        return new FindCoordinatorResponse.Coordinator
+        {
+            Key = key,
+            NodeId = leader.Id.Value,
+            Host = address.Host,
+            Port = address.Port,
+            ErrorMessage = "",
+        };
     }
 
-    private static FindCoordinatorResponse.Coordinator Rejected(string key, ErrorCode error, string message) => new()
-    {
-        Key = key,
-        ErrorCode = error,
-        ErrorMessage = message,
-        NodeId = NodeId.None.Value,
-        Host = "",
-        Port = -1,
-    };
+    private static FindCoordinatorResponse.Coordinator Rejected(string key, ErrorCode error, string message) =>
+        new()
+        {
+            Key = key,
+            ErrorCode = error,
+            ErrorMessage = message,
+            NodeId = NodeId.None.Value,
+            Host = "",
+            Port = -1,
+        };
 }

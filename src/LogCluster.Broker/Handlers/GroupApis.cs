@@ -6,7 +6,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
 
-/// <summary>The APIs of classic consumer groups, but for their offsets. The group coordinator on this node decides; handlers adapt requests and responses to their version.</summary>
+/// <summary>
+/// The APIs of classic consumer groups, but for their offsets. The group coordinator on this node decides; handlers adapt requests and
+/// responses to their version.
+/// </summary>
 internal static class GroupApis
 {
     /// <summary>Enough for a subscription to hundreds of topics, so that one client's large requests keep no ordinary one out.</summary>
@@ -15,20 +18,20 @@ internal static class GroupApis
     public static int BudgetedBytesOf(RequestContext context) => context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;
 
     public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, MemoryBudget waiting) =>
-    [
-        new JoinGroupHandler(groups, waiting),
-        new SyncGroupHandler(groups, waiting),
-        new HeartbeatHandler(groups),
-        new LeaveGroupHandler(groups),
-        new ListGroupsHandler(groups),
-        new DescribeGroupsHandler(groups),
-        new DeleteGroupsHandler(groups),
-    ];
+        [
+            new JoinGroupHandler(groups, waiting),
+            new SyncGroupHandler(groups, waiting),
+            new HeartbeatHandler(groups),
+            new LeaveGroupHandler(groups),
+            new ListGroupsHandler(groups),
+            new DescribeGroupsHandler(groups),
+            new DeleteGroupsHandler(groups),
+        ];
 }
 
 /// <summary>
-/// JoinGroup 0-9: adds a member to its group and answers with the next generation. From version 4 on a dynamic member first gets an id (KIP-394), from 5 on
-/// there are static members (KIP-345), from 9 on the coordinator may tell a leader to skip the assignment (KIP-814).
+/// JoinGroup 0-9: adds a member to its group and answers with the next generation. From version 4 on a dynamic member first gets an id
+/// (KIP-394), from 5 on there are static members (KIP-345), from 9 on the coordinator may tell a leader to skip the assignment (KIP-814).
 /// </summary>
 /// <param name="waiting">A large join needs its size from this budget until the rebalance ends. Without room its client retries.</param>
 internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<JoinGroupRequest, JoinGroupResponse>
@@ -40,7 +43,12 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
     {
         var heldBytes = GroupApis.BudgetedBytesOf(context);
         if (heldBytes > 0 && !waiting.TryAcquire(heldBytes))
-            return new JoinGroupResponse { ErrorCode = ErrorCode.CoordinatorLoadInProgress, MemberId = request.MemberId, ProtocolName = "" };
+            return new JoinGroupResponse
+            {
+                ErrorCode = ErrorCode.CoordinatorLoadInProgress,
+                MemberId = request.MemberId,
+                ProtocolName = "",
+            };
         try
         {
             return await JoinAsync(request, context);
@@ -65,7 +73,9 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
     }
 }
 
-/// <summary>SyncGroup 0-5: takes the assignment from the leader of the generation, and answers each member with its part once that is committed.</summary>
+/// <summary>
+/// SyncGroup 0-5: takes the assignment from the leader of the generation, and answers each member with its part once that is committed.
+/// </summary>
 /// <param name="waiting">A large sync needs its size from this budget while it waits. Without room its member joins again.</param>
 internal sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<SyncGroupRequest, SyncGroupResponse>
 {
@@ -96,7 +106,8 @@ internal sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget wai
 /// <summary>Heartbeat 0-4: keeps the session of a member. REBALANCE_IN_PROGRESS asks the member to join again.</summary>
 internal sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<HeartbeatRequest, HeartbeatResponse>
 {
-    protected override async ValueTask<HeartbeatResponse?> HandleAsync(HeartbeatRequest request, RequestContext context) => await groups.HeartbeatAsync(request);
+    protected override async ValueTask<HeartbeatResponse?> HandleAsync(HeartbeatRequest request, RequestContext context) =>
+        await groups.HeartbeatAsync(request);
 }
 
 /// <summary>LeaveGroup 0-5: removes a member, from version 3 on several with an error each (KIP-345).</summary>
@@ -118,13 +129,18 @@ internal sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Le
     }
 }
 
-/// <summary>ListGroups 0-5: the groups that this node coordinates. The request may filter by state (version 4, KIP-518) and by type (5, KIP-848).</summary>
+/// <summary>
+/// ListGroups 0-5: the groups that this node coordinates. The request may filter by state (version 4, KIP-518) and by type (5, KIP-848).
+/// </summary>
 internal sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
 {
-    protected override async ValueTask<ListGroupsResponse?> HandleAsync(ListGroupsRequest request, RequestContext context) => await groups.ListGroupsAsync(request);
+    protected override async ValueTask<ListGroupsResponse?> HandleAsync(ListGroupsRequest request, RequestContext context) =>
+        await groups.ListGroupsAsync(request);
 }
 
-/// <summary>DescribeGroups 0-6: state and members. A group that does not exist is Dead, and from version 6 on also an error (KIP-1043).</summary>
+/// <summary>
+/// DescribeGroups 0-6: state and members. A group that does not exist is Dead, and from version 6 on also an error (KIP-1043).
+/// </summary>
 internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandler<DescribeGroupsRequest, DescribeGroupsResponse>
 {
     protected override async ValueTask<DescribeGroupsResponse?> HandleAsync(DescribeGroupsRequest request, RequestContext context)
@@ -139,5 +155,6 @@ internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandle
 /// <summary>DeleteGroups 0-2: deletes groups without members, together with their committed offsets.</summary>
 internal sealed class DeleteGroupsHandler(GroupCoordinator groups) : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
 {
-    protected override async ValueTask<DeleteGroupsResponse?> HandleAsync(DeleteGroupsRequest request, RequestContext context) => await groups.DeleteGroupsAsync(request);
+    protected override async ValueTask<DeleteGroupsResponse?> HandleAsync(DeleteGroupsRequest request, RequestContext context) =>
+        await groups.DeleteGroupsAsync(request);
 }

@@ -9,52 +9,54 @@ internal static class HandlerSet
 {
     /// <summary>On the listeners of a broker, for clients and other brokers.</summary>
     public static IReadOnlyList<IApiHandler> ForBroker(BrokerEnvironment node, Random random) =>
-    [
-        .. OfEveryNode(node),
-        .. GroupApis.Of(node.Groups, node.WaitingBudget),
-        .. TransactionApis.Of(node),
-        .. UnservedApis.All,
-        new ProduceHandler(node),
-        new FetchHandler(node, random),
-        new ListOffsetsHandler(node),
-        new OffsetForLeaderEpochHandler(node),
-        new MetadataHandler(node),
-        new DescribeTopicPartitionsHandler(node),
-        new FindCoordinatorHandler(node),
-        new OffsetCommitHandler(node),
-        new TxnOffsetCommitHandler(node),
-        new OffsetFetchHandler(node),
-        new OffsetDeleteHandler(node),
-        new InitProducerIdHandler(node),
-        new DescribeProducersHandler(node),
-        new DeleteRecordsHandler(node),
-        new DescribeLogDirsHandler(node),
-        new AlterReplicaLogDirsHandler(node),
-    ];
+        [
+            .. OfEveryNode(node),
+            .. GroupApis.Of(node.Groups, node.WaitingBudget),
+            .. TransactionApis.Of(node),
+            .. UnservedApis.All,
+            new ProduceHandler(node),
+            new FetchHandler(node, random),
+            new ListOffsetsHandler(node),
+            new OffsetForLeaderEpochHandler(node),
+            new MetadataHandler(node),
+            new DescribeTopicPartitionsHandler(node),
+            new FindCoordinatorHandler(node),
+            new OffsetCommitHandler(node),
+            new TxnOffsetCommitHandler(node),
+            new OffsetFetchHandler(node),
+            new OffsetDeleteHandler(node),
+            new InitProducerIdHandler(node),
+            new DescribeProducersHandler(node),
+            new DeleteRecordsHandler(node),
+            new DescribeLogDirsHandler(node),
+            new AlterReplicaLogDirsHandler(node),
+        ];
 
-    /// <summary>On the listeners of a controller, for the quorum, for brokers, and for clients of <c>bootstrap.controllers</c> (KIP-919).</summary>
+    /// <summary>
+    /// On the listeners of a controller, for the quorum, for brokers, and for clients of <c>bootstrap.controllers</c> (KIP-919).
+    /// </summary>
     /// <param name="node">With a <see cref="ControllerClient"/> that asks no other node: only the active controller answers.</param>
     public static IReadOnlyList<IApiHandler> ForController(BrokerEnvironment node, RaftEndpoint quorum, LocalController controller) =>
-    [
-        .. OfEveryNode(node),
-        .. QuorumApis.Of(quorum),
-        .. ControllerApis.ForNodes(node.ControllerClient),
-        new BrokerHeartbeatHandler(node.ControllerClient),
-        new EnvelopeHandler(controller),
-    ];
+        [
+            .. OfEveryNode(node),
+            .. QuorumApis.Of(quorum),
+            .. ControllerApis.ForNodes(node.ControllerClient),
+            new BrokerHeartbeatHandler(node.ControllerClient),
+            new EnvelopeHandler(controller),
+        ];
 
     private static IReadOnlyList<IApiHandler> OfEveryNode(BrokerEnvironment node) =>
-    [
-        .. ControllerApis.ForClients(node.ControllerClient),
-        new ApiVersionsHandler(node),
-        new CreateTopicsHandler(node),
-        new DeleteTopicsHandler(node),
-        new DescribeConfigsHandler(node),
-        new AlterConfigsHandler(node),
-        new IncrementalAlterConfigsHandler(node),
-        new ListConfigResourcesHandler(node),
-        new ElectLeadersHandler(node),
-        new DescribeClusterHandler(node),
-        new DescribeQuorumHandler(node),
-    ];
+        [
+            .. ControllerApis.ForClients(node.ControllerClient),
+            new ApiVersionsHandler(node),
+            new CreateTopicsHandler(node),
+            new DeleteTopicsHandler(node),
+            new DescribeConfigsHandler(node),
+            new AlterConfigsHandler(node),
+            new IncrementalAlterConfigsHandler(node),
+            new ListConfigResourcesHandler(node),
+            new ElectLeadersHandler(node),
+            new DescribeClusterHandler(node),
+            new DescribeQuorumHandler(node),
+        ];
 }

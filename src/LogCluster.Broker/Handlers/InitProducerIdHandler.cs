@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// InitProducerId 0-5. An idempotent producer gets a new id with epoch 0, even if it names its current id (3+). For a transactional id the coordinator fences earlier producers, and
-/// returns the next epoch. PRODUCER_FENCED exists from version 4 on.
+/// InitProducerId 0-5. An idempotent producer gets a new id with epoch 0, even if it names its current id (3+). For a transactional id the
+/// coordinator fences earlier producers, and returns the next epoch. PRODUCER_FENCED exists from version 4 on.
 /// </summary>
 internal sealed class InitProducerIdHandler(BrokerEnvironment broker) : ApiHandler<InitProducerIdRequest, InitProducerIdResponse>
 {
@@ -25,8 +25,16 @@ internal sealed class InitProducerIdHandler(BrokerEnvironment broker) : ApiHandl
 
         if ((request.ProducerId == NoProducerId) != (request.ProducerEpoch == NoProducerEpoch))
             return Reject(ErrorCode.InvalidRequest);
-        return await broker.ProducerIds.TryNextAsync() is { } id ? new InitProducerIdResponse { ProducerId = id, ProducerEpoch = 0 } : Reject(ErrorCode.CoordinatorLoadInProgress);
+        return await broker.ProducerIds.TryNextAsync() is { } id
+            ? new InitProducerIdResponse { ProducerId = id, ProducerEpoch = 0 }
+            : Reject(ErrorCode.CoordinatorLoadInProgress);
     }
 
-    private static InitProducerIdResponse Reject(ErrorCode error) => new() { ErrorCode = error, ProducerId = NoProducerId, ProducerEpoch = NoProducerEpoch };
+    private static InitProducerIdResponse Reject(ErrorCode error) =>
+        new()
+        {
+            ErrorCode = error,
+            ProducerId = NoProducerId,
+            ProducerEpoch = NoProducerEpoch,
+        };
 }

@@ -6,24 +6,34 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// ListConfigResources 0-1 (KIP-1142): all topics and brokers, and the groups and client metrics with their own configuration. Version 0 has only client
-/// metrics.
+/// ListConfigResources 0-1 (KIP-1142): all topics and brokers, and the groups and client metrics with their own configuration. Version 0
+/// has only client metrics.
 /// </summary>
-internal sealed class ListConfigResourcesHandler(BrokerEnvironment broker) : ApiHandler<ListConfigResourcesRequest, ListConfigResourcesResponse>
+internal sealed class ListConfigResourcesHandler(BrokerEnvironment broker)
+    : ApiHandler<ListConfigResourcesRequest, ListConfigResourcesResponse>
 {
     private static readonly sbyte[] Types =
     [
-        ConfigResource.TopicType, ConfigResource.BrokerType, ConfigResource.BrokerLoggerType, ConfigResource.ClientMetricsType, ConfigResource.GroupType,
+        ConfigResource.TopicType,
+        ConfigResource.BrokerType,
+        ConfigResource.BrokerLoggerType,
+        ConfigResource.ClientMetricsType,
+        ConfigResource.GroupType,
     ];
 
     protected override ValueTask<ListConfigResourcesResponse?> HandleAsync(ListConfigResourcesRequest request, RequestContext context)
     {
-        IEnumerable<sbyte> types = context.Version == 0 ? [ConfigResource.ClientMetricsType] : request.ResourceTypes.Count == 0 ? Types : request.ResourceTypes.Distinct();
+        IEnumerable<sbyte> types =
+            context.Version == 0 ? [ConfigResource.ClientMetricsType]
+            : request.ResourceTypes.Count == 0 ? Types
+            : request.ResourceTypes.Distinct();
         if (types.Any(type => !Types.Contains(type)))
             return new(new ListConfigResourcesResponse { ErrorCode = ErrorCode.UnsupportedVersion });
         var response = new ListConfigResourcesResponse();
         foreach (var type in types)
-            response.ConfigResources.AddRange(NamesOf(type).Select(name => new ListConfigResourcesResponse.ConfigResource { ResourceName = name, ResourceType = type }));
+            response.ConfigResources.AddRange(
+                NamesOf(type).Select(name => new ListConfigResourcesResponse.ConfigResource { ResourceName = name, ResourceType = type })
+            );
         return new(response);
     }
 

@@ -6,9 +6,9 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// ListOffsets 1-11: finds an offset by timestamp or by a special value: -1 latest (for read_committed the last stable offset), -2 and -4 earliest, -3
-/// largest timestamp (7+). There is no tiered storage, so -5 and -6 (9+, 11+) return -1. Only the leader answers. Replicas see its whole log. A new leader
-/// that does not know its high watermark yet returns an error (KIP-207).
+/// ListOffsets 1-11: finds an offset by timestamp or by a special value: -1 latest (for read_committed the last stable offset), -2 and -4
+/// earliest, -3 largest timestamp (7+). There is no tiered storage, so -5 and -6 (9+, 11+) return -1. Only the leader answers. Replicas see
+/// its whole log. A new leader that does not know its high watermark yet returns an error (KIP-207).
 /// </summary>
 internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<ListOffsetsRequest, ListOffsetsResponse>
 {
@@ -28,18 +28,24 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
         var response = new ListOffsetsResponse();
         foreach (var topic in request.Topics)
         {
-            response.Topics.Add(new()
-            {
-                Name = topic.Name,
-                Partitions = [.. topic.Partitions.Select(partition => Find(request, topic.Name, partition, context.Version))],
-            });
+            response.Topics.Add(
+                new()
+                {
+                    Name = topic.Name,
+                    Partitions = [.. topic.Partitions.Select(partition => Find(request, topic.Name, partition, context.Version))],
+                }
+            );
         }
 
         return new(response);
     }
 
     private ListOffsetsResponse.ListOffsetsPartitionResponse Find(
-        ListOffsetsRequest request, string topic, ListOffsetsRequest.ListOffsetsPartition wanted, short version)
+        ListOffsetsRequest request,
+        string topic,
+        ListOffsetsRequest.ListOffsetsPartition wanted,
+        short version
+    )
     {
         var response = new ListOffsetsResponse.ListOffsetsPartitionResponse { PartitionIndex = wanted.PartitionIndex };
         var partition = broker.Partitions.Find(topic, wanted.PartitionIndex);
@@ -49,7 +55,10 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
             return response;
         }
 
-        response.ErrorCode = partition.Reading.Check(new LeaderEpoch(wanted.CurrentLeaderEpoch), alsoFollower: request.ReplicaId == DebuggingReplicaId);
+        response.ErrorCode = partition.Reading.Check(
+            new LeaderEpoch(wanted.CurrentLeaderEpoch),
+            alsoFollower: request.ReplicaId == DebuggingReplicaId
+        );
         if (response.ErrorCode == ErrorCode.None && !OffsetQuery.IsKnown(wanted.Timestamp, version))
             response.ErrorCode = ErrorCode.UnsupportedVersion;
         if (response.ErrorCode != ErrorCode.None)
@@ -57,7 +66,12 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
         try
         {
             var readCommitted = request.IsolationLevel == 1;
-            response.ErrorCode = partition.Reading.FindOffset(wanted.Timestamp, readCommitted, request.ReplicaId != ConsumerReplicaId, out var place);
+            response.ErrorCode = partition.Reading.FindOffset(
+                wanted.Timestamp,
+                readCommitted,
+                request.ReplicaId != ConsumerReplicaId,
+                out var place
+            );
             if (response.ErrorCode == ErrorCode.OffsetNotAvailable && version < OffsetNotAvailableVersion)
                 response.ErrorCode = ErrorCode.LeaderNotAvailable;
             if (place is not { } found)
@@ -76,16 +90,19 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
 }
 
 /// <summary>
-/// OffsetForLeaderEpoch 2-4 (KIP-101, KIP-320): the end offset of an epoch in the leader's log. Followers and consumers use it to find where their records
-/// diverge.
+/// OffsetForLeaderEpoch 2-4 (KIP-101, KIP-320): the end offset of an epoch in the leader's log. Followers and consumers use it to find
+/// where their records diverge.
 /// </summary>
-internal sealed class OffsetForLeaderEpochHandler(BrokerEnvironment broker) : ApiHandler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
+internal sealed class OffsetForLeaderEpochHandler(BrokerEnvironment broker)
+    : ApiHandler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
 {
     protected override ValueTask<OffsetForLeaderEpochResponse?> HandleAsync(OffsetForLeaderEpochRequest request, RequestContext context)
     {
         var response = new OffsetForLeaderEpochResponse();
         foreach (var topic in request.Topics)
-            response.Topics.Add(new() { Topic = topic.Topic, Partitions = [.. topic.Partitions.Select(partition => Find(topic.Topic, partition))] });
+            response.Topics.Add(
+                new() { Topic = topic.Topic, Partitions = [.. topic.Partitions.Select(partition => Find(topic.Topic, partition))] }
+            );
         return new(response);
     }
 

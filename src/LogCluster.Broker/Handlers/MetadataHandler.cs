@@ -8,8 +8,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// Metadata 0-13: brokers, and topics by name or (10+) by id. It creates missing topics if the client and <c>auto.create.topics.enable</c> allow that, and
-/// waits so that the same response has them.
+/// Metadata 0-13: brokers, and topics by name or (10+) by id. It creates missing topics if the client and <c>auto.create.topics.enable</c>
+/// allow that, and waits so that the same response has them.
 /// </summary>
 internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<MetadataRequest, MetadataResponse>
 {
@@ -30,7 +30,15 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
         foreach (var registered in image.Brokers.Values.Where(registered => !registered.IsFenced))
         {
             if (broker.Advertised.AddressOf(registered, context.Connection) is { } address)
-                response.Brokers.Add(new() { NodeId = registered.Id.Value, Host = address.Host, Port = address.Port, Rack = registered.Rack });
+                response.Brokers.Add(
+                    new()
+                    {
+                        NodeId = registered.Id.Value,
+                        Host = address.Host,
+                        Port = address.Port,
+                        Rack = registered.Rack,
+                    }
+                );
         }
 
         response.ControllerId = broker.ControllerAmong([.. response.Brokers.Select(listed => listed.NodeId)]);
@@ -45,7 +53,8 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
     private async Task<SortedDictionary<string, ErrorCode>?> CreateMissingAsync(List<MetadataRequest.MetadataRequestTopic> wanted)
     {
         var image = broker.Metadata.Current;
-        var missing = wanted.Where(topic => topic.TopicId.IsZero && topic.Name is not null && image.FindTopic(topic.Name) is null)
+        var missing = wanted
+            .Where(topic => topic.TopicId.IsZero && topic.Name is not null && image.FindTopic(topic.Name) is null)
             .Select(topic => topic.Name!)
             .Distinct(StringComparer.Ordinal)
             .ToList();
@@ -56,8 +65,11 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
         {
             var created = await broker.TopicCreator.CreateWithDefaultsAsync(missing);
             foreach (var result in created.Topics.Where(result => result.ErrorCode != ErrorCode.None))
-                failures[result.Name] = result.ErrorCode == ErrorCode.InvalidTopicException ? result.ErrorCode : ErrorCode.UnknownTopicOrPartition;
-            await broker.Metadata.WaitUntilAsync(image => missing.TrueForAll(name => failures.ContainsKey(name) || image.FindTopic(name) is not null));
+                failures[result.Name] =
+                    result.ErrorCode == ErrorCode.InvalidTopicException ? result.ErrorCode : ErrorCode.UnknownTopicOrPartition;
+            await broker.Metadata.WaitUntilAsync(image =>
+                missing.TrueForAll(name => failures.ContainsKey(name) || image.FindTopic(name) is not null)
+            );
         }
         catch (Exception e) when (e.IsControllerFault())
         {
@@ -69,36 +81,48 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
     }
 
     private static MetadataResponse.MetadataResponseTopic Find(
-        MetadataImage image, MetadataRequest.MetadataRequestTopic wanted, SortedDictionary<string, ErrorCode>? failures, short version)
+        MetadataImage image,
+        MetadataRequest.MetadataRequestTopic wanted,
+        SortedDictionary<string, ErrorCode>? failures,
+        short version
+    )
     {
         var byId = wanted.Name is null || !wanted.TopicId.IsZero;
         var topic = byId ? image.FindTopic(wanted.TopicId) : image.FindTopic(wanted.Name!);
         if (topic is not null)
             return Describe(image, topic);
-        var error = byId ? ErrorCode.UnknownTopicId
+        var error =
+            byId ? ErrorCode.UnknownTopicId
             : TopicNames.FaultOf(wanted.Name!) is not null ? ErrorCode.InvalidTopicException
             : failures is not null && failures.TryGetValue(wanted.Name!, out var failure) ? failure
             : ErrorCode.UnknownTopicOrPartition;
         var unnamed = version >= NullNameVersion ? null : "";
-        return new() { ErrorCode = error, Name = byId ? unnamed : wanted.Name, TopicId = wanted.TopicId };
+        return new()
+        {
+            ErrorCode = error,
+            Name = byId ? unnamed : wanted.Name,
+            TopicId = wanted.TopicId,
+        };
     }
 
-    private static MetadataResponse.MetadataResponseTopic Describe(MetadataImage image, TopicImage topic) => new()
-    {
-        Name = topic.Name,
-        TopicId = topic.Id,
-        IsInternal = topic.IsInternal,
-        Partitions = [.. topic.Partitions.Select(partition => Describe(image, partition.Key, partition.Value))],
-    };
+    private static MetadataResponse.MetadataResponseTopic Describe(MetadataImage image, TopicImage topic) =>
+        new()
+        {
+            Name = topic.Name,
+            TopicId = topic.Id,
+            IsInternal = topic.IsInternal,
+            Partitions = [.. topic.Partitions.Select(partition => Describe(image, partition.Key, partition.Value))],
+        };
 
-    private static MetadataResponse.MetadataResponsePartition Describe(MetadataImage image, int index, PartitionImage partition) => new()
-    {
-        PartitionIndex = index,
-        ErrorCode = image.LeaderForClients(partition) == NodeId.None ? ErrorCode.LeaderNotAvailable : ErrorCode.None,
-        LeaderId = image.LeaderForClients(partition).Value,
-        LeaderEpoch = partition.LeaderEpoch.Value,
-        ReplicaNodes = [.. partition.Replicas.Select(id => id.Value)],
-        IsrNodes = [.. partition.InSyncReplicas.Select(id => id.Value)],
-        OfflineReplicas = [.. image.OfflineReplicas(partition).Select(id => id.Value)],
-    };
+    private static MetadataResponse.MetadataResponsePartition Describe(MetadataImage image, int index, PartitionImage partition) =>
+        new()
+        {
+            PartitionIndex = index,
+            ErrorCode = image.LeaderForClients(partition) == NodeId.None ? ErrorCode.LeaderNotAvailable : ErrorCode.None,
+            LeaderId = image.LeaderForClients(partition).Value,
+            LeaderEpoch = partition.LeaderEpoch.Value,
+            ReplicaNodes = [.. partition.Replicas.Select(id => id.Value)],
+            IsrNodes = [.. partition.InSyncReplicas.Select(id => id.Value)],
+            OfflineReplicas = [.. image.OfflineReplicas(partition).Select(id => id.Value)],
+        };
 }

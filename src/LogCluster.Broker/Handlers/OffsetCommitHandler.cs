@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// OffsetCommit 2-10: stores offsets of a group, by topic name or (10+) id. Each partition that does not exist gets an error here; the group decides on the
-/// rest. Versions 2-4 may set their own retention.
+/// OffsetCommit 2-10: stores offsets of a group, by topic name or (10+) id. Each partition that does not exist gets an error here; the
+/// group decides on the rest. Versions 2-4 may set their own retention.
 /// </summary>
 internal sealed class OffsetCommitHandler(BrokerEnvironment broker) : ApiHandler<OffsetCommitRequest, OffsetCommitResponse>
 {
@@ -34,7 +34,11 @@ internal sealed class OffsetCommitHandler(BrokerEnvironment broker) : ApiHandler
     }
 
     /// <summary>The topic with name, id and existing partitions; null if none exists. The others get their errors here.</summary>
-    private OffsetCommitRequest.OffsetCommitRequestTopic? Resolve(OffsetCommitRequest.OffsetCommitRequestTopic asked, bool byId, OffsetCommitResponse response)
+    private OffsetCommitRequest.OffsetCommitRequestTopic? Resolve(
+        OffsetCommitRequest.OffsetCommitRequestTopic asked,
+        bool byId,
+        OffsetCommitResponse response
+    )
     {
         var image = broker.Metadata.Current;
         var topic = byId ? image.FindTopic(asked.TopicId) : image.FindTopic(asked.Name);
@@ -49,10 +53,18 @@ internal sealed class OffsetCommitHandler(BrokerEnvironment broker) : ApiHandler
             }
 
             var error = topic is null ? unknownTopic : ErrorCode.UnknownTopicOrPartition;
-            ResultOf(response, topic?.Name ?? asked.Name, topic?.Id ?? asked.TopicId).Partitions.Add(new() { PartitionIndex = partition.PartitionIndex, ErrorCode = error });
+            ResultOf(response, topic?.Name ?? asked.Name, topic?.Id ?? asked.TopicId)
+                .Partitions.Add(new() { PartitionIndex = partition.PartitionIndex, ErrorCode = error });
         }
 
-        return existing.Count == 0 ? null : new() { Name = topic!.Name, TopicId = topic.Id, Partitions = existing };
+        return existing.Count == 0
+            ? null
+            : new()
+            {
+                Name = topic!.Name,
+                TopicId = topic.Id,
+                Partitions = existing,
+            };
     }
 
     private static OffsetCommitResponse.OffsetCommitResponseTopic ResultOf(OffsetCommitResponse response, string name, Uuid id)

@@ -5,7 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// OffsetDelete 0 (KIP-496): deletes committed offsets of topics to which no member subscribes. Each partition that does not exist gets an error.
+/// OffsetDelete 0 (KIP-496): deletes committed offsets of topics to which no member subscribes. Each partition that does not exist gets an
+/// error.
 /// </summary>
 internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler<OffsetDeleteRequest, OffsetDeleteResponse>
 {
@@ -17,13 +18,17 @@ internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler
         foreach (var topic in request.Topics)
         {
             var partitions = image.FindTopic(topic.Name)?.Partitions;
-            var (there, missing) = (topic.Partitions.Where(Exists).ToList(), topic.Partitions.Where(partition => !Exists(partition)).ToList());
+            var (there, missing) = (
+                topic.Partitions.Where(Exists).ToList(),
+                topic.Partitions.Where(partition => !Exists(partition)).ToList()
+            );
             if (there.Count > 0 || missing.Count == 0)
                 known.Add(new() { Name = topic.Name, Partitions = there });
             if (missing.Count > 0)
                 unknown.Add(Unknown(topic.Name, missing));
 
-            bool Exists(OffsetDeleteRequest.OffsetDeleteRequestPartition partition) => partitions?.ContainsKey(partition.PartitionIndex) == true;
+            bool Exists(OffsetDeleteRequest.OffsetDeleteRequestPartition partition) =>
+                partitions?.ContainsKey(partition.PartitionIndex) == true;
         }
 
         // Ask the group even if nothing is left to delete: a missing group is the first error to report.
@@ -45,16 +50,20 @@ internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler
         }
     }
 
-    private static OffsetDeleteResponse.OffsetDeleteResponseTopic Unknown(string name, List<OffsetDeleteRequest.OffsetDeleteRequestPartition> partitions) => new()
-    {
-        Name = name,
-        Partitions =
-        [
-            .. partitions.Select(partition => new OffsetDeleteResponse.OffsetDeleteResponsePartition
-            {
-                PartitionIndex = partition.PartitionIndex,
-                ErrorCode = ErrorCode.UnknownTopicOrPartition,
-            }),
-        ],
-    };
+    private static OffsetDeleteResponse.OffsetDeleteResponseTopic Unknown(
+        string name,
+        List<OffsetDeleteRequest.OffsetDeleteRequestPartition> partitions
+    ) =>
+        new()
+        {
+            Name = name,
+            Partitions =
+            [
+                .. partitions.Select(partition => new OffsetDeleteResponse.OffsetDeleteResponsePartition
+                {
+                    PartitionIndex = partition.PartitionIndex,
+                    ErrorCode = ErrorCode.UnknownTopicOrPartition,
+                }),
+            ],
+        };
 }

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// OffsetFetch 1-10: committed offsets, -1 where there are none. Null topics (2+) mean all, a request may require stable offsets (7+, KIP-447), name several
-/// groups (8+, KIP-709) and use topic ids (10+, KIP-516).
+/// OffsetFetch 1-10: committed offsets, -1 where there are none. Null topics (2+) mean all, a request may require stable offsets (7+,
+/// KIP-447), name several groups (8+, KIP-709) and use topic ids (10+, KIP-516).
 /// </summary>
 internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<OffsetFetchRequest, OffsetFetchResponse>
 {
@@ -22,7 +22,9 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
     {
         if (context.Version < SeveralGroupsVersion)
             return await FetchOneAsync(request, context.Version);
-        var running = request.Groups.Select(group => FetchAsync(group.GroupId, group.Topics, request.RequireStable, context.Version >= TopicIdVersion)).ToList();
+        var running = request
+            .Groups.Select(group => FetchAsync(group.GroupId, group.Topics, request.RequireStable, context.Version >= TopicIdVersion))
+            .ToList();
         var response = new OffsetFetchResponse();
         foreach (var group in running)
             response.Groups.Add(await group);
@@ -31,18 +33,31 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
 
     private async Task<OffsetFetchResponse> FetchOneAsync(OffsetFetchRequest request, short version)
     {
-        var topics = request.Topics?.Select(topic => new OffsetFetchRequest.OffsetFetchRequestTopics { Name = topic.Name, PartitionIndexes = topic.PartitionIndexes });
+        var topics = request.Topics?.Select(topic => new OffsetFetchRequest.OffsetFetchRequestTopics
+        {
+            Name = topic.Name,
+            PartitionIndexes = topic.PartitionIndexes,
+        });
         var group = await FetchAsync(request.GroupId, topics?.ToList(), request.RequireStable, byId: false);
         if (group.ErrorCode == ErrorCode.None)
             return new OffsetFetchResponse { Topics = [.. group.Topics.Select(topic => Downgrade(topic.Name, topic.Partitions))] };
         var rejected = new OffsetFetchResponse { ErrorCode = group.ErrorCode };
         if (version < GroupErrorVersion)
-            rejected.Topics = [.. request.Topics!.Select(topic => Downgrade(topic.Name, topic.PartitionIndexes.Select(index => Rejected(index, group.ErrorCode))))];
+            rejected.Topics =
+            [
+                .. request.Topics!.Select(topic =>
+                    Downgrade(topic.Name, topic.PartitionIndexes.Select(index => Rejected(index, group.ErrorCode)))
+                ),
+            ];
         return rejected;
     }
 
     private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAsync(
-        string groupId, List<OffsetFetchRequest.OffsetFetchRequestTopics>? asked, bool requireStable, bool byId)
+        string groupId,
+        List<OffsetFetchRequest.OffsetFetchRequestTopics>? asked,
+        bool requireStable,
+        bool byId
+    )
     {
         var image = broker.Metadata.Current;
         var known = asked;
@@ -54,7 +69,14 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
                 // Offsets of a deleted topic can still be read by its name, as long as they are kept.
                 var found = byId ? image.FindTopic(topic.TopicId) : image.FindTopic(topic.Name);
                 if (!byId || found is not null)
-                    known.Add(new() { Name = found?.Name ?? topic.Name, TopicId = found?.Id ?? Uuid.Zero, PartitionIndexes = topic.PartitionIndexes });
+                    known.Add(
+                        new()
+                        {
+                            Name = found?.Name ?? topic.Name,
+                            TopicId = found?.Id ?? Uuid.Zero,
+                            PartitionIndexes = topic.PartitionIndexes,
+                        }
+                    );
             }
         }
 
@@ -88,28 +110,39 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
             topic.TopicId = image.FindTopic(topic.Name)!.Id;
     }
 
-    private static OffsetFetchResponse.OffsetFetchResponseTopics Unknown(OffsetFetchRequest.OffsetFetchRequestTopics asked) => new()
-    {
-        TopicId = asked.TopicId,
-        Partitions = [.. asked.PartitionIndexes.Select(index => Rejected(index, ErrorCode.UnknownTopicId))],
-    };
+    private static OffsetFetchResponse.OffsetFetchResponseTopics Unknown(OffsetFetchRequest.OffsetFetchRequestTopics asked) =>
+        new()
+        {
+            TopicId = asked.TopicId,
+            Partitions = [.. asked.PartitionIndexes.Select(index => Rejected(index, ErrorCode.UnknownTopicId))],
+        };
 
     private static OffsetFetchResponse.OffsetFetchResponsePartitions Rejected(int index, ErrorCode error) =>
-        new() { PartitionIndex = index, CommittedOffset = NoOffset, Metadata = "", ErrorCode = error };
+        new()
+        {
+            PartitionIndex = index,
+            CommittedOffset = NoOffset,
+            Metadata = "",
+            ErrorCode = error,
+        };
 
-    private static OffsetFetchResponse.OffsetFetchResponseTopic Downgrade(string name, IEnumerable<OffsetFetchResponse.OffsetFetchResponsePartitions> partitions) => new()
-    {
-        Name = name,
-        Partitions =
-        [
-            .. partitions.Select(partition => new OffsetFetchResponse.OffsetFetchResponsePartition
-            {
-                PartitionIndex = partition.PartitionIndex,
-                CommittedOffset = partition.CommittedOffset,
-                CommittedLeaderEpoch = partition.CommittedLeaderEpoch,
-                Metadata = partition.Metadata,
-                ErrorCode = partition.ErrorCode,
-            }),
-        ],
-    };
+    private static OffsetFetchResponse.OffsetFetchResponseTopic Downgrade(
+        string name,
+        IEnumerable<OffsetFetchResponse.OffsetFetchResponsePartitions> partitions
+    ) =>
+        new()
+        {
+            Name = name,
+            Partitions =
+            [
+                .. partitions.Select(partition => new OffsetFetchResponse.OffsetFetchResponsePartition
+                {
+                    PartitionIndex = partition.PartitionIndex,
+                    CommittedOffset = partition.CommittedOffset,
+                    CommittedLeaderEpoch = partition.CommittedLeaderEpoch,
+                    Metadata = partition.Metadata,
+                    ErrorCode = partition.ErrorCode,
+                }),
+            ],
+        };
 }

@@ -8,9 +8,11 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// Produce 3-13: appends one batch for each partition, straight from the request's memory. All appends happen before the first wait, so several acks=all
-/// requests of a connection wait for their replicas side by side. Only the first batch of a transaction waits before: its coordinator has to confirm the partition, or from version 12
-/// on adds it (KIP-890). From version 10 on errors name the current leader (KIP-951). Only coordinators write to the cluster's own topics. With acks=0 there is no response; a failure closes the connection, as in Kafka, so that the client refreshes its metadata.
+/// Produce 3-13: appends one batch for each partition, straight from the request's memory. All appends happen before the first wait, so
+/// several acks=all requests of a connection wait for their replicas side by side. Only the first batch of a transaction waits before: its
+/// coordinator has to confirm the partition, or from version 12 on adds it (KIP-890). From version 10 on errors name the current leader
+/// (KIP-951). Only coordinators write to the cluster's own topics. With acks=0 there is no response; a failure closes the connection, as in
+/// Kafka, so that the client refreshes its metadata.
 /// </summary>
 internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<ProduceRequest, ProduceResponse>
 {
@@ -28,7 +30,9 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
     protected override async ValueTask<ProduceResponse?> HandleAsync(ProduceRequest request, RequestContext context)
     {
         var transaction = ProducedTransaction.Find(broker, request, context.Version);
-        var (response, pending) = transaction is { MustConfirm: true } ? await ConfirmAndAppendAsync(request, transaction, context) : Append(request, transaction, context.Version);
+        var (response, pending) = transaction is { MustConfirm: true }
+            ? await ConfirmAndAppendAsync(request, transaction, context)
+            : Append(request, transaction, context.Version);
         context.ReleaseRequest();
         if (request.Acks == 0)
             return EndWithoutResponse(response);
@@ -44,7 +48,11 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
     }
 
     /// <summary>The next request of the connection waits, too: its batches have to come after these.</summary>
-    private async ValueTask<(ProduceResponse Response, List<Pending>? Pending)> ConfirmAndAppendAsync(ProduceRequest request, ProducedTransaction transaction, RequestContext context)
+    private async ValueTask<(ProduceResponse Response, List<Pending>? Pending)> ConfirmAndAppendAsync(
+        ProduceRequest request,
+        ProducedTransaction transaction,
+        RequestContext context
+    )
     {
         var appended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         context.Ordered = appended.Task;
@@ -59,7 +67,11 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         }
     }
 
-    private (ProduceResponse Response, List<Pending>? Pending) Append(ProduceRequest request, ProducedTransaction? transaction, short version)
+    private (ProduceResponse Response, List<Pending>? Pending) Append(
+        ProduceRequest request,
+        ProducedTransaction? transaction,
+        short version
+    )
     {
         var response = new ProduceResponse { Responses = new(request.TopicData.Count) };
         List<Pending>? pending = null;
@@ -100,11 +112,24 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         if (hints is null)
             return;
         foreach (var (id, address, rack) in hints.Nodes)
-            response.NodeEndpoints.Add(new() { NodeId = id.Value, Host = address.Host, Port = address.Port, Rack = rack });
+            response.NodeEndpoints.Add(
+                new()
+                {
+                    NodeId = id.Value,
+                    Host = address.Host,
+                    Port = address.Port,
+                    Rack = rack,
+                }
+            );
     }
 
     private (Partition? Partition, ProduceResult Outcome) Append(
-        ProduceRequest request, ProduceRequest.TopicProduceData topic, ProduceRequest.PartitionProduceData data, ProducedTransaction? transaction, short version)
+        ProduceRequest request,
+        ProduceRequest.TopicProduceData topic,
+        ProduceRequest.PartitionProduceData data,
+        ProducedTransaction? transaction,
+        short version
+    )
     {
         if (transaction?.Refusal is { } refusal)
             return (null, refusal);
@@ -114,7 +139,10 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         if (partition is null)
             return (null, ProduceResult.Refused(broker.MissingPartition(version >= TopicIdVersion, topic.TopicId, topic.Name, data.Index)));
         if (TopicImage.IsNameOfInternal(partition.TopicPartition.Topic))
-            return (partition, ProduceResult.Refused(ErrorCode.InvalidTopicException, $"Cannot append to internal topic {partition.TopicPartition.Topic}"));
+            return (
+                partition,
+                ProduceResult.Refused(ErrorCode.InvalidTopicException, $"Cannot append to internal topic {partition.TopicPartition.Topic}")
+            );
         if (data.Records.IsNull)
             return (partition, ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition."));
         var outcome = Append(partition, data.Records.Memory, request.Acks, version, transaction?.AdmissionOf(partition.TopicPartition));
@@ -123,7 +151,13 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         return (partition, outcome);
     }
 
-    private static ProduceResult Append(Partition partition, ReadOnlyMemory<byte> data, short acks, short version, TransactionAdmission? admission)
+    private static ProduceResult Append(
+        Partition partition,
+        ReadOnlyMemory<byte> data,
+        short acks,
+        short version,
+        TransactionAdmission? admission
+    )
     {
         if (admission is { Error: not ErrorCode.None } refused)
             return ProduceResult.Refused(refused.Error, refused.Message);
@@ -135,24 +169,33 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
     internal static Partition? Find(BrokerEnvironment broker, ProduceRequest.TopicProduceData topic, int index, short version) =>
         version >= TopicIdVersion ? broker.Partitions.Find(topic.TopicId, index) : broker.Partitions.Find(topic.Name, index);
 
-    private static ProduceResponse.PartitionProduceResponse Describe(int index, ProduceResult outcome) => new()
-    {
-        Index = index,
-        ErrorCode = outcome.Error,
-        ErrorMessage = outcome.Message,
-        BaseOffset = outcome.BaseOffset,
-        LogAppendTimeMs = outcome.LogAppendTimeMs,
-        LogStartOffset = outcome.LogStartOffset,
-        RecordErrors = outcome.Error == ErrorCode.None ? [] : [.. outcome.RecordErrors.Select(error => new ProduceResponse.BatchIndexAndErrorMessage
+    private static ProduceResponse.PartitionProduceResponse Describe(int index, ProduceResult outcome) =>
+        new()
         {
-            BatchIndex = error.BatchIndex,
-            BatchIndexErrorMessage = error.Message,
-        })],
-    };
+            Index = index,
+            ErrorCode = outcome.Error,
+            ErrorMessage = outcome.Message,
+            BaseOffset = outcome.BaseOffset,
+            LogAppendTimeMs = outcome.LogAppendTimeMs,
+            LogStartOffset = outcome.LogStartOffset,
+            RecordErrors =
+                outcome.Error == ErrorCode.None
+                    ? []
+                    :
+                    [
+                        .. outcome.RecordErrors.Select(error => new ProduceResponse.BatchIndexAndErrorMessage
+                        {
+                            BatchIndex = error.BatchIndex,
+                            BatchIndexErrorMessage = error.Message,
+                        }),
+                    ],
+        };
 
     private static ProduceResponse? EndWithoutResponse(ProduceResponse response)
     {
-        var failure = response.Responses.SelectMany(topic => topic.PartitionResponses).FirstOrDefault(partition => partition.ErrorCode != ErrorCode.None);
+        var failure = response
+            .Responses.SelectMany(topic => topic.PartitionResponses)
+            .FirstOrDefault(partition => partition.ErrorCode != ErrorCode.None);
         return failure is null ? null : throw new InvalidFrameException($"A Produce request with acks=0 failed with {failure.ErrorCode}.");
     }
 
@@ -163,7 +206,9 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         foreach (var (partition, appended, response) in pending)
         {
             var left = timeout - broker.Time.GetElapsedTime(started);
-            response.ErrorCode = OutcomeOf(await partition.Producing.WaitAsync(appended, acks, left > TimeSpan.Zero ? left : TimeSpan.Zero));
+            response.ErrorCode = OutcomeOf(
+                await partition.Producing.WaitAsync(appended, acks, left > TimeSpan.Zero ? left : TimeSpan.Zero)
+            );
             if (response.ErrorCode == ErrorCode.None)
                 continue;
             response.BaseOffset = -1;
@@ -174,8 +219,8 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
     }
 
     /// <summary>
-    /// The next leader may have this batch. After NOT_LEADER_OR_FOLLOWER librdkafka takes it for unwritten and joins it with later records. The next leader refuses such a batch, and
-    /// librdkafka then writes the records again under another epoch.
+    /// The next leader may have this batch. After NOT_LEADER_OR_FOLLOWER librdkafka takes it for unwritten and joins it with later records.
+    /// The next leader refuses such a batch, and librdkafka then writes the records again under another epoch.
     /// </summary>
     private static ErrorCode OutcomeOf(ErrorCode error) =>
         error is ErrorCode.NotLeaderOrFollower or ErrorCode.KafkaStorageError ? ErrorCode.NotEnoughReplicasAfterAppend : error;

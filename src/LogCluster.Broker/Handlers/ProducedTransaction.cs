@@ -11,8 +11,8 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// The transaction of a Produce request. Its coordinator has to confirm the partitions that do not know it yet; otherwise a batch that comes late would begin a
-/// transaction without an end. Belongs to one request.
+/// The transaction of a Produce request. Its coordinator has to confirm the partitions that do not know it yet; otherwise a batch that
+/// comes late would begin a transaction without an end. Belongs to one request.
 /// </summary>
 internal sealed class ProducedTransaction
 {
@@ -43,15 +43,25 @@ internal sealed class ProducedTransaction
         {
             foreach (var data in topic.PartitionData)
             {
-                if (data.Records.IsNull || RecordBatchHeader.TryRead(data.Records.Memory.Span, out var batch) != BatchReadStatus.Complete || !batch.IsTransactional)
+                if (
+                    data.Records.IsNull
+                    || RecordBatchHeader.TryRead(data.Records.Memory.Span, out var batch) != BatchReadStatus.Complete
+                    || !batch.IsTransactional
+                )
                     continue;
                 var producer = new TransactionalProducer(request.TransactionalId ?? "", batch.ProducerId, batch.ProducerEpoch);
                 found ??= new ProducedTransaction(producer, version);
                 if (request.TransactionalId is null)
                     found.Refusal = ProduceResult.Refused(ErrorCode.TransactionalIdAuthorizationFailed);
                 else if (producer != found._producer)
-                    found.Refusal = ProduceResult.Refused(ErrorCode.InvalidProducerIdMapping, "A request has batches of one transaction only.");
-                else if (ProduceHandler.Find(broker, topic, data.Index, version) is { } partition && !TopicImage.IsNameOfInternal(partition.TopicPartition.Topic))
+                    found.Refusal = ProduceResult.Refused(
+                        ErrorCode.InvalidProducerIdMapping,
+                        "A request has batches of one transaction only."
+                    );
+                else if (
+                    ProduceHandler.Find(broker, topic, data.Index, version) is { } partition
+                    && !TopicImage.IsNameOfInternal(partition.TopicPartition.Topic)
+                )
                     found.Add(partition, data.Records.Memory, batch.BaseSequence);
             }
         }
@@ -76,11 +86,20 @@ internal sealed class ProducedTransaction
             _admissions[partition] = _admissions[partition].With(error, _version >= AbortableVersion);
         if (_version < AddingVersion)
             return;
-        // With an epoch of its own, a transaction begins at 0 in each partition. Another sequence follows a batch that was refused and will come again.
-        // The log validates the sequences of known producers itself.
-        var ofUnknownProducer = _first.Where(first => first.BaseSequence != 0 && first.Partition.Log.FindProducer(_producer.ProducerId) is null);
-        foreach (var (partition, _, _) in ofUnknownProducer.Where(first => _admissions[first.Partition.TopicPartition] is { Error: ErrorCode.None, Guard: not null }))
-            _admissions[partition.TopicPartition] = _admissions[partition.TopicPartition] with { Error = ErrorCode.OutOfOrderSequenceNumber };
+        // With an epoch of its own, a transaction begins at 0 in each partition. Another sequence follows a batch that was refused and will
+        // come again. The log validates the sequences of known producers itself.
+        var ofUnknownProducer = _first.Where(first =>
+            first.BaseSequence != 0 && first.Partition.Log.FindProducer(_producer.ProducerId) is null
+        );
+        foreach (
+            var (partition, _, _) in ofUnknownProducer.Where(first =>
+                _admissions[first.Partition.TopicPartition] is { Error: ErrorCode.None, Guard: not null }
+            )
+        )
+            _admissions[partition.TopicPartition] = _admissions[partition.TopicPartition] with
+            {
+                Error = ErrorCode.OutOfOrderSequenceNumber,
+            };
     }
 
     /// <summary>True when a marker arrived since the last time.</summary>
@@ -98,7 +117,8 @@ internal sealed class ProducedTransaction
     }
 
     /// <summary>
-    /// The first batch for a partition was refused. The producer sends it again, or its records in smaller batches, and until then no later batch may take its place.
+    /// The first batch for a partition was refused. The producer sends it again, or its records in smaller batches, and until then no later
+    /// batch may take its place.
     /// </summary>
     public void ExpectRetry(Partition partition)
     {
@@ -107,7 +127,8 @@ internal sealed class ProducedTransaction
     }
 
     /// <summary>Null for a partition that knows the transaction, or a batch outside of it.</summary>
-    public TransactionAdmission? AdmissionOf(TopicPartition partition) => _admissions.TryGetValue(partition, out var admission) ? admission : null;
+    public TransactionAdmission? AdmissionOf(TopicPartition partition) =>
+        _admissions.TryGetValue(partition, out var admission) ? admission : null;
 }
 
 /// <summary>Whether the first batch of a transaction may be appended to a partition.</summary>
@@ -115,18 +136,27 @@ internal sealed class ProducedTransaction
 internal readonly record struct TransactionAdmission(TransactionGuard? Guard, ErrorCode Error, string? Message)
 {
     /// <summary>Translates the coordinator's error into one that producers know.</summary>
-    public TransactionAdmission With(ErrorCode error, bool knowsAbortable) => error switch
-    {
-        // The coordinator may not know a new topic yet, and then adds none of the partitions.
-        ErrorCode.ConcurrentTransactions or ErrorCode.CoordinatorNotAvailable or ErrorCode.CoordinatorLoadInProgress or ErrorCode.NotCoordinator
-            or ErrorCode.UnknownTopicOrPartition or ErrorCode.OperationNotAttempted => this with
+    public TransactionAdmission With(ErrorCode error, bool knowsAbortable) =>
+        error switch
+        {
+            // The coordinator may not know a new topic yet, and then adds none of the partitions.
+            ErrorCode.ConcurrentTransactions
+            or ErrorCode.CoordinatorNotAvailable
+            or ErrorCode.CoordinatorLoadInProgress
+            or ErrorCode.NotCoordinator
+            or ErrorCode.UnknownTopicOrPartition
+            or ErrorCode.OperationNotAttempted => this with
             {
                 // Producers retry it.
                 Error = ErrorCode.NotEnoughReplicas,
                 Message = $"The coordinator of the transaction did not confirm this partition yet: {error}",
             },
-        ErrorCode.ProducerFenced => this with { Error = ErrorCode.InvalidProducerEpoch },
-        ErrorCode.TransactionAbortable when !knowsAbortable => this with { Error = ErrorCode.InvalidTxnState, Message = "The partition does not belong to the transaction." },
-        _ => this with { Error = error },
-    };
+            ErrorCode.ProducerFenced => this with { Error = ErrorCode.InvalidProducerEpoch },
+            ErrorCode.TransactionAbortable when !knowsAbortable => this with
+            {
+                Error = ErrorCode.InvalidTxnState,
+                Message = "The partition does not belong to the transaction.",
+            },
+            _ => this with { Error = error },
+        };
 }

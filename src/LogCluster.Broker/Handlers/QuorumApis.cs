@@ -7,23 +7,29 @@ using LogCluster.Replication.Quorum;
 
 namespace LogCluster.Broker.Handlers;
 
-/// <summary>The APIs by which the replicas of the metadata log elect a leader and follow it. All of them are for the partition of that log alone.</summary>
+/// <summary>
+/// The APIs by which the replicas of the metadata log elect a leader and follow it. All of them are for the partition of that log alone.
+/// </summary>
 internal static class QuorumApis
 {
     /// <summary>The first version of Vote, BeginQuorumEpoch and EndQuorumEpoch whose response has the leader's address (KIP-853).</summary>
     public const short NodeEndpointsVersion = 1;
 
     public static IReadOnlyList<IApiHandler> Of(RaftEndpoint quorum) =>
-    [
-        new VoteHandler(quorum),
-        new BeginQuorumEpochHandler(quorum),
-        new EndQuorumEpochHandler(quorum),
-        new QuorumFetchHandler(quorum),
-        new FetchSnapshotHandler(quorum),
-    ];
+        [
+            new VoteHandler(quorum),
+            new BeginQuorumEpochHandler(quorum),
+            new EndQuorumEpochHandler(quorum),
+            new QuorumFetchHandler(quorum),
+            new FetchSnapshotHandler(quorum),
+        ];
 
     /// <summary>The request's part for the metadata log; null if the request names another partition, or several.</summary>
-    public static TPartition? Only<TTopic, TPartition>(List<TTopic> topics, Func<TTopic, string> nameOf, Func<TTopic, List<TPartition>> partitionsOf)
+    public static TPartition? Only<TTopic, TPartition>(
+        List<TTopic> topics,
+        Func<TTopic, string> nameOf,
+        Func<TTopic, List<TPartition>> partitionsOf
+    )
         where TPartition : class =>
         topics.Count == 1 && nameOf(topics[0]) == TopicNames.Metadata && partitionsOf(topics[0]) is [var only] ? only : null;
 }
@@ -41,7 +47,14 @@ internal sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest,
             return new VoteResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var response = RaftWire.ToWire(answer);
         if (context.Version >= QuorumApis.NodeEndpointsVersion && quorum.LeaderEndpoint(answer.Leader) is { } leader)
-            response.NodeEndpoints.Add(new() { NodeId = leader.NodeId, Host = leader.Host, Port = leader.Port });
+            response.NodeEndpoints.Add(
+                new()
+                {
+                    NodeId = leader.NodeId,
+                    Host = leader.Host,
+                    Port = leader.Port,
+                }
+            );
         return response;
     }
 }
@@ -61,7 +74,14 @@ internal sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<
             return new BeginQuorumEpochResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var response = RaftWire.ToWire(answer);
         if (context.Version >= QuorumApis.NodeEndpointsVersion && quorum.LeaderEndpoint(answer.Leader) is { } leader)
-            response.NodeEndpoints.Add(new() { NodeId = leader.NodeId, Host = leader.Host, Port = leader.Port });
+            response.NodeEndpoints.Add(
+                new()
+                {
+                    NodeId = leader.NodeId,
+                    Host = leader.Host,
+                    Port = leader.Port,
+                }
+            );
         return response;
     }
 }
@@ -79,7 +99,14 @@ internal sealed class EndQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<En
             return new EndQuorumEpochResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var response = RaftWire.ToWire(answer);
         if (context.Version >= QuorumApis.NodeEndpointsVersion && quorum.LeaderEndpoint(answer.Leader) is { } leader)
-            response.NodeEndpoints.Add(new() { NodeId = leader.NodeId, Host = leader.Host, Port = leader.Port });
+            response.NodeEndpoints.Add(
+                new()
+                {
+                    NodeId = leader.NodeId,
+                    Host = leader.Host,
+                    Port = leader.Port,
+                }
+            );
         return response;
     }
 }

@@ -9,8 +9,8 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// Fetch 4-18 on a controller's listener: only the metadata log, for voters, observers and other readers (KIP-595). It waits for new records until the
-/// timeout. There are no sessions: each response is complete.
+/// Fetch 4-18 on a controller's listener: only the metadata log, for voters, observers and other readers (KIP-595). It waits for new
+/// records until the timeout. There are no sessions: each response is complete.
 /// </summary>
 internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRequest, FetchResponse>
 {
@@ -30,7 +30,9 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
             return new FetchResponse { ErrorCode = ErrorCode.InconsistentClusterId };
         if (request.Topics is not [{ Partitions: [{ Partition: 0 } asked] } topic] || !IsMetadata(topic, context.Version))
             return new FetchResponse { ErrorCode = ErrorCode.InvalidRequest };
-        var replica = new NodeId(context.Version >= ReplicaStateVersion ? request.ReplicaState?.ReplicaId ?? NodeId.None.Value : request.ReplicaId);
+        var replica = new NodeId(
+            context.Version >= ReplicaStateVersion ? request.ReplicaState?.ReplicaId ?? NodeId.None.Value : request.ReplicaId
+        );
         var bytesMax = Math.Min(request.MaxBytes, Math.Max(asked.PartitionMaxBytes, 1));
         var wait = TimeSpan.FromMilliseconds(Math.Clamp(request.MaxWaitMs, 0, WaitMsMax));
         if (await quorum.Raft.HandleAsync(quorum.Wire.FromWire(asked, replica), wait, bytesMax) is not { } answer)
@@ -52,7 +54,14 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
             ],
         };
         if (context.Version >= NodeEndpointsVersion && quorum.LeaderEndpoint(raft.Leader) is { } leader)
-            response.NodeEndpoints.Add(new() { NodeId = leader.NodeId, Host = leader.Host, Port = leader.Port });
+            response.NodeEndpoints.Add(
+                new()
+                {
+                    NodeId = leader.NodeId,
+                    Host = leader.Host,
+                    Port = leader.Port,
+                }
+            );
         return response;
     }
 
@@ -69,8 +78,8 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
 }
 
 /// <summary>
-/// FetchSnapshot 0-1 (KIP-630, KIP-853): a part of a snapshot of the metadata log, only from the leader. It may begin and end within a batch. The response
-/// names the leader, from version 1 on with its address.
+/// FetchSnapshot 0-1 (KIP-630, KIP-853): a part of a snapshot of the metadata log, only from the leader. It may begin and end within a
+/// batch. The response names the leader, from version 1 on with its address.
 /// </summary>
 internal sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<FetchSnapshotRequest, FetchSnapshotResponse>
 {
@@ -90,19 +99,32 @@ internal sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<Fet
         var snapshot = new OffsetAndEpoch(partition.SnapshotId.EndOffset, new LeaderEpoch(partition.SnapshotId.Epoch));
         var from = new ReplicaKey(new NodeId(request.ReplicaId), partition.ReplicaDirectoryId);
         var bytesMax = Math.Clamp(request.MaxBytes, 0, BytesMax);
-        if (quorum.Raft.ReadSnapshot(from, new LeaderEpoch(partition.CurrentLeaderEpoch), snapshot, partition.Position, bytesMax) is not { } chunk)
+        if (
+            quorum.Raft.ReadSnapshot(from, new LeaderEpoch(partition.CurrentLeaderEpoch), snapshot, partition.Position, bytesMax)
+            is not { } chunk
+        )
             return new(new FetchSnapshotResponse { ErrorCode = ErrorCode.BrokerNotAvailable });
-        var response = Answer(topic.Name, new()
-        {
-            ErrorCode = chunk.Error,
-            SnapshotId = new() { EndOffset = snapshot.Offset, Epoch = snapshot.Epoch.Value },
-            CurrentLeader = new() { LeaderId = chunk.Leader.Value, LeaderEpoch = chunk.Epoch.Value },
-            Size = chunk.SizeBytes,
-            Position = chunk.Position,
-            UnalignedRecords = chunk.Bytes,
-        });
+        var response = Answer(
+            topic.Name,
+            new()
+            {
+                ErrorCode = chunk.Error,
+                SnapshotId = new() { EndOffset = snapshot.Offset, Epoch = snapshot.Epoch.Value },
+                CurrentLeader = new() { LeaderId = chunk.Leader.Value, LeaderEpoch = chunk.Epoch.Value },
+                Size = chunk.SizeBytes,
+                Position = chunk.Position,
+                UnalignedRecords = chunk.Bytes,
+            }
+        );
         if (context.Version >= NodeEndpointsVersion && quorum.LeaderEndpoint(chunk.Leader) is { } leader)
-            response.NodeEndpoints.Add(new() { NodeId = leader.NodeId, Host = leader.Host, Port = leader.Port });
+            response.NodeEndpoints.Add(
+                new()
+                {
+                    NodeId = leader.NodeId,
+                    Host = leader.Host,
+                    Port = leader.Port,
+                }
+            );
         return new(response);
     }
 

@@ -10,28 +10,33 @@ using LogCluster.Replication;
 
 namespace LogCluster.Broker.Handlers;
 
-/// <summary>The APIs of transactions, but for their offsets. The transaction coordinator on this node decides; handlers adapt requests and responses to their version.</summary>
+/// <summary>
+/// The APIs of transactions, but for their offsets. The transaction coordinator on this node decides; handlers adapt requests and responses
+/// to their version.
+/// </summary>
 internal static class TransactionApis
 {
     public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
-    [
-        new AddPartitionsToTxnHandler(node),
-        new AddOffsetsToTxnHandler(node),
-        new EndTxnHandler(node.Transactions),
-        new WriteTxnMarkersHandler(node),
-        new DescribeTransactionsHandler(node.Transactions),
-        new ListTransactionsHandler(node.Transactions),
-    ];
+        [
+            new AddPartitionsToTxnHandler(node),
+            new AddOffsetsToTxnHandler(node),
+            new EndTxnHandler(node.Transactions),
+            new WriteTxnMarkersHandler(node),
+            new DescribeTransactionsHandler(node.Transactions),
+            new ListTransactionsHandler(node.Transactions),
+        ];
 
     /// <summary>Clients of old versions know another error for a producer that was fenced.</summary>
-    public static ErrorCode ForOldClients(ErrorCode error, bool isOld) => isOld && error == ErrorCode.ProducerFenced ? ErrorCode.InvalidProducerEpoch : error;
+    public static ErrorCode ForOldClients(ErrorCode error, bool isOld) =>
+        isOld && error == ErrorCode.ProducerFenced ? ErrorCode.InvalidProducerEpoch : error;
 }
 
 /// <summary>
-/// AddPartitionsToTxn 0-5: adds partitions to the transaction of a client (0-3), or for other brokers to several transactions (4+), which may only check them (KIP-890).
-/// PRODUCER_FENCED exists from version 2 on.
+/// AddPartitionsToTxn 0-5: adds partitions to the transaction of a client (0-3), or for other brokers to several transactions (4+), which
+/// may only check them (KIP-890). PRODUCER_FENCED exists from version 2 on.
 /// </summary>
-internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker) : ApiHandler<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>
+internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
+    : ApiHandler<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>
 {
     /// <summary>The first version that only brokers send.</summary>
     private const short BrokerVersion = 4;
@@ -45,52 +50,82 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker) : ApiH
     {
         if (context.Version < BrokerVersion)
         {
-            var producer = new TransactionalProducer(request.V3AndBelowTransactionalId, request.V3AndBelowProducerId, request.V3AndBelowProducerEpoch);
-            var results = await RunAsync(request.V3AndBelowTopics, ofBroker: false, partitions => AddAsync(producer, partitions, ofBroker: false));
+            var producer = new TransactionalProducer(
+                request.V3AndBelowTransactionalId,
+                request.V3AndBelowProducerId,
+                request.V3AndBelowProducerEpoch
+            );
+            var results = await RunAsync(request.V3AndBelowTopics, ofBroker: false, partitions =>
+                AddAsync(producer, partitions, ofBroker: false)
+            );
             return new AddPartitionsToTxnResponse
             {
-                ResultsByTopicV3AndBelow = Describe(request.V3AndBelowTopics, partition => TransactionApis.ForOldClients(results[partition], context.Version < FencedVersion)),
+                ResultsByTopicV3AndBelow = Describe(request.V3AndBelowTopics, partition =>
+                    TransactionApis.ForOldClients(results[partition], context.Version < FencedVersion)
+                ),
             };
         }
 
         // The batches that wait for this request may hold all the memory of clients, on both brokers.
         context.Connection.UseBudget(broker.InterBrokerBudget);
         // Side by side, because one transaction may have to wait.
-        var running = request.Transactions.Select(asked => (Asked: asked, Confirmed: RunAsync(asked.Topics, ofBroker: true, partitions => HandleAsync(asked, partitions)))).ToList();
+        var running = request
+            .Transactions.Select(asked =>
+                (Asked: asked, Confirmed: RunAsync(asked.Topics, ofBroker: true, partitions => HandleAsync(asked, partitions)))
+            )
+            .ToList();
         var response = new AddPartitionsToTxnResponse();
         foreach (var (asked, confirmed) in running)
         {
             var results = await confirmed;
-            response.ResultsByTransaction.Add(new() { TransactionalId = asked.TransactionalId, TopicResults = Describe(asked.Topics, partition => results[partition]) });
+            response.ResultsByTransaction.Add(
+                new() { TransactionalId = asked.TransactionalId, TopicResults = Describe(asked.Topics, partition => results[partition]) }
+            );
         }
 
         return response;
     }
 
-    private Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> HandleAsync(AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction asked, IReadOnlyCollection<TopicPartition> partitions)
+    private Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> HandleAsync(
+        AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction asked,
+        IReadOnlyCollection<TopicPartition> partitions
+    )
     {
         var producer = new TransactionalProducer(asked.TransactionalId, asked.ProducerId, asked.ProducerEpoch);
         return asked.VerifyOnly ? VerifyAsync(producer, partitions) : AddAsync(producer, partitions, ofBroker: true);
     }
 
-    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AddAsync(TransactionalProducer producer, IReadOnlyCollection<TopicPartition> partitions, bool ofBroker)
+    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AddAsync(
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool ofBroker
+    )
     {
         var error = await broker.Transactions.AddPartitionsAsync(producer, partitions, hasOwnEpoch: ofBroker, waits: !ofBroker);
         return partitions.ToDictionary(partition => partition, _ => error);
     }
 
-    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> VerifyAsync(TransactionalProducer producer, IReadOnlyCollection<TopicPartition> partitions)
+    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> VerifyAsync(
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions
+    )
     {
         var (error, added) = await broker.Transactions.FindPartitionsAsync(producer);
         return partitions.ToDictionary(
-            partition => partition, partition => error != ErrorCode.None ? error : added.Contains(partition) ? ErrorCode.None : ErrorCode.TransactionAbortable);
+            partition => partition,
+            partition =>
+                error != ErrorCode.None ? error
+                : added.Contains(partition) ? ErrorCode.None
+                : ErrorCode.TransactionAbortable
+        );
     }
 
     /// <summary>If one of the partitions does not exist, nothing is done for the others either.</summary>
     private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> RunAsync(
         List<AddPartitionsToTxnRequest.AddPartitionsToTxnTopic> topics,
         bool ofBroker,
-        Func<IReadOnlyCollection<TopicPartition>, Task<IReadOnlyDictionary<TopicPartition, ErrorCode>>> run)
+        Func<IReadOnlyCollection<TopicPartition>, Task<IReadOnlyDictionary<TopicPartition, ErrorCode>>> run
+    )
     {
         var asked = topics.SelectMany(topic => topic.Partitions.Select(partition => new TopicPartition(topic.Name, partition))).ToHashSet();
         var image = broker.Metadata.Current;
@@ -102,12 +137,16 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker) : ApiH
             // Brokers may add __consumer_offsets, but never __transaction_state: a transaction there could never complete.
             if (ofBroker ? partition.Topic == InternalTopic.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
                 return ErrorCode.TopicAuthorizationFailed;
-            return image.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true ? ErrorCode.OperationNotAttempted : ErrorCode.UnknownTopicOrPartition;
+            return image.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true
+                ? ErrorCode.OperationNotAttempted
+                : ErrorCode.UnknownTopicOrPartition;
         }
     }
 
     private static List<AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult> Describe(
-        List<AddPartitionsToTxnRequest.AddPartitionsToTxnTopic> topics, Func<TopicPartition, ErrorCode> errorOf) =>
+        List<AddPartitionsToTxnRequest.AddPartitionsToTxnTopic> topics,
+        Func<TopicPartition, ErrorCode> errorOf
+    ) =>
         topics.ConvertAll(topic => new AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult
         {
             Name = topic.Name,
@@ -119,7 +158,9 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker) : ApiH
         });
 }
 
-/// <summary>AddOffsetsToTxn 0-4: adds the partition of <c>__consumer_offsets</c> that holds a group. PRODUCER_FENCED exists from version 2 on.</summary>
+/// <summary>
+/// AddOffsetsToTxn 0-4: adds the partition of <c>__consumer_offsets</c> that holds a group. PRODUCER_FENCED exists from version 2 on.
+/// </summary>
 internal sealed class AddOffsetsToTxnHandler(BrokerEnvironment broker) : ApiHandler<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>
 {
     private const short FencedVersion = 2;
@@ -139,8 +180,8 @@ internal sealed class AddOffsetsToTxnHandler(BrokerEnvironment broker) : ApiHand
 }
 
 /// <summary>
-/// EndTxn 0-5: commits or aborts. From version 5 on each transaction has an epoch of its own, and the response has the next one (KIP-890). PRODUCER_FENCED exists from
-/// version 2 on.
+/// EndTxn 0-5: commits or aborts. From version 5 on each transaction has an epoch of its own, and the response has the next one (KIP-890).
+/// PRODUCER_FENCED exists from version 2 on.
 /// </summary>
 internal sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHandler<EndTxnRequest, EndTxnResponse>
 {
@@ -157,14 +198,16 @@ internal sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHa
 }
 
 /// <summary>
-/// WriteTxnMarkers 1-2: coordinators end transactions in the partitions that this node leads. From version 2 on the request says whether each transaction has an epoch of
-/// its own (KIP-1228).
+/// WriteTxnMarkers 1-2: coordinators end transactions in the partitions that this node leads. From version 2 on the request says whether
+/// each transaction has an epoch of its own (KIP-1228).
 /// </summary>
 internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHandler<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
 {
     private const sbyte OwnEpochVersion = 2;
 
-    /// <summary>All markers are appended before the first wait, so that those of several transactions are replicated side by side.</summary>
+    /// <summary>
+    /// All markers are appended before the first wait, so that those of several transactions are replicated side by side.
+    /// </summary>
     public override bool IsPipelined => true;
 
     protected override async ValueTask<WriteTxnMarkersResponse?> HandleAsync(WriteTxnMarkersRequest request, RequestContext context)
@@ -174,9 +217,23 @@ internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHand
         var writing = request.Markers.ConvertAll(asked =>
         {
             var end = new EndTransactionMarker(asked.TransactionResult, asked.CoordinatorEpoch);
-            var marker = new TransactionMarker(asked.ProducerId, asked.ProducerEpoch, end, HasOwnEpoch: asked.TransactionVersion >= OwnEpochVersion);
-            return (asked.ProducerId, Topics: asked.Topics.ConvertAll(topic =>
-                (topic.Name, Partitions: topic.PartitionIndexes.ConvertAll(index => (Index: index, Error: broker.Markers.WriteAsync(marker, new TopicPartition(topic.Name, index)))))));
+            var marker = new TransactionMarker(
+                asked.ProducerId,
+                asked.ProducerEpoch,
+                end,
+                HasOwnEpoch: asked.TransactionVersion >= OwnEpochVersion
+            );
+            return (
+                asked.ProducerId,
+                Topics: asked.Topics.ConvertAll(topic =>
+                    (
+                        topic.Name,
+                        Partitions: topic.PartitionIndexes.ConvertAll(index =>
+                            (Index: index, Error: broker.Markers.WriteAsync(marker, new TopicPartition(topic.Name, index)))
+                        )
+                    )
+                )
+            );
         });
         var response = new WriteTxnMarkersResponse();
         foreach (var (producerId, topics) in writing)
@@ -198,13 +255,19 @@ internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHand
 }
 
 /// <summary>DescribeTransactions 0 (KIP-664).</summary>
-internal sealed class DescribeTransactionsHandler(TransactionCoordinator transactions) : ApiHandler<DescribeTransactionsRequest, DescribeTransactionsResponse>
+internal sealed class DescribeTransactionsHandler(TransactionCoordinator transactions)
+    : ApiHandler<DescribeTransactionsRequest, DescribeTransactionsResponse>
 {
-    protected override async ValueTask<DescribeTransactionsResponse?> HandleAsync(DescribeTransactionsRequest request, RequestContext context) => await transactions.DescribeAsync(request);
+    protected override async ValueTask<DescribeTransactionsResponse?> HandleAsync(
+        DescribeTransactionsRequest request,
+        RequestContext context
+    ) => await transactions.DescribeAsync(request);
 }
 
 /// <summary>ListTransactions 0-2: the request may filter by state, producer id, duration (1, KIP-994) and pattern (2, KIP-1152).</summary>
-internal sealed class ListTransactionsHandler(TransactionCoordinator transactions) : ApiHandler<ListTransactionsRequest, ListTransactionsResponse>
+internal sealed class ListTransactionsHandler(TransactionCoordinator transactions)
+    : ApiHandler<ListTransactionsRequest, ListTransactionsResponse>
 {
-    protected override async ValueTask<ListTransactionsResponse?> HandleAsync(ListTransactionsRequest request, RequestContext context) => await transactions.ListAsync(request);
+    protected override async ValueTask<ListTransactionsResponse?> HandleAsync(ListTransactionsRequest request, RequestContext context) =>
+        await transactions.ListAsync(request);
 }

@@ -7,8 +7,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// TxnOffsetCommit 0-5: commits offsets of a group as part of a transaction. The coordinator of the transaction first confirms that the group's partition belongs to it; with version
-/// 5 it adds the partition (KIP-890).
+/// TxnOffsetCommit 0-5: commits offsets of a group as part of a transaction. The coordinator of the transaction first confirms that the
+/// group's partition belongs to it; with version 5 it adds the partition (KIP-890).
 /// </summary>
 internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
 {
@@ -24,17 +24,28 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
             return Respond(request.Topics, _ => ErrorCode.InvalidGroupId);
         var image = broker.Metadata.Current;
         var asked = request.Topics;
-        request.Topics = [.. asked
-            .Select(topic => new TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic { Name = topic.Name, Partitions = topic.Partitions.FindAll(partition => Exists(new(topic.Name, partition.PartitionIndex))) })
-            .Where(topic => topic.Partitions.Count > 0)];
+        request.Topics =
+        [
+            .. asked
+                .Select(topic => new TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
+                {
+                    Name = topic.Name,
+                    Partitions = topic.Partitions.FindAll(partition => Exists(new(topic.Name, partition.PartitionIndex))),
+                })
+                .Where(topic => topic.Partitions.Count > 0),
+        ];
         if (request.Topics.Count == 0)
             return Respond(asked, _ => ErrorCode.UnknownTopicOrPartition);
         var guard = broker.Groups.GuardUnknownTransaction(request);
         if (guard is not null && await ConfirmAsync(request, context.Version, RenewGuard) is var refusal and not ErrorCode.None)
             return Respond(asked, id => Exists(id) ? refusal : ErrorCode.UnknownTopicOrPartition);
         var committed = await broker.Groups.CommitOffsetsAsync(request, guard, topic => image.FindTopic(topic)!.Id);
-        var errors = committed.Topics.SelectMany(topic => topic.Partitions.Select(partition => (Id: new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode)))
-            .DistinctBy(result => result.Id).ToDictionary(result => result.Id, result => result.ErrorCode);
+        var errors = committed
+            .Topics.SelectMany(topic =>
+                topic.Partitions.Select(partition => (Id: new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode))
+            )
+            .DistinctBy(result => result.Id)
+            .ToDictionary(result => result.Id, result => result.ErrorCode);
         return Respond(asked, id => errors.GetValueOrDefault(id, ErrorCode.UnknownTopicOrPartition));
 
         bool RenewGuard()
@@ -55,26 +66,35 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
             return ErrorCode.NotCoordinator;
         var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
-        return (await broker.Confirmations.ConfirmAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[partition] switch
+        return (await broker.Confirmations.ConfirmAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[
+            partition
+        ] switch
         {
             // Clients retry this without looking for another coordinator.
-            ErrorCode.ConcurrentTransactions or ErrorCode.CoordinatorNotAvailable or ErrorCode.NotCoordinator or ErrorCode.UnknownTopicOrPartition => ErrorCode.CoordinatorLoadInProgress,
+            ErrorCode.ConcurrentTransactions
+            or ErrorCode.CoordinatorNotAvailable
+            or ErrorCode.NotCoordinator
+            or ErrorCode.UnknownTopicOrPartition => ErrorCode.CoordinatorLoadInProgress,
             ErrorCode.ProducerFenced => ErrorCode.InvalidProducerEpoch,
             ErrorCode.TransactionAbortable when version < AbortableVersion => ErrorCode.InvalidTxnState,
             var error => error,
         };
     }
 
-    private static TxnOffsetCommitResponse Respond(List<TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic> topics, Func<TopicPartition, ErrorCode> errorOf) => new()
-    {
-        Topics = topics.ConvertAll(topic => new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
+    private static TxnOffsetCommitResponse Respond(
+        List<TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic> topics,
+        Func<TopicPartition, ErrorCode> errorOf
+    ) =>
+        new()
         {
-            Name = topic.Name,
-            Partitions = topic.Partitions.ConvertAll(partition => new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
+            Topics = topics.ConvertAll(topic => new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
             {
-                PartitionIndex = partition.PartitionIndex,
-                ErrorCode = errorOf(new TopicPartition(topic.Name, partition.PartitionIndex)),
+                Name = topic.Name,
+                Partitions = topic.Partitions.ConvertAll(partition => new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
+                {
+                    PartitionIndex = partition.PartitionIndex,
+                    ErrorCode = errorOf(new TopicPartition(topic.Name, partition.PartitionIndex)),
+                }),
             }),
-        }),
-    };
+        };
 }

@@ -18,8 +18,9 @@ public enum LogArea
 }
 
 /// <summary>
-/// The log level of each area. <c>logcluster.log.level</c> and <c>logcluster.log.levels</c> set them at the start, and clients change them through the broker
-/// loggers (KIP-412) until the node stops. The logger <see cref="Root"/> stands for all areas without a level of their own. Thread-safe.
+/// The log level of each area. <c>logcluster.log.level</c> and <c>logcluster.log.levels</c> set them at the start, and clients change them
+/// through the broker loggers (KIP-412) until the node stops. The logger <see cref="Root"/> stands for all areas without a level of their
+/// own. Thread-safe.
 /// </summary>
 public sealed class LogLevels
 {
@@ -28,7 +29,12 @@ public sealed class LogLevels
     /// <summary>Kafka's names, with the level that has the same meaning in .NET.</summary>
     private static readonly (string Name, LogLevel Level)[] Names =
     [
-        ("FATAL", LogLevel.Critical), ("ERROR", LogLevel.Error), ("WARN", LogLevel.Warning), ("INFO", LogLevel.Information), ("DEBUG", LogLevel.Debug), ("TRACE", LogLevel.Trace),
+        ("FATAL", LogLevel.Critical),
+        ("ERROR", LogLevel.Error),
+        ("WARN", LogLevel.Warning),
+        ("INFO", LogLevel.Information),
+        ("DEBUG", LogLevel.Debug),
+        ("TRACE", LogLevel.Trace),
     ];
 
     private static readonly LogArea[] Areas = Enum.GetValues<LogArea>();
@@ -55,7 +61,9 @@ public sealed class LogLevels
             if (parts is not [var area, var level] || !Exists(area) || !levels.TrySet(area, level))
             {
                 throw new BrokerConfigurationException(
-                    $"logcluster.log.levels has {Excerpt.Of(entry)}, but needs AREA:LEVEL with an area of {string.Join(", ", Areas.Select(NameOf))} and a level of {string.Join(", ", ValidLevels).ToLowerInvariant()}.");
+                    $"logcluster.log.levels has {Excerpt.Of(entry)}, but needs AREA:LEVEL with an area of "
+                        + $"{string.Join(", ", Areas.Select(NameOf))} and a level of {string.Join(", ", ValidLevels).ToLowerInvariant()}."
+                );
             }
         }
 
@@ -74,7 +82,8 @@ public sealed class LogLevels
 
     public static bool IsLevel(string name) => Find(name).Name is not null;
 
-    private static (string Name, LogLevel Level) Find(string name) => Array.Find(Names, known => known.Name.Equals(name, StringComparison.OrdinalIgnoreCase));
+    private static (string Name, LogLevel Level) Find(string name) =>
+        Array.Find(Names, known => known.Name.Equals(name, StringComparison.OrdinalIgnoreCase));
 
     /// <summary>False for a level that does not exist. The logger must exist.</summary>
     public bool TrySet(string logger, string level)

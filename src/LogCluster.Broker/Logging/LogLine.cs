@@ -11,11 +11,16 @@ public static class LogLine
     private const string MethodPrefix = "Log";
 
     public static string Of(LogLevel level, string area, EventId id, string message) =>
-        string.Create(CultureInfo.InvariantCulture, $"{LogLevels.NameOf(level),-5} [{area}{(id.Id == 0 ? "" : $" {id.Id}")}] {Printable(message)}");
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{LogLevels.NameOf(level), -5} [{area}{(id.Id == 0 ? "" : $" {id.Id}")}] {Printable(message)}"
+        );
 
     /// <summary>The name of an event in <see cref="Core.EventIds"/>.</summary>
     public static string NameOf(EventId id) =>
-        id.Name is not { } name ? "" : name.StartsWith(MethodPrefix, StringComparison.Ordinal) ? name[MethodPrefix.Length..] : name;
+        id.Name is not { } name ? ""
+        : name.StartsWith(MethodPrefix, StringComparison.Ordinal) ? name[MethodPrefix.Length..]
+        : name;
 
     /// <summary>Without line breaks and other control characters: names that clients choose may have them.</summary>
     public static string Printable(string text)
@@ -47,12 +52,19 @@ public readonly record struct PartitionList(int Count, string Text)
     private const int NamedMax = 3;
 
     /// <param name="partitions">At least one, with whatever a reader needs to know of it.</param>
-    public static PartitionList Of<T>(IReadOnlyCollection<T> partitions) => new(partitions.Count, partitions.Count switch
-    {
-        1 => $"partition {partitions.First()}",
-        <= NamedMax + 1 => $"partitions {string.Join(", ", partitions)}",
-        _ => string.Create(CultureInfo.InvariantCulture, $"{partitions.Count} partitions ({string.Join(", ", partitions.Take(NamedMax))} and {partitions.Count - NamedMax} more)"),
-    });
+    public static PartitionList Of<T>(IReadOnlyCollection<T> partitions) =>
+        new(
+            partitions.Count,
+            partitions.Count switch
+            {
+                1 => $"partition {partitions.First()}",
+                <= NamedMax + 1 => $"partitions {string.Join(", ", partitions)}",
+                _ => string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"{partitions.Count} partitions ({string.Join(", ", partitions.Take(NamedMax))} and {partitions.Count - NamedMax} more)"
+                ),
+            }
+        );
 
     public override string ToString() => Text;
 }

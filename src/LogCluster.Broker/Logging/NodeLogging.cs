@@ -3,7 +3,9 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Logging;
 
-/// <summary>The loggers of a node, one for each area. They apply the levels in force, and summarise events that repeat. Thread-safe.</summary>
+/// <summary>
+/// The loggers of a node, one for each area. They apply the levels in force, and summarise events that repeat. Thread-safe.
+/// </summary>
 internal sealed class NodeLogging
 {
     private readonly ILogger[] _loggers;
@@ -11,7 +13,10 @@ internal sealed class NodeLogging
     public NodeLogging(ILoggerFactory output, LogLevels levels, TimeProvider time)
     {
         Levels = levels;
-        _loggers = [.. Enum.GetValues<LogArea>().Select(area => new AreaLogger(output.CreateLogger(LogLevels.NameOf(area)), area, levels, time))];
+        _loggers =
+        [
+            .. Enum.GetValues<LogArea>().Select(area => new AreaLogger(output.CreateLogger(LogLevels.NameOf(area)), area, levels, time)),
+        ];
     }
 
     public LogLevels Levels { get; }
@@ -30,7 +35,13 @@ internal sealed class NodeLogging
 
         public bool IsEnabled(LogLevel logLevel) => levels.IsEnabled(area, logLevel) && output.IsEnabled(logLevel);
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        )
         {
             // Debug lines are for somebody who wants to see each event.
             if (IsEnabled(logLevel) && (logLevel < LogLevel.Information || IsNeverLeftOut(eventId) || _repeated.MayLog(eventId)))

@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Logging;
 
 /// <summary>
-/// Keeps one kind of event from filling the log. After some lines within a period the rest are only counted, and one line at the end of the period says how
-/// many. While an event goes on like that, its periods become longer. Thread-safe.
+/// Keeps one kind of event from filling the log. After some lines within a period the rest are only counted, and one line at the end of the
+/// period says how many. While an event goes on like that, its periods become longer. Thread-safe.
 /// </summary>
 internal sealed partial class RepeatedEvents(ILogger output, TimeProvider time)
 {
@@ -69,6 +69,10 @@ internal sealed partial class RepeatedEvents(ILogger output, TimeProvider time)
         public ITimer? End { get; set; }
     }
 
-    [LoggerMessage(EventId = EventIds.EventsLeftOut, Level = LogLevel.Information, Message = "Left out of the last {Duration}: {Count} more events {LeftOut}")]
+    [LoggerMessage(
+        EventId = EventIds.EventsLeftOut,
+        Level = LogLevel.Information,
+        Message = "Left out of the last {Duration}: {Count} more events {LeftOut}"
+    )]
     private static partial void LogEventsLeftOut(ILogger logger, Duration duration, int count, string leftOut);
 }

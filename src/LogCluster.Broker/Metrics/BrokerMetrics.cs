@@ -9,7 +9,9 @@ using LogCluster.Networking;
 
 namespace LogCluster.Broker.Metrics;
 
-/// <summary>The instruments of a node, by area. Each node has its own factory, so several nodes in one process do not mix. Thread-safe.</summary>
+/// <summary>
+/// The instruments of a node, by area. Each node has its own factory, so several nodes in one process do not mix. Thread-safe.
+/// </summary>
 public sealed class BrokerMetrics
 {
     public const string MeterName = "LogCluster.Broker";
@@ -33,13 +35,25 @@ public sealed class BrokerMetrics
         Records = new RecordMetrics(_meter, _topics);
         Flushes = new FlushMetrics(_meter, time);
         Cluster = new ClusterMetrics(_meter);
-        _rebalances = _meter.CreateCounter<long>("logcluster.group.rebalances", null, "Rebalances of groups that this node coordinates, by the reason that began them.");
+        _rebalances = _meter.CreateCounter<long>(
+            "logcluster.group.rebalances",
+            null,
+            "Rebalances of groups that this node coordinates, by the reason that began them."
+        );
         foreach (var reason in Enum.GetValues<RebalanceCause>())
             CountRebalances(0, reason);
         _rebalanceDuration = _meter.CreateHistogram(
-            "logcluster.group.rebalance.duration", "s", "From the reason of a rebalance until its members have their assignments.", tags: null,
-            new InstrumentAdvice<double> { HistogramBucketBoundaries = RebalanceBounds });
-        _endedTransactions = _meter.CreateCounter<long>("logcluster.transactions.ended", null, "Transactions that this node ended as their coordinator, by their result.");
+            "logcluster.group.rebalance.duration",
+            "s",
+            "From the reason of a rebalance until its members have their assignments.",
+            tags: null,
+            new InstrumentAdvice<double> { HistogramBucketBoundaries = RebalanceBounds }
+        );
+        _endedTransactions = _meter.CreateCounter<long>(
+            "logcluster.transactions.ended",
+            null,
+            "Transactions that this node ended as their coordinator, by their result."
+        );
         foreach (var result in Enum.GetValues<TransactionResult>())
             CountEnded(0, result);
         Failures = _meter.CreateCounter<long>("logcluster.failures", null, "Unexpected failures from which a part of the node recovered.");
@@ -60,22 +74,47 @@ public sealed class BrokerMetrics
     {
         PartitionMetrics.Observe(_meter, partitions, _topics);
         Cluster.Observe(partitions);
-        _meter.CreateObservableGauge("logcluster.connections", () => connections.ConnectionCount, description: "Open connections of clients.");
+        _meter.CreateObservableGauge(
+            "logcluster.connections",
+            () => connections.ConnectionCount,
+            description: "Open connections of clients."
+        );
         MemoryBudget[] all = [.. budgets];
         _meter.CreateObservableGauge(
-            "logcluster.budget.taken", () => all.Select(budget => Of(budget, budget.UsedBytes)), "By", "Memory in use from a shared budget.");
-        _meter.CreateObservableGauge("logcluster.budget.limit", () => all.Select(budget => Of(budget, budget.LimitBytes)), "By", "Size of the budget.");
+            "logcluster.budget.taken",
+            () => all.Select(budget => Of(budget, budget.UsedBytes)),
+            "By",
+            "Memory in use from a shared budget."
+        );
+        _meter.CreateObservableGauge(
+            "logcluster.budget.limit",
+            () => all.Select(budget => Of(budget, budget.LimitBytes)),
+            "By",
+            "Size of the budget."
+        );
     }
 
     /// <summary>Replicas that a quota slows down (KIP-73).</summary>
-    internal void ObserveThrottling(Func<bool> asLeader, Func<bool> asFollower) => _meter.CreateObservableGauge(
-        "logcluster.replication.throttled",
-        () => new Measurement<long>[] { new(asLeader() ? 1 : 0, new KeyValuePair<string, object?>("role", "leader")), new(asFollower() ? 1 : 0, new KeyValuePair<string, object?>("role", "follower")) },
-        null,
-        "1 while replication exceeds its configured rate, and throttled replicas wait.");
+    internal void ObserveThrottling(Func<bool> asLeader, Func<bool> asFollower) =>
+        _meter.CreateObservableGauge(
+            "logcluster.replication.throttled",
+            () =>
+                new Measurement<long>[]
+                {
+                    new(asLeader() ? 1 : 0, new KeyValuePair<string, object?>("role", "leader")),
+                    new(asFollower() ? 1 : 0, new KeyValuePair<string, object?>("role", "follower")),
+                },
+            null,
+            "1 while replication exceeds its configured rate, and throttled replicas wait."
+        );
 
-    internal void Observe(LogCleaner cleaner) => _meter.CreateObservableGauge(
-        "logcluster.compaction.failed", () => cleaner.FailedCount, null, "Logs of compacted topics that could not be compacted and keep all their records.");
+    internal void Observe(LogCleaner cleaner) =>
+        _meter.CreateObservableGauge(
+            "logcluster.compaction.failed",
+            () => cleaner.FailedCount,
+            null,
+            "Logs of compacted topics that could not be compacted and keep all their records."
+        );
 
     internal void Rebalanced(GroupRebalance rebalance)
     {
@@ -83,11 +122,13 @@ public sealed class BrokerMetrics
         _rebalanceDuration.Record(rebalance.Duration.TotalSeconds);
     }
 
-    private void CountRebalances(int count, RebalanceCause reason) => _rebalances.Add(count, new KeyValuePair<string, object?>("reason", reason.ToString()));
+    private void CountRebalances(int count, RebalanceCause reason) =>
+        _rebalances.Add(count, new KeyValuePair<string, object?>("reason", reason.ToString()));
 
     internal void Ended(TransactionOutcome transaction) => CountEnded(1, transaction.Result);
 
-    private void CountEnded(int count, TransactionResult result) => _endedTransactions.Add(count, new KeyValuePair<string, object?>("result", result.ToString()));
+    private void CountEnded(int count, TransactionResult result) =>
+        _endedTransactions.Add(count, new KeyValuePair<string, object?>("result", result.ToString()));
 
     internal void Observe(TransactionCoordinator transactions) => _transactions = new TransactionMetrics(_meter, transactions);
 
@@ -102,7 +143,8 @@ public sealed class BrokerMetrics
             await transactions.RefreshAsync();
     }
 
-    private static Measurement<long> Of(MemoryBudget budget, long value) => new(value, new KeyValuePair<string, object?>("budget", budget.Name));
+    private static Measurement<long> Of(MemoryBudget budget, long value) =>
+        new(value, new KeyValuePair<string, object?>("budget", budget.Name));
 }
 
 /// <summary>The partitions of this node, counted at each collection.</summary>
@@ -114,17 +156,36 @@ internal static class PartitionMetrics
     {
         meter.CreateObservableGauge("logcluster.partitions", () => partitions.Count, null, "Partitions with a replica on this node.");
         meter.CreateObservableGauge(
-            "logcluster.partitions.leading", () => partitions.Unordered.Count(partition => partition.IsLeader), null, "Partitions that this node leads.");
+            "logcluster.partitions.leading",
+            () => partitions.Unordered.Count(partition => partition.IsLeader),
+            null,
+            "Partitions that this node leads."
+        );
         meter.CreateObservableGauge(
-            "logcluster.partitions.failed", () => partitions.Unordered.Count(partition => partition.Log.IsFailed), null, "Partitions whose log accepts no more records.");
+            "logcluster.partitions.failed",
+            () => partitions.Unordered.Count(partition => partition.Log.IsFailed),
+            null,
+            "Partitions whose log accepts no more records."
+        );
         meter.CreateObservableGauge(
             "logcluster.partitions.truncated",
             () => partitions.Unordered.Count(partition => partition.Log.RecoveryReport.DamagedFiles.Count > 0),
             null,
-            "Partitions that recovery truncated at a damaged batch during the last start. The records behind it are in files named *.damaged, and in other replicas if there are any.");
+            "Partitions that recovery truncated at a damaged batch during the last start. "
+                + "The records behind it are in files named *.damaged, and in other replicas if there are any."
+        );
         meter.CreateObservableGauge(
-            "logcluster.log.damaged.offset", () => Damage(partitions), null, "The first damaged offset of a log, until it is repaired. At most 100 logs have a series.");
-        meter.CreateObservableGauge("logcluster.log.size", () => Sizes(partitions, topics), "By", "Bytes of the segments of a topic's logs.");
+            "logcluster.log.damaged.offset",
+            () => Damage(partitions),
+            null,
+            "The first damaged offset of a log, until it is repaired. At most 100 logs have a series."
+        );
+        meter.CreateObservableGauge(
+            "logcluster.log.size",
+            () => Sizes(partitions, topics),
+            "By",
+            "Bytes of the segments of a topic's logs."
+        );
     }
 
     private static IEnumerable<Measurement<long>> Damage(PartitionTable partitions) =>
@@ -159,23 +220,43 @@ internal sealed class GroupMetrics
     public GroupMetrics(Meter meter, GroupReports groups, int groupsMax)
     {
         (_groups, _groupsMax) = (groups, groupsMax);
-        meter.CreateObservableGauge("logcluster.groups", () => Series(_figures?.States, "state"), null, "Groups that this node coordinates.");
         meter.CreateObservableGauge(
-            "logcluster.group.lag.records", () => Series(_figures?.LagRecords, "group"), null, "Records that a group has not committed yet.");
+            "logcluster.groups",
+            () => Series(_figures?.States, "state"),
+            null,
+            "Groups that this node coordinates."
+        );
         meter.CreateObservableGauge(
-            "logcluster.group.committed.offset", () => Series(_figures?.Committed, "group"), null, "The sum of a group's committed offsets. It stands still while the group makes no progress.");
-        meter.CreateObservableGauge("logcluster.group.active", () => Series(_figures?.Active, "group"), null, "1 while a group has members.");
+            "logcluster.group.lag.records",
+            () => Series(_figures?.LagRecords, "group"),
+            null,
+            "Records that a group has not committed yet."
+        );
+        meter.CreateObservableGauge(
+            "logcluster.group.committed.offset",
+            () => Series(_figures?.Committed, "group"),
+            null,
+            "The sum of a group's committed offsets. It stands still while the group makes no progress."
+        );
+        meter.CreateObservableGauge(
+            "logcluster.group.active",
+            () => Series(_figures?.Active, "group"),
+            null,
+            "1 while a group has members."
+        );
     }
 
     public async Task RefreshAsync() => _figures = await _groups.FiguresAsync(_groupsMax);
 
     private static IEnumerable<Measurement<long>> Series(IReadOnlyDictionary<string, long>? values, string label) =>
-        values is null ? [] : values.Select(value => new Measurement<long>(value.Value, new KeyValuePair<string, object?>(label, value.Key)));
+        values is null
+            ? []
+            : values.Select(value => new Measurement<long>(value.Value, new KeyValuePair<string, object?>(label, value.Key)));
 }
 
 /// <summary>
-/// Limits the number of series by topic to <c>logcluster.metrics.topics.max</c>. The first topics get their own labels, all others share one. A label stays
-/// for the life of the node, as its counters do. Thread-safe.
+/// Limits the number of series by topic to <c>logcluster.metrics.topics.max</c>. The first topics get their own labels, all others share
+/// one. A label stays for the life of the node, as its counters do. Thread-safe.
 /// </summary>
 internal sealed class TopicLabels(int topicsMax)
 {

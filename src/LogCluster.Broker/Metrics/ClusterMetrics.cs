@@ -9,8 +9,8 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.Broker.Metrics;
 
 /// <summary>
-/// The health of the cluster, as this node sees it. Every node reports brokers and offline partitions from its metadata, so that survivors still do after a
-/// failure: take the maximum. What concerns a partition's replicas is reported by its leader alone: take the sum.
+/// The health of the cluster, as this node sees it. Every node reports brokers and offline partitions from its metadata, so that survivors
+/// still do after a failure: take the maximum. What concerns a partition's replicas is reported by its leader alone: take the sum.
 /// </summary>
 internal sealed class ClusterMetrics
 {
@@ -22,8 +22,16 @@ internal sealed class ClusterMetrics
     public ClusterMetrics(Meter meter)
     {
         _meter = meter;
-        _elections = meter.CreateCounter<long>("logcluster.leader.elections", null, "Elections that made this node the leader of a partition. An unclean one may have lost records.");
-        _inSyncChanges = meter.CreateCounter<long>("logcluster.isr.changes", null, "Replicas that joined or left the ISR of partitions that this node leads.");
+        _elections = meter.CreateCounter<long>(
+            "logcluster.leader.elections",
+            null,
+            "Elections that made this node the leader of a partition. An unclean one may have lost records."
+        );
+        _inSyncChanges = meter.CreateCounter<long>(
+            "logcluster.isr.changes",
+            null,
+            "Replicas that joined or left the ISR of partitions that this node leads."
+        );
         // A counter that began with its first event would have no rate that shows the event.
         CountElections(0, isClean: true);
         CountElections(0, isClean: false);
@@ -34,21 +42,60 @@ internal sealed class ClusterMetrics
     public void Observe(MetadataCache metadata, RaftDriver raft, LogDirectorySet directories)
     {
         Gauge("logcluster.brokers", "Registered brokers by state.", () => States(metadata.Current));
-        Gauge("logcluster.partitions.offline", "Partitions without a leader.", () => [new(metadata.Current.Topics.Values.Sum(topic => topic.Partitions.Values.Count(partition => partition.Leader == NodeId.None)))]);
+        Gauge("logcluster.partitions.offline", "Partitions without a leader.", () =>
+            [new(metadata.Current.Topics.Values.Sum(topic => topic.Partitions.Values.Count(partition => partition.Leader == NodeId.None)))]
+        );
         Gauge("logcluster.controller.active", "1 on the active controller.", () => [new(raft.IsLeader ? 1 : 0)]);
-        Gauge("logcluster.quorum.epoch", "The epoch of the metadata quorum; it grows with each election.", () => [new(raft.LeaderEpoch.Value)]);
-        Gauge("logcluster.quorum.lag", "Records of the metadata log that a replica does not have. Only the active controller reports it.", () => raft.IsLeader ? QuorumLags(raft.View()) : []);
-        Gauge("logcluster.directory.size", "Size of the file system of a log directory.", () => Capacities(directories, capacity => capacity.TotalBytes), "By");
-        Gauge("logcluster.directory.free", "Free space in a log directory.", () => Capacities(directories, capacity => capacity.UsableBytes), "By");
-        Gauge("logcluster.directories.offline", "Log directories that have failed.", () => [new(directories.Unopened.Count + directories.All.Count(directory => directory.IsOffline))]);
+        Gauge("logcluster.quorum.epoch", "The epoch of the metadata quorum; it grows with each election.", () =>
+            [new(raft.LeaderEpoch.Value)]
+        );
+        Gauge(
+            "logcluster.quorum.lag",
+            "Records of the metadata log that a replica does not have. Only the active controller reports it.",
+            () => raft.IsLeader ? QuorumLags(raft.View()) : []
+        );
+        Gauge(
+            "logcluster.directory.size",
+            "Size of the file system of a log directory.",
+            () => Capacities(directories, capacity => capacity.TotalBytes),
+            "By"
+        );
+        Gauge(
+            "logcluster.directory.free",
+            "Free space in a log directory.",
+            () => Capacities(directories, capacity => capacity.UsableBytes),
+            "By"
+        );
+        Gauge("logcluster.directories.offline", "Log directories that have failed.", () =>
+            [new(directories.Unopened.Count + directories.All.Count(directory => directory.IsOffline))]
+        );
     }
 
     public void Observe(PartitionTable partitions)
     {
-        Gauge("logcluster.partitions.under_replicated", "Partitions led here whose ISR lacks a replica.", () => [new(partitions.Unordered.Count(partition =>
-            partition.IsLeader && partition.Leadership.InSyncReplicas.Length < partition.Leadership.Replicas.Length))]);
-        Gauge("logcluster.partitions.under_min_isr", "Partitions led here that reject producers with acks=all, because too few replicas are in sync.", () => [new(partitions.Unordered.Count(partition =>
-            partition.IsLeader && partition.Leadership.InSyncReplicas.Length < Math.Min(partition.Settings.MinInSyncReplicas, partition.Leadership.Replicas.Length)))]);
+        Gauge("logcluster.partitions.under_replicated", "Partitions led here whose ISR lacks a replica.", () =>
+            [
+                new(
+                    partitions.Unordered.Count(partition =>
+                        partition.IsLeader && partition.Leadership.InSyncReplicas.Length < partition.Leadership.Replicas.Length
+                    )
+                ),
+            ]
+        );
+        Gauge(
+            "logcluster.partitions.under_min_isr",
+            "Partitions led here that reject producers with acks=all, because too few replicas are in sync.",
+            () =>
+                [
+                    new(
+                        partitions.Unordered.Count(partition =>
+                            partition.IsLeader
+                            && partition.Leadership.InSyncReplicas.Length
+                                < Math.Min(partition.Settings.MinInSyncReplicas, partition.Leadership.Replicas.Length)
+                        )
+                    ),
+                ]
+        );
     }
 
     /// <summary>Counts what has changed for partitions that this node leads now. Called by the metadata loader.</summary>
@@ -76,7 +123,8 @@ internal sealed class ClusterMetrics
         CountChanges("leave", old.InSyncReplicas.Count(replica => !now.InSyncReplicas.Contains(replica)));
     }
 
-    private void CountElections(int count, bool isClean) => _elections.Add(count, new KeyValuePair<string, object?>("clean", isClean ? "true" : "false"));
+    private void CountElections(int count, bool isClean) =>
+        _elections.Add(count, new KeyValuePair<string, object?>("clean", isClean ? "true" : "false"));
 
     private void CountChanges(string change, int count) => _inSyncChanges.Add(count, new KeyValuePair<string, object?>("change", change));
 
@@ -86,7 +134,11 @@ internal sealed class ClusterMetrics
     private static IEnumerable<Measurement<long>> States(MetadataImage image)
     {
         var fenced = image.Brokers.Values.Count(broker => broker.IsFenced);
-        return [new(image.Brokers.Count - fenced, new KeyValuePair<string, object?>("state", "active")), new(fenced, new KeyValuePair<string, object?>("state", "fenced"))];
+        return
+        [
+            new(image.Brokers.Count - fenced, new KeyValuePair<string, object?>("state", "active")),
+            new(fenced, new KeyValuePair<string, object?>("state", "fenced")),
+        ];
     }
 
     /// <summary>A voter that has never fetched from this leader lacks everything.</summary>
@@ -95,10 +147,17 @@ internal sealed class ClusterMetrics
         var ends = view.Voters.Keys.Where(voter => voter.Id != view.Leader).ToDictionary(voter => voter.Id, _ => 0L);
         foreach (var replica in view.Replicas)
             ends[replica.Key.Id] = Math.Max(replica.EndOffset, 0);
-        return ends.OrderBy(end => end.Key).Select(end => new Measurement<long>(Math.Max(0, view.LogEndOffset - end.Value), new KeyValuePair<string, object?>("replica", end.Key.ToString())));
+        return ends.OrderBy(end => end.Key)
+            .Select(end => new Measurement<long>(
+                Math.Max(0, view.LogEndOffset - end.Value),
+                new KeyValuePair<string, object?>("replica", end.Key.ToString())
+            ));
     }
 
-    private static IEnumerable<Measurement<long>> Capacities(LogDirectorySet directories, Func<(long TotalBytes, long UsableBytes), long> select)
+    private static IEnumerable<Measurement<long>> Capacities(
+        LogDirectorySet directories,
+        Func<(long TotalBytes, long UsableBytes), long> select
+    )
     {
         foreach (var directory in directories.Online)
         {

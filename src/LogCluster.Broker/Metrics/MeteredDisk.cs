@@ -31,11 +31,12 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : IDisk
 
     public void DeleteDirectory(string path) => disk.DeleteDirectory(path);
 
-    public void FlushDirectory(string path) => metrics.Measure(() =>
-    {
-        disk.FlushDirectory(path);
-        return true;
-    });
+    public void FlushDirectory(string path) =>
+        metrics.Measure(() =>
+        {
+            disk.FlushDirectory(path);
+            return true;
+        });
 
     public bool TryFlushAll(string directory) => metrics.Measure(() => disk.TryFlushAll(directory));
 
@@ -65,11 +66,12 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : IDisk
 
         public void SetLength(long length) => file.SetLength(length);
 
-        public void Flush() => metrics.Measure(() =>
-        {
-            file.Flush();
-            return true;
-        });
+        public void Flush() =>
+            metrics.Measure(() =>
+            {
+                file.Flush();
+                return true;
+            });
 
         public void Dispose() => file.Dispose();
     }
@@ -78,7 +80,11 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : IDisk
 /// <summary>Number, duration and errors of flushes.</summary>
 internal sealed class FlushMetrics(Meter meter, TimeProvider time)
 {
-    private readonly Histogram<double> _duration = meter.CreateHistogram<double>("logcluster.disk.flush.duration", "s", "Flushes of files, directories or file systems.");
+    private readonly Histogram<double> _duration = meter.CreateHistogram<double>(
+        "logcluster.disk.flush.duration",
+        "s",
+        "Flushes of files, directories or file systems."
+    );
     private readonly Counter<long> _failed = meter.CreateCounter<long>("logcluster.disk.flush.errors", null, "Flushes that failed.");
 
     public T Measure<T>(Func<T> flush)

@@ -9,11 +9,26 @@ namespace LogCluster.Broker.Metrics;
 internal sealed class RequestMetrics(Meter meter, TimeProvider time)
 {
     private readonly Histogram<double> _duration = meter.CreateHistogram<double>(
-        "logcluster.request.duration", "s", "From the arrival of a request until its response is ready, waits included.");
+        "logcluster.request.duration",
+        "s",
+        "From the arrival of a request until its response is ready, waits included."
+    );
 
-    private readonly Counter<long> _received = meter.CreateCounter<long>("logcluster.request.size", "By", "Bytes of requests, without their size field.");
-    private readonly Counter<long> _sent = meter.CreateCounter<long>("logcluster.response.size", "By", "Bytes of responses, records from files included.");
-    private readonly UpDownCounter<long> _inProgress = meter.CreateUpDownCounter<long>("logcluster.requests.under_way", null, "Requests whose response is not ready.");
+    private readonly Counter<long> _received = meter.CreateCounter<long>(
+        "logcluster.request.size",
+        "By",
+        "Bytes of requests, without their size field."
+    );
+    private readonly Counter<long> _sent = meter.CreateCounter<long>(
+        "logcluster.response.size",
+        "By",
+        "Bytes of responses, records from files included."
+    );
+    private readonly UpDownCounter<long> _inProgress = meter.CreateUpDownCounter<long>(
+        "logcluster.requests.under_way",
+        null,
+        "Requests whose response is not ready."
+    );
 
     public async ValueTask<WireWriter?> MeasureAsync(ApiKey api, int requestBytes, ValueTask<WireWriter?> response)
     {
@@ -38,12 +53,36 @@ internal sealed class RequestMetrics(Meter meter, TimeProvider time)
 /// <summary>Records by topic, produced and fetched; errors; and waiting requests.</summary>
 internal sealed class RecordMetrics(Meter meter, TopicLabels topics)
 {
-    private readonly Counter<long> _produced = meter.CreateCounter<long>("logcluster.topic.produced", "By", "Bytes of batches that were appended.");
-    private readonly Counter<long> _fetched = meter.CreateCounter<long>("logcluster.topic.fetched", "By", "Bytes of batches that were read for a response.");
-    private readonly Counter<long> _produceErrors = meter.CreateCounter<long>("logcluster.produce.errors", null, "Batches that were rejected, or not replicated in time.");
-    private readonly Counter<long> _fetchErrors = meter.CreateCounter<long>("logcluster.fetch.errors", null, "Partitions that a fetch could not read.");
-    private readonly UpDownCounter<long> _producesWaiting = meter.CreateUpDownCounter<long>("logcluster.produces.waiting", null, "Requests that wait for replicas.");
-    private readonly UpDownCounter<long> _fetchesWaiting = meter.CreateUpDownCounter<long>("logcluster.fetches.waiting", null, "Requests that wait for more bytes.");
+    private readonly Counter<long> _produced = meter.CreateCounter<long>(
+        "logcluster.topic.produced",
+        "By",
+        "Bytes of batches that were appended."
+    );
+    private readonly Counter<long> _fetched = meter.CreateCounter<long>(
+        "logcluster.topic.fetched",
+        "By",
+        "Bytes of batches that were read for a response."
+    );
+    private readonly Counter<long> _produceErrors = meter.CreateCounter<long>(
+        "logcluster.produce.errors",
+        null,
+        "Batches that were rejected, or not replicated in time."
+    );
+    private readonly Counter<long> _fetchErrors = meter.CreateCounter<long>(
+        "logcluster.fetch.errors",
+        null,
+        "Partitions that a fetch could not read."
+    );
+    private readonly UpDownCounter<long> _producesWaiting = meter.CreateUpDownCounter<long>(
+        "logcluster.produces.waiting",
+        null,
+        "Requests that wait for replicas."
+    );
+    private readonly UpDownCounter<long> _fetchesWaiting = meter.CreateUpDownCounter<long>(
+        "logcluster.fetches.waiting",
+        null,
+        "Requests that wait for more bytes."
+    );
 
     public void Produced(string topic, int bytes, ErrorCode error) => Count(_produced, _produceErrors, topic, bytes, error);
 

@@ -3,7 +3,10 @@ using LogCluster.Coordinators.Transactions;
 
 namespace LogCluster.Broker.Metrics;
 
-/// <summary>The transactions that this node coordinates. <see cref="RefreshAsync"/> asks their coordinator, as no other thread may read them. Thread-safe.</summary>
+/// <summary>
+/// The transactions that this node coordinates. <see cref="RefreshAsync"/> asks their coordinator, as no other thread may read them.
+/// Thread-safe.
+/// </summary>
 internal sealed class TransactionMetrics
 {
     private readonly TransactionCoordinator _transactions;
@@ -13,11 +16,23 @@ internal sealed class TransactionMetrics
     {
         _transactions = transactions;
         meter.CreateObservableGauge(
-            "logcluster.transactions", () => _figures is { } figures ? figures.States.Select(state => new Measurement<long>(state.Value, new KeyValuePair<string, object?>("state", state.Key))) : [],
-            null, "Transactional ids that this node coordinates, by the state of their last transaction.");
+            "logcluster.transactions",
+            () =>
+                _figures is { } figures
+                    ? figures.States.Select(state => new Measurement<long>(
+                        state.Value,
+                        new KeyValuePair<string, object?>("state", state.Key)
+                    ))
+                    : [],
+            null,
+            "Transactional ids that this node coordinates, by the state of their last transaction."
+        );
         meter.CreateObservableGauge(
-            "logcluster.transaction.oldest.duration", () => _figures is { } figures ? new Measurement<double>[] { new(figures.OldestDuration.TotalSeconds) } : [],
-            "s", "How long the oldest transaction has been open. Consumers with read_committed wait for its end.");
+            "logcluster.transaction.oldest.duration",
+            () => _figures is { } figures ? new Measurement<double>[] { new(figures.OldestDuration.TotalSeconds) } : [],
+            "s",
+            "How long the oldest transaction has been open. Consumers with read_committed wait for its end."
+        );
     }
 
     public async Task RefreshAsync() => _figures = await _transactions.CountAsync();

@@ -7,14 +7,16 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Partitions;
 
 /// <summary>
-/// Logs when the disk of a log directory is full, and when it accepts records again. <see cref="OnFull"/> may be called from any thread and within locks;
-/// started and stopped once.
+/// Logs when the disk of a log directory is full, and when it accepts records again. <see cref="OnFull"/> may be called from any thread and
+/// within locks; started and stopped once.
 /// </summary>
 internal sealed partial class DirectorySpace(TimeProvider time, ILogger logger)
 {
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>A quota may be exhausted although the disk has space, so a directory must also be without a refused write for this long.</summary>
+    /// <summary>
+    /// A quota may be exhausted although the disk has space, so a directory must also be without a refused write for this long.
+    /// </summary>
     private static readonly TimeSpan QuietMin = TimeSpan.FromSeconds(3);
 
     private readonly Lock _lock = new();
@@ -96,9 +98,17 @@ internal sealed partial class DirectorySpace(TimeProvider time, ILogger logger)
         public bool IsLogged { get; set; }
     }
 
-    [LoggerMessage(EventId = EventIds.DirectoryFull, Level = LogLevel.Error, Message = "The disk of {Directory} is full: its partitions take no more records, and other replicas lead them where there are any")]
+    [LoggerMessage(
+        EventId = EventIds.DirectoryFull,
+        Level = LogLevel.Error,
+        Message = "The disk of {Directory} is full: its partitions take no more records, and other replicas lead them where there are any"
+    )]
     private partial void LogDirectoryFull(string directory);
 
-    [LoggerMessage(EventId = EventIds.DirectoryHasSpace, Level = LogLevel.Information, Message = "The disk of {Directory} has space again after {Duration}")]
+    [LoggerMessage(
+        EventId = EventIds.DirectoryHasSpace,
+        Level = LogLevel.Information,
+        Message = "The disk of {Directory} has space again after {Duration}"
+    )]
     private partial void LogDirectoryHasSpace(string directory, Duration duration);
 }

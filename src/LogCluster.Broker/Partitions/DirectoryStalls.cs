@@ -32,7 +32,9 @@ internal sealed partial class DirectoryStalls(LogDirectorySet directories, TimeS
         while (await _stop.WaitForAsync(1, interval) == WaitOutcome.TimedOut)
         {
             string[] stalled =
-                [.. directories.All.Where(directory => directory.IsStalled(interval, limit)).Select(directory => directory.Path)];
+            [
+                .. directories.All.Where(directory => directory.IsStalled(interval, limit)).Select(directory => directory.Path),
+            ];
             foreach (var path in stalled.Except(_stalled, StringComparer.Ordinal))
                 LogDirectoryStalled(path, new Duration(limit));
             foreach (var path in _stalled.Except(stalled, StringComparer.Ordinal))
@@ -44,7 +46,12 @@ internal sealed partial class DirectoryStalls(LogDirectorySet directories, TimeS
 
     public void Stop() => _stop.Close();
 
-    [LoggerMessage(EventId = EventIds.DirectoryStalled, Level = LogLevel.Error, Message = "The disk of {Directory} has not answered for {Duration} (log.dir.failure.timeout.ms). Other nodes, where there are any, take over until it does")]
+    [LoggerMessage(
+        EventId = EventIds.DirectoryStalled,
+        Level = LogLevel.Error,
+        Message = "The disk of {Directory} has not answered for {Duration} (log.dir.failure.timeout.ms). "
+            + "Other nodes, where there are any, take over until it does"
+    )]
     private partial void LogDirectoryStalled(string directory, Duration duration);
 
     [LoggerMessage(EventId = EventIds.DirectoryAnswers, Level = LogLevel.Information, Message = "The disk of {Directory} answers again")]

@@ -5,8 +5,8 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.Broker.Partitions;
 
 /// <summary>
-/// Runs the journal of one log directory, for topics with flush.policy=group. One loop makes its entries durable, after which producers get their
-/// responses. The other flushes logs and deletes old files. Both sleep without such topics. Started and stopped once.
+/// Runs the journal of one log directory, for topics with flush.policy=group. One loop makes its entries durable, after which producers get
+/// their responses. The other flushes logs and deletes old files. Both sleep without such topics. Started and stopped once.
 /// </summary>
 internal sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
 {
@@ -21,16 +21,16 @@ internal sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
         directory.Journal.EntryAdded = () => _syncs.Advance(_syncs.Current + 1);
         directory.Journal.UpkeepDue = () => _upkeeps.Advance(_upkeeps.Current + 1);
         _ = runtime.Loops.RunAsync("journal", () => RunAsync(_syncs, () =>
-        {
-            var hasRoom = directory.Journal.TrySync();
-            directory.Journal.Notify();
-            return hasRoom ? Timeout.InfiniteTimeSpan : FullInterval;
-        }));
+            {
+                var hasRoom = directory.Journal.TrySync();
+                directory.Journal.Notify();
+                return hasRoom ? Timeout.InfiniteTimeSpan : FullInterval;
+            }));
         _ = runtime.Loops.RunAsync("journal upkeep", () => RunAsync(_upkeeps, () =>
-        {
-            directory.MaintainJournal(runtime.NowMs);
-            return Timeout.InfiniteTimeSpan;
-        }));
+            {
+                directory.MaintainJournal(runtime.NowMs);
+                return Timeout.InfiniteTimeSpan;
+            }));
     }
 
     public void Stop()

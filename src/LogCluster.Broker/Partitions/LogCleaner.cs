@@ -11,8 +11,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Partitions;
 
 /// <summary>
-/// Compacts the logs of topics with <c>cleanup.policy=compact</c>, those with the largest new part first. A log that cannot be compacted is reported and tried again later, and does
-/// not keep the others waiting. Changes of <c>log.cleaner.*</c> need no restart. Started once; thread-safe.
+/// Compacts the logs of topics with <c>cleanup.policy=compact</c>, those with the largest new part first. A log that cannot be compacted is
+/// reported and tried again later, and does not keep the others waiting. Changes of <c>log.cleaner.*</c> need no restart. Started once;
+/// thread-safe.
 /// </summary>
 internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
 {
@@ -75,7 +76,8 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
             _wakes.Advance(_wakes.Current + 1);
     }
 
-    private ValueTask<WaitOutcome> PauseAsync(long knownWakes, double pauseMs) => _wakes.WaitForAsync(knownWakes + 1, TimeSpan.FromMilliseconds(Math.Clamp(pauseMs, 1, PauseMsMax)));
+    private ValueTask<WaitOutcome> PauseAsync(long knownWakes, double pauseMs) =>
+        _wakes.WaitForAsync(knownWakes + 1, TimeSpan.FromMilliseconds(Math.Clamp(pauseMs, 1, PauseMsMax)));
 
     private async Task RunAsync()
     {
@@ -97,17 +99,20 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
         lock (_lock)
         {
             var nowMs = runtime.NowMs;
-            foreach (var over in _failed.Where(failed => failed.Value <= nowMs || failed.Key.IsClosed).Select(failed => failed.Key).ToList())
+            foreach (
+                var over in _failed.Where(failed => failed.Value <= nowMs || failed.Key.IsClosed).Select(failed => failed.Key).ToList()
+            )
                 _failed.Remove(over);
             if (_busy.Count >= live.Current.Int("log.cleaner.threads"))
                 return null;
             if (TakeDue(nowMs) is { } next)
                 return next;
-            var due = from partition in partitions.All
-                      let range = DueRangeOf(partition, nowMs)
-                      where range is not null
-                      orderby range.Value.IsOverdue descending, range.Value.DirtyRatio descending
-                      select partition;
+            var due =
+                from partition in partitions.All
+                let range = DueRangeOf(partition, nowMs)
+                where range is not null
+                orderby range.Value.IsOverdue descending, range.Value.DirtyRatio descending
+                select partition;
             _due = new(due);
             return TakeDue(nowMs);
         }
@@ -128,9 +133,11 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
 
     /// <summary>Null if the log needs no compaction, or cannot have one now.</summary>
     private CompactionRange? DueRangeOf(Partition partition, long nowMs) =>
-        partition is { Log.Config.Compacts: true, IsClosed: false, IsOffline: false } && !_busy.Contains(partition)
-            && !_failed.ContainsKey(partition) && FindRange(partition, nowMs) is { } range
-            && (range.IsOverdue || range.DirtyRatio > partition.Log.Config.MinCleanableRatio)
+        partition is { Log.Config.Compacts: true, IsClosed: false, IsOffline: false }
+        && !_busy.Contains(partition)
+        && !_failed.ContainsKey(partition)
+        && FindRange(partition, nowMs) is { } range
+        && (range.IsOverdue || range.DirtyRatio > partition.Log.Config.MinCleanableRatio)
             ? range
             : null;
 
@@ -201,7 +208,12 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
             (bytes, stepStartedAt) = (0, runtime.Time.GetTimestamp());
         }
 
-        LogCompacted(partition.TopicPartition, compaction.BytesRead, compaction.BytesWritten, new Duration(runtime.Time.GetElapsedTime(startedAt)));
+        LogCompacted(
+            partition.TopicPartition,
+            compaction.BytesRead,
+            compaction.BytesWritten,
+            new Duration(runtime.Time.GetElapsedTime(startedAt))
+        );
     }
 
     /// <summary>Waits until these bytes fit the rate, which all running compactions share.</summary>
@@ -221,9 +233,17 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
         }
     }
 
-    [LoggerMessage(EventId = EventIds.Compacted, Level = LogLevel.Debug, Message = "Compacted {Partition} from {Bytes} to {Remaining} bytes in {Duration}")]
+    [LoggerMessage(
+        EventId = EventIds.Compacted,
+        Level = LogLevel.Debug,
+        Message = "Compacted {Partition} from {Bytes} to {Remaining} bytes in {Duration}"
+    )]
     private partial void LogCompacted(TopicPartition partition, long bytes, long remaining, Duration duration);
 
-    [LoggerMessage(EventId = EventIds.CompactionFailed, Level = LogLevel.Error, Message = "{Partition} cannot be compacted now, and keeps all its records: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.CompactionFailed,
+        Level = LogLevel.Error,
+        Message = "{Partition} cannot be compacted now, and keeps all its records: {Reason}"
+    )]
     private partial void LogCompactionFailed(Exception exception, TopicPartition partition, string reason);
 }

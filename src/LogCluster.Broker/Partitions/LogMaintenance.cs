@@ -11,8 +11,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Partitions;
 
 /// <summary>
-/// Retention, flushes, checkpoints and the deletion of old files: one loop with a queue of deadlines. A partition is in the queue when it changed, or when
-/// its log will need something. Idle partitions cost nothing.
+/// Retention, flushes, checkpoints and the deletion of old files: one loop with a queue of deadlines. A partition is in the queue when it
+/// changed, or when its log will need something. Idle partitions cost nothing.
 /// </summary>
 internal sealed partial class LogMaintenance : IDisposable
 {
@@ -46,7 +46,12 @@ internal sealed partial class LogMaintenance : IDisposable
     private Task? _loop;
 
     public LogMaintenance(
-        PartitionTable partitions, ChangedPartitions changed, LogDirectorySet directories, NodeConfig config, NodeRuntime runtime)
+        PartitionTable partitions,
+        ChangedPartitions changed,
+        LogDirectorySet directories,
+        NodeConfig config,
+        NodeRuntime runtime
+    )
     {
         _partitions = partitions;
         _changed = changed;
@@ -58,7 +63,9 @@ internal sealed partial class LogMaintenance : IDisposable
         _retentionIntervalMs = (long)config.Milliseconds("log.retention.check.interval.ms").TotalMilliseconds;
         // Recovery points and log start offsets are written together.
         var intervalMs = Math.Min(
-            config.Int("log.flush.offset.checkpoint.interval.ms"), config.Int("log.flush.start.offset.checkpoint.interval.ms"));
+            config.Int("log.flush.offset.checkpoint.interval.ms"),
+            config.Int("log.flush.start.offset.checkpoint.interval.ms")
+        );
         _recoveryPoints = new Checkpoint(TimeSpan.FromMilliseconds(intervalMs), _directories.WriteCheckpoints);
         _highWatermarks = new Checkpoint(config.Milliseconds("replica.high.watermark.checkpoint.interval.ms"), WriteHighWatermarks);
     }
@@ -67,7 +74,9 @@ internal sealed partial class LogMaintenance : IDisposable
 
     public void Start(BackgroundLoops loops) => _loop = loops.RunAsync("log maintenance", RunAsync);
 
-    /// <summary>Ends the loop, and writes the high watermarks so that the next start begins with them. Does nothing if it never started.</summary>
+    /// <summary>
+    /// Ends the loop, and writes the high watermarks so that the next start begins with them. Does nothing if it never started.
+    /// </summary>
     public Task StopAsync()
     {
         _stop.Cancel();
@@ -165,7 +174,9 @@ internal sealed partial class LogMaintenance : IDisposable
         Enqueue(upkeep, dueMs);
     }
 
-    /// <summary>The disk is full: deletes at once what may be deleted, without waiting for the next round of retention or file.delete.delay.ms.</summary>
+    /// <summary>
+    /// The disk is full: deletes at once what may be deleted, without waiting for the next round of retention or file.delete.delay.ms.
+    /// </summary>
     private void Free(LogDirectory directory)
     {
         foreach (var partition in _partitions.All.Where(partition => !partition.IsClosed && _directories.Of(partition.Log) == directory))
@@ -182,8 +193,8 @@ internal sealed partial class LogMaintenance : IDisposable
     }
 
     /// <summary>
-    /// Returns false if the action failed. Nothing escapes, so a failure in one log or file does not delay the others. A log that was deleted meanwhile needs
-    /// nothing.
+    /// Returns false if the action failed. Nothing escapes, so a failure in one log or file does not delay the others. A log that was
+    /// deleted meanwhile needs nothing.
     /// </summary>
     /// <param name="unit">The log or file, for the report.</param>
     private bool Try(string unit, Action action)
@@ -213,7 +224,11 @@ internal sealed partial class LogMaintenance : IDisposable
     private void WriteHighWatermarks() =>
         _directories.WriteHighWatermarks([.. _partitions.All.Select(partition => (partition.Log, partition.HighWatermark.Current))]);
 
-    [LoggerMessage(EventId = EventIds.MaintenanceFailed, Level = LogLevel.Error, Message = "Maintenance of {Unit} failed and will be retried: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.MaintenanceFailed,
+        Level = LogLevel.Error,
+        Message = "Maintenance of {Unit} failed and will be retried: {Reason}"
+    )]
     private partial void LogMaintenanceFailed(IOException exception, string unit, string reason);
 
     /// <summary>A file that is written when it is stale and its interval is over, or at once when that is urgent.</summary>

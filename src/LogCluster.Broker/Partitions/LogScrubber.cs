@@ -7,8 +7,8 @@ using LogCluster.Storage;
 namespace LogCluster.Broker.Partitions;
 
 /// <summary>
-/// Reads the sealed segments of all logs again and again, slowly, and reports damage while other replicas still have the records. <c>logcluster.scrub.bytes.per.second</c> limits it, and
-/// 0 stops it. Started and stopped once.
+/// Reads the sealed segments of all logs again and again, slowly, and reports damage while other replicas still have the records.
+/// <c>logcluster.scrub.bytes.per.second</c> limits it, and 0 stops it. Started and stopped once.
 /// </summary>
 internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
 {
@@ -52,8 +52,7 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
                 var first = (int)(runtime.NowMs % Math.Max(1, all.Count));
                 foreach (var partition in all.Skip(first).Concat(all.Take(first)))
                     await ScrubAsync(partition);
-                do
-                    await Task.Delay(ClampDelay(live.Current.Milliseconds("logcluster.scrub.interval.ms")), runtime.Time, _stop.Token);
+                do await Task.Delay(ClampDelay(live.Current.Milliseconds("logcluster.scrub.interval.ms")), runtime.Time, _stop.Token);
                 while (runtime.Time.GetElapsedTime(startedAt) < live.Current.Milliseconds("logcluster.scrub.interval.ms"));
             }
         }
@@ -63,7 +62,8 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
         }
     }
 
-    private static TimeSpan ClampDelay(TimeSpan pause) => TimeSpan.FromTicks(Math.Clamp(pause.Ticks, PauseMin.Ticks, SettingsInterval.Ticks));
+    private static TimeSpan ClampDelay(TimeSpan pause) =>
+        TimeSpan.FromTicks(Math.Clamp(pause.Ticks, PauseMin.Ticks, SettingsInterval.Ticks));
 
     private async Task ScrubAsync(Partition partition)
     {
@@ -94,11 +94,13 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
     private async Task PauseAsync()
     {
         var startedAt = runtime.Time.GetTimestamp();
-        do
-            await Task.Delay(ClampDelay(Left()), runtime.Time, _stop.Token);
+        do await Task.Delay(ClampDelay(Left()), runtime.Time, _stop.Token);
         while (Left() >= PauseMin);
         _unpausedBytes = 0;
 
-        TimeSpan Left() => BytesPerSecond is > 0 and var rate ? TimeSpan.FromSeconds((double)_unpausedBytes / rate) - runtime.Time.GetElapsedTime(startedAt) : TimeSpan.Zero;
+        TimeSpan Left() =>
+            BytesPerSecond is > 0 and var rate
+                ? TimeSpan.FromSeconds((double)_unpausedBytes / rate) - runtime.Time.GetElapsedTime(startedAt)
+                : TimeSpan.Zero;
     }
 }

@@ -12,8 +12,9 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.Broker.Partitions;
 
 /// <summary>
-/// The partitions that have a replica on this node. It creates, changes and removes them as the metadata says. Thread-safe; look-ups take no lock. A
-/// partition that cannot be applied, such as one whose log cannot be created, answers with errors until <see cref="RetryMissing"/> succeeds.
+/// The partitions that have a replica on this node. It creates, changes and removes them as the metadata says. Thread-safe; look-ups take
+/// no lock. A partition that cannot be applied, such as one whose log cannot be created, answers with errors until
+/// <see cref="RetryMissing"/> succeeds.
 /// </summary>
 internal sealed class PartitionTable(LiveConfig config, LogDirectorySet directories, ReplicationContext context)
 {
@@ -27,10 +28,14 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
     /// <summary>The partitions of each topic on this node. This and the sets below are guarded by the lock.</summary>
     private readonly SortedDictionary<Uuid, List<int>> _indexes = [];
 
-    /// <summary>Replicas whose log could not be opened, or may be in a log directory that could not. No new log is created for them.</summary>
+    /// <summary>
+    /// Replicas whose log could not be opened, or may be in a log directory that could not. No new log is created for them.
+    /// </summary>
     private readonly ConcurrentDictionary<(Uuid TopicId, int Partition), bool> _unavailable = new();
 
-    /// <summary>Replicas that do not have what the metadata says yet: their log could not be created, or something unexpected failed.</summary>
+    /// <summary>
+    /// Replicas that do not have what the metadata says yet: their log could not be created, or something unexpected failed.
+    /// </summary>
     private readonly SortedSet<(Uuid TopicId, int Partition)> _missing = [];
 
     /// <summary>Replicas whose log began empty since this node started.</summary>
@@ -46,7 +51,9 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
     public LogDirectorySet Directories => directories;
 
-    /// <summary>Called under the lock for a partition whose log is not in the directory that the metadata names, with the id of its directory.</summary>
+    /// <summary>
+    /// Called under the lock for a partition whose log is not in the directory that the metadata names, with the id of its directory.
+    /// </summary>
     public Action<Partition, Uuid>? Misplaced { get; set; }
 
     /// <summary>Called under the lock for each partition whose role may have changed, and for each that was closed.</summary>
@@ -76,7 +83,8 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
     public Partition? Find(Uuid topicId, int partition) => _byId.TryGetValue((topicId, partition), out var found) ? found : null;
 
-    public Partition? Find(string topic, int partition) => _byName.TryGetValue(new TopicPartition(topic, partition), out var found) ? found : null;
+    public Partition? Find(string topic, int partition) =>
+        _byName.TryGetValue(new TopicPartition(topic, partition), out var found) ? found : null;
 
     /// <summary>Applies the topics that changed; all topics when the dynamic configuration of this node changed.</summary>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
@@ -92,23 +100,36 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         {
             foreach (var topic in _missing.Select(missing => missing.TopicId).Distinct().ToList())
                 ApplyTopic(_image.FindTopic(topic)!);
-            return [.. _missing.Select(missing => (missing.TopicId, missing.Partition, _image.FindTopic(missing.TopicId)!.Partitions[missing.Partition]))];
+            return
+            [
+                .. _missing.Select(missing =>
+                    (missing.TopicId, missing.Partition, _image.FindTopic(missing.TopicId)!.Partitions[missing.Partition])
+                ),
+            ];
         }
     }
 
     /// <summary>
-    /// Replaces the log of a follower by an empty one, which the leader then fills. Returns false when that is no longer right. At most one former log stays
-    /// aside: a log that fails before its copy is complete is deleted.
+    /// Replaces the log of a follower by an empty one, which the leader then fills. Returns false when that is no longer right. At most one
+    /// former log stays aside: a log that fails before its copy is complete is deleted.
     /// </summary>
     public bool TryCopyAgain(Partition partition)
     {
         var key = (partition.TopicId, partition.TopicPartition.Partition);
         lock (_changes)
         {
-            if (_byId.GetValueOrDefault(key) != partition || partition.IsLeader || partition.IsOffline || _image.FindTopic(partition.TopicId) is not { } topic)
+            if (
+                _byId.GetValueOrDefault(key) != partition
+                || partition.IsLeader
+                || partition.IsOffline
+                || _image.FindTopic(partition.TopicId) is not { } topic
+            )
                 return false;
             // Back in the ISR: the leader relies on the records in its log.
-            if (topic.Partitions[key.Partition].InSyncReplicas.Contains(context.Self) || partition.Leadership.InSyncReplicas.Contains(context.Self))
+            if (
+                topic.Partitions[key.Partition].InSyncReplicas.Contains(context.Self)
+                || partition.Leadership.InSyncReplicas.Contains(context.Self)
+            )
                 return false;
             Detach(partition);
             TryChange(partition.TopicPartition, () =>
@@ -134,7 +155,10 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         }
     }
 
-    /// <summary>If the replica comes to this node, its log is created in the log directory with this id. Lasts as long as the topic, or until the node stops.</summary>
+    /// <summary>
+    /// If the replica comes to this node, its log is created in the log directory with this id. Lasts as long as the topic, or until the
+    /// node stops.
+    /// </summary>
     public void PreferDirectory(TopicPartition partition, Uuid directory)
     {
         lock (_changes)
@@ -173,7 +197,11 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
     }
 
     private PartitionSettings SettingsOf(TopicImage topic) =>
-        TopicSettings.From(new TopicConfigs(config.Current, _image.ConfigsOf(ConfigResource.Topic(topic.Name))), config.Current, context.Self);
+        TopicSettings.From(
+            new TopicConfigs(config.Current, _image.ConfigsOf(ConfigResource.Topic(topic.Name))),
+            config.Current,
+            context.Self
+        );
 
     /// <summary>Changes one partition. A failure is reported, and does not stop the others.</summary>
     private bool TryChange(TopicPartition name, Action change)
@@ -243,8 +271,12 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         }
 
         // The controller learns the directory of a future log before the log moves there, see DirectoryMoves.
-        if (directories.HasOffline && !DirectoryIds.IsReserved(assigned) && directories.Find(name) is null
-            && (directories.Online.All(online => online.Id != assigned) || directories.HasFuture(name)))
+        if (
+            directories.HasOffline
+            && !DirectoryIds.IsReserved(assigned)
+            && directories.Find(name) is null
+            && (directories.Online.All(online => online.Id != assigned) || directories.HasFuture(name))
+        )
         {
             _unavailable[(topicId, name.Partition)] = true;
             return null;
@@ -261,7 +293,13 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
         if (directories.Find(name) is null)
             _empty.Add((topicId, name.Partition));
-        var log = directories.GetOrCreate(name, topicId, settings.Log, NowMs, _preferredDirectories.Remove(name, out var preferred) ? preferred : assigned);
+        var log = directories.GetOrCreate(
+            name,
+            topicId,
+            settings.Log,
+            NowMs,
+            _preferredDirectories.Remove(name, out var preferred) ? preferred : assigned
+        );
         _unavailable.TryRemove((topicId, name.Partition), out _);
         log.Config = settings.Log;
         log.RemoveExpiredProducers(NowMs);
@@ -289,8 +327,8 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         placed.DirectoryOf(context.Self) is var known && !DirectoryIds.IsReserved(known) && directories.All.All(other => other.Id != known);
 
     /// <summary>
-    /// False for the log of a former topic of this name. A log that lost its <c>partition.metadata</c> belongs to the current topic, as in Kafka, unless it
-    /// has a leader epoch that this topic has not reached.
+    /// False for the log of a former topic of this name. A log that lost its <c>partition.metadata</c> belongs to the current topic, as in
+    /// Kafka, unless it has a leader epoch that this topic has not reached.
     /// </summary>
     private bool TryAdopt(PartitionLog log, Uuid topicId, PartitionImage placed)
     {
@@ -305,8 +343,8 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
     }
 
     /// <summary>
-    /// True when the damaged log was set aside, to be copied again from the leader. A replica in the ISR keeps its log, because others may rely on it. So
-    /// does one whose file the system refused to open: it may open at the next start.
+    /// True when the damaged log was set aside, to be copied again from the leader. A replica in the ISR keeps its log, because others may
+    /// rely on it. So does one whose file the system refused to open: it may open at the next start.
     /// </summary>
     private bool TryReplace(TopicPartition name, PartitionImage placed, Exception reason)
     {
@@ -317,8 +355,8 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
     }
 
     /// <summary>
-    /// Corrects the metadata when the log is in another directory. A replica that gave up its place stays without one until it is back in the ISR: its log
-    /// may be half a copy.
+    /// Corrects the metadata when the log is in another directory. A replica that gave up its place stays without one until it is back in
+    /// the ISR: its log may be half a copy.
     /// </summary>
     private void ReportDirectory(Partition partition, PartitionImage placed)
     {
@@ -327,8 +365,9 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         var (directory, known) = (directories.Of(partition.Log), placed.DirectoryOf(context.Self));
         if (WasReplaced(placed))
         {
-            // The controller elects no leader in a lost directory. But a log that was moved to this one is complete, and only this broker knows that.
-            // A restart forgets which logs were created empty, so an empty one never claims to be better than the other replicas.
+            // The controller elects no leader in a lost directory. But a log that was moved to this one is complete, and only this broker
+            // knows that. A restart forgets which logs were created empty, so an empty one never claims to be better than the other
+            // replicas.
             var mayBeNew = _empty.Contains((partition.TopicId, partition.TopicPartition.Partition)) || partition.Log.LogEndOffset == 0;
             // The leader now fills it. After a restart only the marker distinguishes half a copy from a log that was moved.
             if (placed.Leader != NodeId.None && mayBeNew && !directory.IsOffline)
@@ -352,11 +391,16 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         }
     }
 
-    /// <summary>True for a replica outside the ISR whose directory this broker no longer has: the disk was replaced, or its logs were moved.</summary>
+    /// <summary>
+    /// True for a replica outside the ISR whose directory this broker no longer has: the disk was replaced, or its logs were moved.
+    /// </summary>
     private bool WasReplaced(PartitionImage placed) =>
         placed.Replicas.Length > 1 && !placed.InSyncReplicas.Contains(context.Self) && IsDirectoryAbsent(placed);
 
-    /// <summary>Stops serving the partitions of a log directory that failed. The controller may know another directory of those that move from or to it. From any thread.</summary>
+    /// <summary>
+    /// Stops serving the partitions of a log directory that failed. The controller may know another directory of those that move from or to
+    /// it. From any thread.
+    /// </summary>
     public void TakeOffline(LogDirectory directory)
     {
         // The lock waits for a partition that is being created.
@@ -369,7 +413,10 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
                     var isHere = directories.Of(partition.Log) == directory;
                     if (isHere)
                         partition.TakeOffline();
-                    if (_image.FindTopic(partition.TopicId)?.Partitions.GetValueOrDefault(partition.TopicPartition.Partition) is { } placed && (isHere || placed.DirectoryOf(context.Self) == directory.Id))
+                    if (
+                        _image.FindTopic(partition.TopicId)?.Partitions.GetValueOrDefault(partition.TopicPartition.Partition) is { } placed
+                        && (isHere || placed.DirectoryOf(context.Self) == directory.Id)
+                    )
                         ReportDirectory(partition, placed);
                     if (isHere)
                         RoleChanged?.Invoke(partition);
@@ -382,13 +429,13 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
     public bool IsUnavailable(Uuid topicId, int partition) => _unavailable.ContainsKey((topicId, partition));
 
     private void Remove(Partition partition) => TryChange(partition.TopicPartition, () =>
-    {
-        _empty.Remove((partition.TopicId, partition.TopicPartition.Partition));
-        Detach(partition);
-        _copying.Remove((partition.TopicId, partition.TopicPartition.Partition));
-        context.InterleaveChange?.Invoke(partition);
-        directories.Delete(partition.TopicPartition, NowMs);
-    });
+        {
+            _empty.Remove((partition.TopicId, partition.TopicPartition.Partition));
+            Detach(partition);
+            _copying.Remove((partition.TopicId, partition.TopicPartition.Partition));
+            context.InterleaveChange?.Invoke(partition);
+            directories.Delete(partition.TopicPartition, NowMs);
+        });
 
     private void Detach(Partition partition)
     {
@@ -419,8 +466,14 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
             foreach (var stray in strays)
                 directories.MarkStray(stray, NowMs);
             // The log of an unavailable replica may never come back.
-            foreach (var future in directories.All.SelectMany(directory => directory.FutureLogs)
-                .Where(future => !_byName.ContainsKey(future.Partition) && !_unavailable.ContainsKey((future.TopicId ?? Uuid.Zero, future.Partition.Partition))))
+            foreach (
+                var future in directories
+                    .All.SelectMany(directory => directory.FutureLogs)
+                    .Where(future =>
+                        !_byName.ContainsKey(future.Partition)
+                        && !_unavailable.ContainsKey((future.TopicId ?? Uuid.Zero, future.Partition.Partition))
+                    )
+            )
                 directories.Delete(future.Partition, NowMs);
             return strays;
         }

@@ -5,7 +5,8 @@ using LogCluster.Storage;
 namespace LogCluster.Broker.Partitions;
 
 /// <summary>
-/// What the log of one partition needs, and when: flushes by age, retention, deletion of files, removal of idle producers. Belongs to the maintenance loop.
+/// What the log of one partition needs, and when: flushes by age, retention, deletion of files, removal of idle producers. Belongs to the
+/// maintenance loop.
 /// </summary>
 internal sealed class PartitionUpkeep(Partition partition, RetentionRounds retentionRounds, long nowMs)
 {
@@ -67,12 +68,14 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
 }
 
 /// <summary>
-/// The times at which retention checks the logs, as in Kafka: after <c>log.initial.task.delay.ms</c>, then every <c>log.retention.check.interval.ms</c>.
-/// Records that are too old when they arrive stay until the next round, so consumers have time to read them.
+/// The times at which retention checks the logs, as in Kafka: after <c>log.initial.task.delay.ms</c>, then every
+/// <c>log.retention.check.interval.ms</c>. Records that are too old when they arrive stay until the next round, so consumers have time to
+/// read them.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct RetentionRounds(long FirstMs, long IntervalMs)
 {
     /// <summary>The first round that begins at <paramref name="timeMs"/> or later; both in milliseconds since 1970.</summary>
-    public long AtOrAfter(long timeMs) => timeMs <= FirstMs ? FirstMs : FirstMs + ((timeMs - FirstMs + IntervalMs - 1) / IntervalMs * IntervalMs);
+    public long AtOrAfter(long timeMs) =>
+        timeMs <= FirstMs ? FirstMs : FirstMs + ((timeMs - FirstMs + IntervalMs - 1) / IntervalMs * IntervalMs);
 }

@@ -40,7 +40,8 @@ internal static class TopicSettings
         {
             Codec = codec,
             CompressionLevel = LevelOf(codec, topic),
-            TimestampType = topic.Text("message.timestamp.type") == "LogAppendTime" ? TimestampType.LogAppendTime : TimestampType.CreateTime,
+            TimestampType =
+                topic.Text("message.timestamp.type") == "LogAppendTime" ? TimestampType.LogAppendTime : TimestampType.CreateTime,
             TimestampBeforeMaxMs = topic.Long("message.timestamp.before.max.ms"),
             TimestampAfterMaxMs = topic.Long("message.timestamp.after.max.ms"),
             MessageBytesMax = topic.Int("max.message.bytes"),
@@ -48,27 +49,33 @@ internal static class TopicSettings
         };
         return new PartitionSettings(log, validation, topic.Int("min.insync.replicas"))
         {
-            ThrottledAsLeader = ReplicaThrottle.Of(topic.Text("leader.replication.throttled.replicas"), self) is { } led ? ThrottledPartitions.Of(led) : ThrottledPartitions.All,
-            ThrottledAsFollower = ReplicaThrottle.Of(topic.Text("follower.replication.throttled.replicas"), self) is { } followed ? ThrottledPartitions.Of(followed) : ThrottledPartitions.All,
+            ThrottledAsLeader = ReplicaThrottle.Of(topic.Text("leader.replication.throttled.replicas"), self) is { } led
+                ? ThrottledPartitions.Of(led)
+                : ThrottledPartitions.All,
+            ThrottledAsFollower = ReplicaThrottle.Of(topic.Text("follower.replication.throttled.replicas"), self) is { } followed
+                ? ThrottledPartitions.Of(followed)
+                : ThrottledPartitions.All,
         };
     }
 
     /// <summary>Null for <c>producer</c>, which keeps each batch as its producer compressed it.</summary>
-    private static CompressionCodec? CodecOf(string? name) => name switch
-    {
-        "uncompressed" => CompressionCodec.None,
-        "gzip" => CompressionCodec.Gzip,
-        "snappy" => CompressionCodec.Snappy,
-        "lz4" => CompressionCodec.Lz4,
-        "zstd" => CompressionCodec.Zstd,
-        _ => null,
-    };
+    private static CompressionCodec? CodecOf(string? name) =>
+        name switch
+        {
+            "uncompressed" => CompressionCodec.None,
+            "gzip" => CompressionCodec.Gzip,
+            "snappy" => CompressionCodec.Snappy,
+            "lz4" => CompressionCodec.Lz4,
+            "zstd" => CompressionCodec.Zstd,
+            _ => null,
+        };
 
-    private static int? LevelOf(CompressionCodec? codec, TopicConfigs topic) => codec switch
-    {
-        CompressionCodec.Gzip => topic.Int("compression.gzip.level"),
-        CompressionCodec.Lz4 => topic.Int("compression.lz4.level"),
-        CompressionCodec.Zstd => topic.Int("compression.zstd.level"),
-        _ => null,
-    };
+    private static int? LevelOf(CompressionCodec? codec, TopicConfigs topic) =>
+        codec switch
+        {
+            CompressionCodec.Gzip => topic.Int("compression.gzip.level"),
+            CompressionCodec.Lz4 => topic.Int("compression.lz4.level"),
+            CompressionCodec.Zstd => topic.Int("compression.zstd.level"),
+            _ => null,
+        };
 }

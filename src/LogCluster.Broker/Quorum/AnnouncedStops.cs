@@ -3,14 +3,14 @@ using LogCluster.Core;
 namespace LogCluster.Broker.Quorum;
 
 /// <summary>
-/// The nodes that have announced their stop to the active controller, in this order. A later one treats the earlier ones as stopped, so two nodes that ask at the same
-/// time do not both hear that they may stop. If all nodes are here, none need wait for another. Thread-safe.
+/// The nodes that have announced their stop to the active controller, in this order. A later one treats the earlier ones as stopped, so two
+/// nodes that ask at the same time do not both hear that they may stop. If all nodes are here, none need wait for another. Thread-safe.
 /// </summary>
 internal sealed class AnnouncedStops(TimeProvider time)
 {
     /// <summary>
-    /// A node that waits repeats its announcement every second. One that stops has told the controller so by then, and one that restarts should not count as stopped
-    /// for much longer.
+    /// A node that waits repeats its announcement every second. One that stops has told the controller so by then, and one that restarts
+    /// should not count as stopped for much longer.
     /// </summary>
     private static readonly TimeSpan Validity = TimeSpan.FromSeconds(5);
 

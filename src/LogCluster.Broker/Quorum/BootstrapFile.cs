@@ -9,9 +9,9 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Broker.Quorum;
 
 /// <summary>
-/// <c>bootstrap.checkpoint</c> beside meta.properties: the first records of a new cluster, in the format of a snapshot (KIP-778). The first active controller
-/// writes those of its own directory to the log. After that the file is not used. Kafka 4.4 puts these records into the first snapshot
-/// of the metadata log instead (KIP-1170).
+/// <c>bootstrap.checkpoint</c> beside meta.properties: the first records of a new cluster, in the format of a snapshot (KIP-778). The first
+/// active controller writes those of its own directory to the log. After that the file is not used. Kafka 4.4 puts these records into the
+/// first snapshot of the metadata log instead (KIP-1170).
 /// </summary>
 internal static class BootstrapFile
 {
@@ -55,7 +55,10 @@ internal static class BootstrapFile
         {
             using var records = new RecordReader(reader.Batch);
             while (records.MoveNext())
-                found.Add(MetadataRecordFrame.Read(records.Current.Value.ToArray(), out _, out var error) ?? throw new InvalidDataException($"{path} is damaged: {error}."));
+                found.Add(
+                    MetadataRecordFrame.Read(records.Current.Value.ToArray(), out _, out var error)
+                        ?? throw new InvalidDataException($"{path} is damaged: {error}.")
+                );
         }
 
         return found;

@@ -13,15 +13,19 @@ internal sealed record KnownAddresses(IReadOnlyList<string> Own, IReadOnlyList<s
 {
     public const string FileName = "addresses";
 
-    public static KnownAddresses Of(NodeSettings settings) => new(
-        [
-            .. settings.ControllerListeners.Count > 0 ? settings.ControllerEndpoints.Select(own => Name(own.Host, own.Port)) : [],
-            .. settings.BrokerEndpoints.Where(own => own.Listener == settings.InterBrokerListener).Select(own => Name(own.Host, own.Port)),
-        ],
-        [
-            .. settings.Quorum.BootstrapServers.Select(server => Name(server.Host, server.Port)),
-            .. settings.Quorum.StaticVoters.Select(voter => Name(voter.Address.Host, voter.Address.Port)),
-        ]);
+    public static KnownAddresses Of(NodeSettings settings) =>
+        new(
+            [
+                .. settings.ControllerListeners.Count > 0 ? settings.ControllerEndpoints.Select(own => Name(own.Host, own.Port)) : [],
+                .. settings
+                    .BrokerEndpoints.Where(own => own.Listener == settings.InterBrokerListener)
+                    .Select(own => Name(own.Host, own.Port)),
+            ],
+            [
+                .. settings.Quorum.BootstrapServers.Select(server => Name(server.Host, server.Port)),
+                .. settings.Quorum.StaticVoters.Select(voter => Name(voter.Address.Host, voter.Address.Port)),
+            ]
+        );
 
     public static string Name(string host, int port) => new PeerAddress(host, port).ToString();
 

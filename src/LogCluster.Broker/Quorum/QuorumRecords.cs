@@ -15,9 +15,19 @@ public sealed class QuorumRecords : IQuorumRecordFormat
     private const short KRaftVersion = 1;
 
     public void AppendLeaderChange(
-        RecordBatchBuilder batch, long nowMs, NodeId leader, IReadOnlyList<ReplicaKey> voters, IReadOnlyList<ReplicaKey> granting)
+        RecordBatchBuilder batch,
+        long nowMs,
+        NodeId leader,
+        IReadOnlyList<ReplicaKey> voters,
+        IReadOnlyList<ReplicaKey> granting
+    )
     {
-        var message = new LeaderChangeMessage { LeaderId = leader.Value, Voters = [.. voters.Select(Voter)], GrantingVoters = [.. granting.Select(Voter)] };
+        var message = new LeaderChangeMessage
+        {
+            LeaderId = leader.Value,
+            Voters = [.. voters.Select(Voter)],
+            GrantingVoters = [.. granting.Select(Voter)],
+        };
         Append(batch, nowMs, ControlRecordType.LeaderChange, message);
     }
 
@@ -30,13 +40,22 @@ public sealed class QuorumRecords : IQuorumRecordFormat
     public void AppendVoters(RecordBatchBuilder batch, long nowMs, VoterSet voters) =>
         Append(batch, nowMs, ControlRecordType.KRaftVoters, new VotersRecord { Voters = [.. voters.Voters.Select(VoterRecord)] });
 
-    private static VotersRecord.Voter VoterRecord(Voter voter) => new()
-    {
-        VoterId = voter.Key.Id.Value,
-        VoterDirectoryId = voter.Key.DirectoryId,
-        Endpoints = [.. voter.Endpoints.Select(endpoint => new VotersRecord.Endpoint { Name = endpoint.Listener, Host = endpoint.Host, Port = endpoint.Port })],
-        KRaftVersionFeature = new() { MinSupportedVersion = voter.KRaftVersionMin, MaxSupportedVersion = voter.KRaftVersionMax },
-    };
+    private static VotersRecord.Voter VoterRecord(Voter voter) =>
+        new()
+        {
+            VoterId = voter.Key.Id.Value,
+            VoterDirectoryId = voter.Key.DirectoryId,
+            Endpoints =
+            [
+                .. voter.Endpoints.Select(endpoint => new VotersRecord.Endpoint
+                {
+                    Name = endpoint.Listener,
+                    Host = endpoint.Host,
+                    Port = endpoint.Port,
+                }),
+            ],
+            KRaftVersionFeature = new() { MinSupportedVersion = voter.KRaftVersionMin, MaxSupportedVersion = voter.KRaftVersionMax },
+        };
 
     public VoterSet ReadVoters(ReadOnlySpan<byte> value)
     {
@@ -44,11 +63,14 @@ public sealed class QuorumRecords : IQuorumRecordFormat
         var record = VotersRecord.Read(ref reader, version: 0);
         if (reader.Failed)
             throw new InvalidDataException($"A VotersRecord is malformed: {reader.Error}.");
-        return VoterSet.Of(record.Voters.Select(voter => new Voter(
-            new ReplicaKey(new NodeId(voter.VoterId), voter.VoterDirectoryId),
-            [.. voter.Endpoints.Select(endpoint => new VoterEndpoint(endpoint.Name, endpoint.Host, endpoint.Port))],
-            voter.KRaftVersionFeature.MinSupportedVersion,
-            voter.KRaftVersionFeature.MaxSupportedVersion)));
+        return VoterSet.Of(
+            record.Voters.Select(voter => new Voter(
+                new ReplicaKey(new NodeId(voter.VoterId), voter.VoterDirectoryId),
+                [.. voter.Endpoints.Select(endpoint => new VoterEndpoint(endpoint.Name, endpoint.Host, endpoint.Port))],
+                voter.KRaftVersionFeature.MinSupportedVersion,
+                voter.KRaftVersionFeature.MaxSupportedVersion
+            ))
+        );
     }
 
     public void AppendSnapshotHeader(RecordBatchBuilder batch, long nowMs, long lastLogTimestampMs) =>
@@ -61,7 +83,9 @@ public sealed class QuorumRecords : IQuorumRecordFormat
     {
         var reader = new WireReader(value.ToArray());
         var record = SnapshotHeaderRecord.Read(ref reader, version: 0);
-        return reader.Failed ? throw new InvalidDataException($"A SnapshotHeaderRecord is malformed: {reader.Error}.") : record.LastContainedLogTimestamp;
+        return reader.Failed
+            ? throw new InvalidDataException($"A SnapshotHeaderRecord is malformed: {reader.Error}.")
+            : record.LastContainedLogTimestamp;
     }
 
     private static void Append<TMessage>(RecordBatchBuilder batch, long nowMs, ControlRecordType type, TMessage message)

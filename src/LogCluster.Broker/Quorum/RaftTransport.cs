@@ -9,10 +9,12 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Broker.Quorum;
 
 /// <summary>
-/// Sends a replica's requests to the other nodes of the quorum. Fetches have their own connections: the leader may hold a fetch, and a vote must not wait for
-/// it.
+/// Sends a replica's requests to the other nodes of the quorum. Fetches have their own connections: the leader may hold a fetch, and a vote
+/// must not wait for it.
 /// </summary>
-internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSettings settings, INetwork network, TimeProvider time) : IRaftTransport, IDisposable
+internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSettings settings, INetwork network, TimeProvider time)
+    : IRaftTransport,
+        IDisposable
 {
     private readonly PeerClients<(NodeId Node, bool IsFetch)> _clients = new(network, "raft-client-" + wire.Self.Id, time);
     private readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(settings.Timers.RequestTimeoutMs);
@@ -59,7 +61,13 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
         }
     }
 
-    public async Task<SnapshotChunk> FetchSnapshotAsync(NodeId leader, LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax)
+    public async Task<SnapshotChunk> FetchSnapshotAsync(
+        NodeId leader,
+        LeaderEpoch epoch,
+        OffsetAndEpoch snapshot,
+        long position,
+        int bytesMax
+    )
     {
         if (peers.AddressOf(leader) is not { } address)
             throw new IOException($"The address of controller {leader} is unknown.");
@@ -69,18 +77,26 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
     }
 
     private Task<BrokerResponse<TResponse>> CallAsync<TRequest, TResponse>(
-        RaftRequest raft, PeerAddress address, IRequest<TRequest, TResponse> request)
+        RaftRequest raft,
+        PeerAddress address,
+        IRequest<TRequest, TResponse> request
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse> => CallAsync((raft.To.Id, raft is RaftFetchRequest), address, request);
 
     private async Task<BrokerResponse<TResponse>> CallAsync<TRequest, TResponse>(
-        (NodeId Node, bool IsFetch) connection, PeerAddress address, IRequest<TRequest, TResponse> request)
+        (NodeId Node, bool IsFetch) connection,
+        PeerAddress address,
+        IRequest<TRequest, TResponse> request
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
         try
         {
-            var response = await _clients.For(connection).SendAsync(address, request, ApiVersions.Get(TRequest.Key).HighestStableVersion, _timeout);
+            var response = await _clients
+                .For(connection)
+                .SendAsync(address, request, ApiVersions.Get(TRequest.Key).HighestStableVersion, _timeout);
             _silent.TryRemove(connection.Node, out _);
             return response;
         }
@@ -102,8 +118,8 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
 }
 
 /// <summary>
-/// The addresses of the other controllers. They come from the voters in force, or from messages, for a leader whose voters are not known here yet.
-/// Thread-safe.
+/// The addresses of the other controllers. They come from the voters in force, or from messages, for a leader whose voters are not known
+/// here yet. Thread-safe.
 /// </summary>
 internal sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random random)
 {
@@ -148,8 +164,8 @@ internal sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random r
 }
 
 /// <summary>
-/// Notices that this node belongs to another cluster than its controllers: most of them reject its cluster id, and none ever accepted it. A single controller
-/// of a wrong cluster has no effect. Thread-safe.
+/// Notices that this node belongs to another cluster than its controllers: most of them reject its cluster id, and none ever accepted it. A
+/// single controller of a wrong cluster has no effect. Thread-safe.
 /// </summary>
 /// <param name="controllerCount">The number of other controllers in the configuration.</param>
 /// <param name="fail">Called at most once, with one plain sentence.</param>
@@ -172,7 +188,9 @@ internal sealed class ClusterIdCheck(string clusterId, int controllerCount, Acti
         fail(Rejection(clusterId));
     }
 
-    public static InvalidDataException Rejection(string clusterId) => new(
-        $"This node's log directories belong to cluster {clusterId}, but its controllers belong to another. " +
-        "Correct the addresses of the controllers, or give this node the directories of their cluster.");
+    public static InvalidDataException Rejection(string clusterId) =>
+        new(
+            $"This node's log directories belong to cluster {clusterId}, but its controllers belong to another. "
+                + "Correct the addresses of the controllers, or give this node the directories of their cluster."
+        );
 }

@@ -25,7 +25,8 @@ internal static class StoppedMetadata
         try
         {
             ForEach(log, snapshots, MetadataRecordType.FeatureLevelRecord, record =>
-                levels[((FeatureLevelRecord)record).Name] = ((FeatureLevelRecord)record).FeatureLevel);
+                levels[((FeatureLevelRecord)record).Name] = ((FeatureLevelRecord)record).FeatureLevel
+            );
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {
@@ -56,7 +57,8 @@ internal static class StoppedMetadata
 
         if (cursor.Error != ErrorCode.None)
             throw new InvalidDataException(
-                $"The metadata log in {log.Directory} cannot be read at offset {cursor.NextOffset}: {cursor.Error}.");
+                $"The metadata log in {log.Directory} cannot be read at offset {cursor.NextOffset}: {cursor.Error}."
+            );
     }
 
     private static void Apply(in RecordBatchView batch, long startOffset, MetadataRecordType? only, Action<IMetadataRecord> apply)
@@ -67,8 +69,10 @@ internal static class StoppedMetadata
             var record = records.Current;
             if (record.Offset < startOffset || (only is { } type && !MetadataRecordFrame.HasType(record.Value.Span, type)))
                 continue;
-            apply(MetadataRecordFrame.Read(record.Value.ToArray(), out _, out var error)
-                ?? throw new InvalidDataException($"The metadata record at offset {record.Offset} cannot be read: {error}."));
+            apply(
+                MetadataRecordFrame.Read(record.Value.ToArray(), out _, out var error)
+                    ?? throw new InvalidDataException($"The metadata record at offset {record.Offset} cannot be read: {error}.")
+            );
         }
     }
 }

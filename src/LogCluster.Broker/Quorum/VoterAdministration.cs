@@ -8,8 +8,8 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Broker.Quorum;
 
 /// <summary>
-/// Handles AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter at the leader (KIP-853), and the upgrade to kraft.version 1, which allows them. A change waits,
-/// until the request's timeout, for the previous one to be committed and for a new voter to catch up. Thread-safe.
+/// Handles AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter at the leader (KIP-853), and the upgrade to kraft.version 1, which allows
+/// them. A change waits, until the request's timeout, for the previous one to be committed and for a new voter to catch up. Thread-safe.
 /// </summary>
 /// <param name="self">This node as a voter.</param>
 internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter self, TimeProvider time)
@@ -26,16 +26,23 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
 
     public async Task<AddRaftVoterResponse> AddAsync(AddRaftVoterRequest request)
     {
-        var fault = Check(request.ClusterId, request.VoterId) ?? CheckVersion()
+        var fault = Check(request.ClusterId, request.VoterId)
+            ?? CheckVersion()
             ?? (request.VoterDirectoryId.IsZero ? new Fault(ErrorCode.InvalidRequest, "The new voter's directory id is missing.") : null)
             ?? (request.Listeners.Count == 0 ? new Fault(ErrorCode.InvalidRequest, "The new voter has no listener.") : null);
         if (fault is null)
         {
             var voter = new Voter(
                 new ReplicaKey(new NodeId(request.VoterId), request.VoterDirectoryId),
-                [.. request.Listeners.Select(listener => new VoterEndpoint(listener.Name, listener.Host, listener.Port))]);
+                [.. request.Listeners.Select(listener => new VoterEndpoint(listener.Name, listener.Host, listener.Port))]
+            );
             var timeout = TimeSpan.FromMilliseconds(Math.Max(0, request.TimeoutMs));
-            fault = await ChangeAsync(() => raft.TryAddVoter(voter), timeout, request.AckWhenCommitted, $"Voter {voter.Key} has not caught up, or another change is under way.");
+            fault = await ChangeAsync(
+                () => raft.TryAddVoter(voter),
+                timeout,
+                request.AckWhenCommitted,
+                $"Voter {voter.Key} has not caught up, or another change is under way."
+            );
         }
 
         return new AddRaftVoterResponse { ErrorCode = fault?.Code ?? ErrorCode.None, ErrorMessage = fault?.Message };
@@ -44,8 +51,14 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
     public async Task<RemoveRaftVoterResponse> RemoveAsync(RemoveRaftVoterRequest request)
     {
         var key = new ReplicaKey(new NodeId(request.VoterId), request.VoterDirectoryId);
-        var fault = Check(request.ClusterId, request.VoterId) ?? CheckVersion()
-            ?? await ChangeAsync(() => raft.TryRemoveVoter(key), DefaultTimeout, waitsForCommit: true, "Another change of the voters is under way.");
+        var fault = Check(request.ClusterId, request.VoterId)
+            ?? CheckVersion()
+            ?? await ChangeAsync(
+                () => raft.TryRemoveVoter(key),
+                DefaultTimeout,
+                waitsForCommit: true,
+                "Another change of the voters is under way."
+            );
         return new RemoveRaftVoterResponse { ErrorCode = fault?.Code ?? ErrorCode.None, ErrorMessage = fault?.Message };
     }
 
@@ -55,11 +68,17 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
             new ReplicaKey(new NodeId(request.VoterId), request.VoterDirectoryId),
             [.. request.Listeners.Select(listener => new VoterEndpoint(listener.Name, listener.Host, listener.Port))],
             request.KRaftVersionFeature.MinSupportedVersion,
-            request.KRaftVersionFeature.MaxSupportedVersion);
+            request.KRaftVersionFeature.MaxSupportedVersion
+        );
         var fault = Check(request.ClusterId, request.VoterId)
             ?? (request.CurrentLeaderEpoch != raft.LeaderEpoch.Value ? new Fault(EpochFault(request.CurrentLeaderEpoch), null) : null)
             // Kafka's voters fetch again only after this response, and the commit may need them.
-            ?? await ChangeAsync(() => raft.TryUpdateVoter(voter), DefaultTimeout, waitsForCommit: false, "Another change of the voters is under way.");
+            ?? await ChangeAsync(
+                () => raft.TryUpdateVoter(voter),
+                DefaultTimeout,
+                waitsForCommit: false,
+                "Another change of the voters is under way."
+            );
         return new UpdateRaftVoterResponse
         {
             ErrorCode = fault?.Code ?? ErrorCode.None,
@@ -77,9 +96,13 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
     }
 
     /// <summary>Under kraft.version 0 the configuration of each node names the voters.</summary>
-    private Fault? CheckVersion() => raft.Voters.KRaftVersion == 0
-        ? new Fault(ErrorCode.UnsupportedVersion, "The voters of this cluster are those of controller.quorum.voters; kraft.version 1 is needed to change them.")
-        : null;
+    private Fault? CheckVersion() =>
+        raft.Voters.KRaftVersion == 0
+            ? new Fault(
+                ErrorCode.UnsupportedVersion,
+                "The voters of this cluster are those of controller.quorum.voters; kraft.version 1 is needed to change them."
+            )
+            : null;
 
     /// <summary>Why <see cref="UpgradeAsync"/> would fail now; null if it could succeed.</summary>
     public string? UpgradeFault() => raft.TryUpgradeVoters(self, isDryRun: true) == ErrorCode.InvalidUpdateVersion ? DescribeUpgrade : null;
@@ -88,7 +111,9 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
     public Task<Fault?> UpgradeAsync() =>
         ChangeAsync(() => raft.TryUpgradeVoters(self), DefaultTimeout, waitsForCommit: true, "A change of the voters is under way.");
 
-    private static string DescribeUpgrade => $"Invalid upgrade of {FeatureLevels.KRaftVersionName} to KRAFT_VERSION_{FeatureLevels.KRaftVersionMax} because not all of the voters support it";
+    private static string DescribeUpgrade =>
+        $"Invalid upgrade of {FeatureLevels.KRaftVersionName} to KRAFT_VERSION_{FeatureLevels.KRaftVersionMax} because not all of the "
+        + "voters support it";
 
     private async Task<Fault?> ChangeAsync(Func<ErrorCode> change, TimeSpan timeout, bool waitsForCommit, string onTimeout)
     {
@@ -118,11 +143,12 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
         }
     }
 
-    private static string Describe(ErrorCode error) => error switch
-    {
-        ErrorCode.DuplicateVoter => "The node is a voter already.",
-        ErrorCode.VoterNotFound => "There is no such voter, or it is the last one.",
-        ErrorCode.InvalidUpdateVersion => DescribeUpgrade,
-        _ => "This node does not lead the metadata quorum.",
-    };
+    private static string Describe(ErrorCode error) =>
+        error switch
+        {
+            ErrorCode.DuplicateVoter => "The node is a voter already.",
+            ErrorCode.VoterNotFound => "There is no such voter, or it is the last one.",
+            ErrorCode.InvalidUpdateVersion => DescribeUpgrade,
+            _ => "This node does not lead the metadata quorum.",
+        };
 }

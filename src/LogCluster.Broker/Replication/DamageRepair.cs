@@ -5,10 +5,16 @@ using LogCluster.Storage;
 
 namespace LogCluster.Broker.Replication;
 
-/// <summary>Replaces the damaged segments of a follower's log by the same records of its leader. Used by one caller at a time; disposing it ends a repair.</summary>
-internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSettings settings, INetwork network, TimeProvider time) : IDisposable
+/// <summary>
+/// Replaces the damaged segments of a follower's log by the same records of its leader. Used by one caller at a time; disposing it ends a
+/// repair.
+/// </summary>
+internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSettings settings, INetwork network, TimeProvider time)
+    : IDisposable
 {
-    /// <summary>A leader commits its records within one fetch of its followers. After this many fetches without a record, it does not have them.</summary>
+    /// <summary>
+    /// A leader commits its records within one fetch of its followers. After this many fetches without a record, it does not have them.
+    /// </summary>
     private const int EmptyFetchesMax = 10;
 
     private readonly PeerClient _client = new(network, $"broker-{self}-repair", time);
@@ -43,9 +49,14 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
     {
         var leadership = partition.Leadership;
         var source = new ReplicaSource(self, leadership.Leader, brokers, settings, _client);
-        for (var empty = 0; !partition.IsComplete(repair);)
+        for (var empty = 0; !partition.IsComplete(repair); )
         {
-            using var response = await source.FetchCommittedAsync(partition.TopicId, partition.TopicPartition.Partition, leadership.Epoch, repair.NextOffset);
+            using var response = await source.FetchCommittedAsync(
+                partition.TopicId,
+                partition.TopicPartition.Partition,
+                leadership.Epoch,
+                repair.NextOffset
+            );
             var answer = response.Body.Responses is [{ Partitions: [var only] }] ? only : null;
             // The leader has deleted these records, or never had them.
             if (answer?.ErrorCode == ErrorCode.OffsetOutOfRange)

@@ -8,8 +8,9 @@ using LogCluster.StateMachines;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// Reports to the controller in which log directory each replica of this node is, where the metadata says otherwise (AssignReplicasToDirs, KIP-858). One
-/// request at a time carries all that is waiting. <see cref="Assign"/> may be called from any thread; started and stopped once.
+/// Reports to the controller in which log directory each replica of this node is, where the metadata says otherwise (AssignReplicasToDirs,
+/// KIP-858). One request at a time carries all that is waiting. <see cref="Assign"/> may be called from any thread; started and stopped
+/// once.
 /// </summary>
 internal sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, TimeProvider time)
 {
@@ -23,7 +24,9 @@ internal sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Ti
     private readonly SortedDictionary<(Uuid TopicId, int Partition), Uuid> _wanted = [];
     private readonly OffsetMonitor _wakes = new(time);
 
-    /// <param name="directory">The replica's directory. <see cref="DirectoryIds.Lost"/> makes the controller remove the replica from leadership and ISR.</param>
+    /// <param name="directory">
+    /// The replica's directory. <see cref="DirectoryIds.Lost"/> makes the controller remove the replica from leadership and ISR.
+    /// </param>
     public void Assign(Uuid topicId, int partition, Uuid directory)
     {
         lock (_lock)
@@ -60,15 +63,31 @@ internal sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Ti
         {
             BrokerId = self.Value,
             BrokerEpoch = brokers.OwnEpoch,
-            Directories = [.. batch.GroupBy(entry => entry.Value).Select(directory => new AssignReplicasToDirsRequest.DirectoryData
-            {
-                Id = directory.Key,
-                Topics = [.. directory.GroupBy(entry => entry.Key.TopicId).Select(topic => new AssignReplicasToDirsRequest.TopicData
-                {
-                    TopicId = topic.Key,
-                    Partitions = [.. topic.Select(entry => new AssignReplicasToDirsRequest.PartitionData { PartitionIndex = entry.Key.Partition })],
-                })],
-            })],
+            Directories =
+            [
+                .. batch
+                    .GroupBy(entry => entry.Value)
+                    .Select(directory => new AssignReplicasToDirsRequest.DirectoryData
+                    {
+                        Id = directory.Key,
+                        Topics =
+                        [
+                            .. directory
+                                .GroupBy(entry => entry.Key.TopicId)
+                                .Select(topic => new AssignReplicasToDirsRequest.TopicData
+                                {
+                                    TopicId = topic.Key,
+                                    Partitions =
+                                    [
+                                        .. topic.Select(entry => new AssignReplicasToDirsRequest.PartitionData
+                                        {
+                                            PartitionIndex = entry.Key.Partition,
+                                        }),
+                                    ],
+                                }),
+                        ],
+                    }),
+            ],
         };
         try
         {
@@ -82,7 +101,8 @@ internal sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Ti
     }
 
     /// <summary>
-    /// Removes what the controller has stored, and what it will never store: the topic is gone, the replica moved away, or no other replica is in sync.
+    /// Removes what the controller has stored, and what it will never store: the topic is gone, the replica moved away, or no other replica
+    /// is in sync.
     /// </summary>
     private bool RemoveDone(AssignReplicasToDirsResponse response)
     {
@@ -96,8 +116,13 @@ internal sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Ti
                     foreach (var partition in topic.Partitions)
                     {
                         var key = (topic.TopicId, partition.PartitionIndex);
-                        var isFinal = partition.ErrorCode is ErrorCode.None or ErrorCode.UnknownTopicId or ErrorCode.UnknownTopicOrPartition or ErrorCode.NotLeaderOrFollower
-                            or ErrorCode.NotEnoughReplicas;
+                        var isFinal =
+                            partition.ErrorCode
+                            is ErrorCode.None
+                                or ErrorCode.UnknownTopicId
+                                or ErrorCode.UnknownTopicOrPartition
+                                or ErrorCode.NotLeaderOrFollower
+                                or ErrorCode.NotEnoughReplicas;
                         isDone &= isFinal;
                         if (isFinal && _wanted.TryGetValue(key, out var wanted) && wanted == directory.Id)
                             _wanted.Remove(key);

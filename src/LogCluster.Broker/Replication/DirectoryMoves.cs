@@ -9,11 +9,19 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// Moves replicas between the log directories of this node while they are in use (KIP-113), one after the other. The controller learns the new directory before a replica moves there (KIP-858): if
-/// that directory fails afterwards, it knows what is lost. A restart continues the moves. <see cref="Begin"/> may be called from any thread; started and stopped once.
+/// Moves replicas between the log directories of this node while they are in use (KIP-113), one after the other. The controller learns the
+/// new directory before a replica moves there (KIP-858): if that directory fails afterwards, it knows what is lost. A restart continues the
+/// moves. <see cref="Begin"/> may be called from any thread; started and stopped once.
 /// </summary>
 internal sealed partial class DirectoryMoves(
-    NodeId self, LogDirectorySet directories, DirectoryAssignments assignments, ImageBrokers brokers, ReplicationQuota quota, TimeProvider time, ILogger logger)
+    NodeId self,
+    LogDirectorySet directories,
+    DirectoryAssignments assignments,
+    ImageBrokers brokers,
+    ReplicationQuota quota,
+    TimeProvider time,
+    ILogger logger
+)
 {
     /// <summary>The time between looks at replicas that are nearly copied, and at those that have to wait.</summary>
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(100);
@@ -28,7 +36,10 @@ internal sealed partial class DirectoryMoves(
 
     private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
-    /// <summary>Begins a move, which replaces one that is under way. A move to the replica's own directory only ends that one. Throws <see cref="IOException"/>.</summary>
+    /// <summary>
+    /// Begins a move, which replaces one that is under way. A move to the replica's own directory only ends that one. Throws
+    /// <see cref="IOException"/>.
+    /// </summary>
     public void Begin(Partition partition, LogDirectory target)
     {
         var replaced = directories.FindMove(partition.Log);
@@ -48,7 +59,8 @@ internal sealed partial class DirectoryMoves(
     /// <summary>Corrects the metadata, which may already name the target of a cancelled move.</summary>
     private void AssignCurrent(Partition partition) => Assign(partition, directories.Of(partition.Log));
 
-    private void Assign(Partition partition, LogDirectory directory) => assignments.Assign(partition.TopicId, partition.TopicPartition.Partition, directory.Id);
+    private void Assign(Partition partition, LogDirectory directory) =>
+        assignments.Assign(partition.TopicId, partition.TopicPartition.Partition, directory.Id);
 
     /// <summary>Runs until <see cref="Stop"/>.</summary>
     public async Task RunAsync(PartitionTable partitions)
@@ -73,7 +85,10 @@ internal sealed partial class DirectoryMoves(
     private bool Advance(LogMove move, PartitionTable partitions)
     {
         var name = move.Log.Partition;
-        if (partitions.Find(name.Topic, name.Partition) is not { IsClosed: false, IsOffline: false, Log.IsFailed: false } partition || partition.Log != move.Log)
+        if (
+            partitions.Find(name.Topic, name.Partition) is not { IsClosed: false, IsOffline: false, Log.IsFailed: false } partition
+            || partition.Log != move.Log
+        )
             return false;
         // Nothing may be left to copy, so no write would notice it, and the controller would take the replica for lost.
         if (move.Target.Fault is { } broken)
@@ -109,7 +124,10 @@ internal sealed partial class DirectoryMoves(
 
     private void Finish(Partition partition, LogMove move)
     {
-        var known = brokers.Image.FindTopic(partition.TopicId)?.Partitions.GetValueOrDefault(partition.TopicPartition.Partition)?.DirectoryOf(self);
+        var known = brokers
+            .Image.FindTopic(partition.TopicId)
+            ?.Partitions.GetValueOrDefault(partition.TopicPartition.Partition)
+            ?.DirectoryOf(self);
         if (known == move.Target.Id)
         {
             if (directories.TryFinish(move, NowMs))
@@ -133,9 +151,17 @@ internal sealed partial class DirectoryMoves(
         directories.EndMove(move.Log, NowMs);
     }
 
-    [LoggerMessage(EventId = EventIds.ReplicaMoved, Level = LogLevel.Information, Message = "The log of {Partition} has moved to the log directory {Directory}")]
+    [LoggerMessage(
+        EventId = EventIds.ReplicaMoved,
+        Level = LogLevel.Information,
+        Message = "The log of {Partition} has moved to the log directory {Directory}"
+    )]
     private partial void LogReplicaMoved(TopicPartition partition, string directory);
 
-    [LoggerMessage(EventId = EventIds.ReplicaMoveFailed, Level = LogLevel.Error, Message = "The log of {Partition} stays where it is, because it could not move to the log directory {Directory}: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.ReplicaMoveFailed,
+        Level = LogLevel.Error,
+        Message = "The log of {Partition} stays where it is, because it could not move to the log directory {Directory}: {Reason}"
+    )]
     private partial void LogReplicaMoveFailed(TopicPartition partition, string directory, string reason);
 }

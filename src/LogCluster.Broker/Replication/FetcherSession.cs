@@ -4,8 +4,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// The fetcher's side of an incremental fetch session (KIP-227). It remembers what the leader knows, so a request has only what changed. A request that
-/// failed or was rejected makes the next one complete. Belongs to its fetcher.
+/// The fetcher's side of an incremental fetch session (KIP-227). It remembers what the leader knows, so a request has only what changed. A
+/// request that failed or was rejected makes the next one complete. Belongs to its fetcher.
 /// </summary>
 internal sealed class FetcherSession
 {
@@ -24,7 +24,9 @@ internal sealed class FetcherSession
     /// <summary>The next request names every partition.</summary>
     public bool IsFull => _epoch == FullEpoch;
 
-    /// <summary>The next request starts a session. It must not wait for records, because partitions can be added only to a session that exists.</summary>
+    /// <summary>
+    /// The next request starts a session. It must not wait for records, because partitions can be added only to a session that exists.
+    /// </summary>
     public bool IsStarting => IsFull && !_isDenied;
 
     /// <summary>There are changes that the leader does not know.</summary>

@@ -4,8 +4,8 @@ using LogCluster.Core;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// Removes lagging followers from the ISR of partitions that this node leads. It checks twice within <c>replica.lag.time.max.ms</c>, as Kafka does. Stopped
-/// once.
+/// Removes lagging followers from the ISR of partitions that this node leads. It checks twice within <c>replica.lag.time.max.ms</c>, as
+/// Kafka does. Stopped once.
 /// </summary>
 internal sealed class InSyncUpkeep(PartitionTable partitions, TimeSpan lagMax, TimeProvider time) : IDisposable
 {

@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// Logs which brokers join and leave the ISR of partitions that this node leads, and how far behind they are. A broker that leaves many together costs one
-/// line. <see cref="OnChanged"/> may be called from any thread; started and stopped once.
+/// Logs which brokers join and leave the ISR of partitions that this node leads, and how far behind they are. A broker that leaves many
+/// together costs one line. <see cref="OnChanged"/> may be called from any thread; started and stopped once.
 /// </summary>
 internal sealed partial class IsrEvents(IReplicaBrokers brokers, TimeProvider time, ILogger logger)
 {
@@ -59,9 +59,17 @@ internal sealed partial class IsrEvents(IReplicaBrokers brokers, TimeProvider ti
 
     private sealed record Change(NodeId Broker, bool HasJoined, TopicPartition Partition, long? Lag);
 
-    [LoggerMessage(EventId = EventIds.IsrShrunk, Level = LogLevel.Warning, Message = "Broker {Broker} left the ISR of {Partitions}: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.IsrShrunk,
+        Level = LogLevel.Warning,
+        Message = "Broker {Broker} left the ISR of {Partitions}: {Reason}"
+    )]
     private partial void LogIsrShrunk(NodeId broker, PartitionList partitions, string reason);
 
-    [LoggerMessage(EventId = EventIds.IsrExpanded, Level = LogLevel.Information, Message = "Broker {Broker} joined the ISR of {Partitions}")]
+    [LoggerMessage(
+        EventId = EventIds.IsrExpanded,
+        Level = LogLevel.Information,
+        Message = "Broker {Broker} joined the ISR of {Partitions}"
+    )]
     private partial void LogIsrExpanded(NodeId broker, PartitionList partitions);
 }

@@ -14,8 +14,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// Replication on one node: fetchers for partitions that it follows, ISR changes for those that it leads, moves between its log directories, and reports to
-/// the controller about these. Created before the partitions, started after the broker's registration, stopped once.
+/// Replication on one node: fetchers for partitions that it follows, ISR changes for those that it leads, moves between its log
+/// directories, and reports to the controller about these. Created before the partitions, started after the broker's registration, stopped
+/// once.
 /// </summary>
 internal sealed class NodeReplication : IDisposable
 {
@@ -52,18 +53,36 @@ internal sealed class NodeReplication : IDisposable
         Moves = new DirectoryMoves(self, directories, _assignments, _brokers, Quotas.Moves, _time, runtime.Logging.Of(LogArea.Storage));
         var fetching = FetcherSettings.From(config);
         _listener = fetching.Listener;
-        _recovery = new ReplicaRecovery(self, _assignments, new DamageRepair(self, _brokers, fetching, runtime.Network, _time), runtime.Failures, _time, _logger);
-        _fetchers = new ReplicaFetchers(self, _brokers, runtime.Network, fetching, Quotas.Follower, _recovery.ReportFailure, _time, _logger, _loops);
+        _recovery = new ReplicaRecovery(
+            self,
+            _assignments,
+            new DamageRepair(self, _brokers, fetching, runtime.Network, _time),
+            runtime.Failures,
+            _time,
+            _logger
+        );
+        _fetchers = new ReplicaFetchers(
+            self,
+            _brokers,
+            runtime.Network,
+            fetching,
+            Quotas.Follower,
+            _recovery.ReportFailure,
+            _time,
+            _logger,
+            _loops
+        );
     }
 
     /// <summary>What all partitions of the node share. <paramref name="changed"/> is called for each partition whose log changed.</summary>
-    public ReplicationContext ContextFor(Action<Partition> changed) => new(_self, _time, _brokers)
-    {
-        ReplicaLagMsMax = (long)_lagMax.TotalMilliseconds,
-        Changed = changed,
-        Proposed = partition => _changes?.Submit(partition),
-        ReplicaFailed = _recovery.ReportFailure,
-    };
+    public ReplicationContext ContextFor(Action<Partition> changed) =>
+        new(_self, _time, _brokers)
+        {
+            ReplicaLagMsMax = (long)_lagMax.TotalMilliseconds,
+            Changed = changed,
+            Proposed = partition => _changes?.Submit(partition),
+            ReplicaFailed = _recovery.ReportFailure,
+        };
 
     public ReplicationQuotas Quotas { get; }
 
@@ -89,7 +108,8 @@ internal sealed class NodeReplication : IDisposable
     public void Apply(MetadataImage image) => _brokers.Image = image;
 
     /// <summary>Reports the replica's directory to the controller.</summary>
-    public void OnMisplaced(Partition partition, Uuid directory) => _assignments.Assign(partition.TopicId, partition.TopicPartition.Partition, directory);
+    public void OnMisplaced(Partition partition, Uuid directory) =>
+        _assignments.Assign(partition.TopicId, partition.TopicPartition.Partition, directory);
 
     public void OnIsrChanged(Partition partition, ImmutableArray<NodeId> formerIsr) => _isrEvents.OnChanged(partition, formerIsr);
 
@@ -168,7 +188,9 @@ internal sealed class NodeReplication : IDisposable
     }
 }
 
-/// <summary>The brokers of the newest image. The metadata loader sets it before partitions apply the image; any thread may read it.</summary>
+/// <summary>
+/// The brokers of the newest image. The metadata loader sets it before partitions apply the image; any thread may read it.
+/// </summary>
 internal sealed class ImageBrokers(NodeId self) : IReplicaBrokers
 {
     private volatile MetadataImage _image = MetadataImage.Empty;
@@ -181,7 +203,9 @@ internal sealed class ImageBrokers(NodeId self) : IReplicaBrokers
 
     /// <summary>The address of a broker on one of its listeners; null when the metadata has none.</summary>
     public PeerAddress? AddressOf(NodeId broker, string listener) =>
-        _image.Brokers.GetValueOrDefault(broker)?.Endpoints.FirstOrDefault(one => one.Listener == listener) is { } endpoint ? new PeerAddress(endpoint.Host, endpoint.Port) : null;
+        _image.Brokers.GetValueOrDefault(broker)?.Endpoints.FirstOrDefault(one => one.Listener == listener) is { } endpoint
+            ? new PeerAddress(endpoint.Host, endpoint.Port)
+            : null;
 
     public long OwnEpoch => _image.Brokers.TryGetValue(self, out var own) ? own.Epoch : InSyncMember.UnknownEpoch;
 

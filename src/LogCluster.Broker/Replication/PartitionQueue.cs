@@ -29,5 +29,6 @@ internal sealed class PartitionQueue
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct PartitionId(Uuid TopicId, int Partition) : IComparable<PartitionId>
 {
-    public int CompareTo(PartitionId other) => TopicId == other.TopicId ? Partition.CompareTo(other.Partition) : TopicId.CompareTo(other.TopicId);
+    public int CompareTo(PartitionId other) =>
+        TopicId == other.TopicId ? Partition.CompareTo(other.Partition) : TopicId.CompareTo(other.TopicId);
 }

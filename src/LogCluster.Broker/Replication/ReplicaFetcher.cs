@@ -10,13 +10,20 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// Follows partitions of one leader. A loop fetches, appends the records, and fetches again. A partition that is added during a long poll does not wait for
-/// its end: a second request of the session names it, and ends the first. Problems of one partition do not delay the others. Throttled replicas outside the
-/// ISR wait while the quota is exceeded (KIP-73). <see cref="Follow"/> and <see cref="Forget"/> may be called from any thread; started and stopped once.
+/// Follows partitions of one leader. A loop fetches, appends the records, and fetches again. A partition that is added during a long poll
+/// does not wait for its end: a second request of the session names it, and ends the first. Problems of one partition do not delay the
+/// others. Throttled replicas outside the ISR wait while the quota is exceeded (KIP-73). <see cref="Follow"/> and <see cref="Forget"/> may
+/// be called from any thread; started and stopped once.
 /// </summary>
 /// <param name="failed">Receives the unexpected failure of a single partition.</param>
 internal sealed partial class ReplicaFetcher(
-    ReplicaSource source, FetcherSettings settings, ReplicationQuota quota, Action<Partition, Exception> failed, TimeProvider time, ILogger logger) : IDisposable
+    ReplicaSource source,
+    FetcherSettings settings,
+    ReplicationQuota quota,
+    Action<Partition, Exception> failed,
+    TimeProvider time,
+    ILogger logger
+) : IDisposable
 {
     /// <summary>Partitions to append to before other tasks get the thread.</summary>
     private static int PartitionsPerTurnMax => Knob.Of(64);
@@ -27,7 +34,10 @@ internal sealed partial class ReplicaFetcher(
     /// <summary>Shorter than a sample of the quota, so throttled partitions resume soon after they may.</summary>
     private static readonly TimeSpan ThrottlePause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>How long a fetch waits until what the last one brought is durable (flush.policy=group). Partitions that take longer wait without the others.</summary>
+    /// <summary>
+    /// How long a fetch waits until what the last one brought is durable (flush.policy=group). Partitions that take longer wait without the
+    /// others.
+    /// </summary>
     private static readonly TimeSpan SyncMax = TimeSpan.FromMilliseconds(100);
 
     private readonly Lock _lock = new();
@@ -44,7 +54,8 @@ internal sealed partial class ReplicaFetcher(
     private long? _unreachableSince;
     private Task? _loop;
 
-    public void Start(BackgroundLoops loops, INetwork network) => _loop ??= network.RunOnLoopAsync(() => loops.RunAsync("replica fetcher", RunAsync));
+    public void Start(BackgroundLoops loops, INetwork network) =>
+        _loop ??= network.RunOnLoopAsync(() => loops.RunAsync("replica fetcher", RunAsync));
 
     public async Task StopAsync()
     {
@@ -106,7 +117,9 @@ internal sealed partial class ReplicaFetcher(
         }
     }
 
-    /// <summary>Puts partitions that are due into the session with their current offsets. Returns the time until the next one is due.</summary>
+    /// <summary>
+    /// Puts partitions that are due into the session with their current offsets. Returns the time until the next one is due.
+    /// </summary>
     /// <param name="onlyNew">For use during a fetch: partitions of the session wait for its response.</param>
     private TimeSpan UpdateSession(bool onlyNew = false)
     {
@@ -160,7 +173,9 @@ internal sealed partial class ReplicaFetcher(
         return left < ThrottlePause && IsThrottled(followed.Partition) && !followed.IsCaughtUp && quota.IsExceeded ? ThrottlePause : left;
     }
 
-    /// <summary>Waits for what the response brought. One flush covers all partitions of a log directory, so they hardly wait longer than one.</summary>
+    /// <summary>
+    /// Waits for what the response brought. One flush covers all partitions of a log directory, so they hardly wait longer than one.
+    /// </summary>
     private async Task WaitUntilSyncedAsync()
     {
         var startedAt = time.GetTimestamp();
@@ -174,12 +189,13 @@ internal sealed partial class ReplicaFetcher(
         _unsynced.Clear();
     }
 
-    private static bool IsThrottled(Partition partition) => partition.Settings.ThrottledAsFollower.Contains(partition.TopicPartition.Partition);
+    private static bool IsThrottled(Partition partition) =>
+        partition.Settings.ThrottledAsFollower.Contains(partition.TopicPartition.Partition);
 
     private async Task FetchAsync(long wakes, TimeSpan pause)
     {
         // A new partition sends the next fetch early; responses are still handled in order.
-        for (Fetch? next = Send(); next is { } fetch;)
+        for (Fetch? next = Send(); next is { } fetch; )
         {
             (next, wakes, pause) = await WaitForResponseOrNewPartitionsAsync(fetch, wakes, pause);
             await HandleAsync(fetch);
@@ -207,9 +223,14 @@ internal sealed partial class ReplicaFetcher(
     }
 
     /// <summary>
-    /// Waits for the response of a fetch. If partitions must join the session before it arrives, sends and returns another fetch, which ends the first one.
+    /// Waits for the response of a fetch. If partitions must join the session before it arrives, sends and returns another fetch, which
+    /// ends the first one.
     /// </summary>
-    private async Task<(Fetch? Next, long Wakes, TimeSpan Pause)> WaitForResponseOrNewPartitionsAsync(Fetch underWay, long wakes, TimeSpan pause)
+    private async Task<(Fetch? Next, long Wakes, TimeSpan Pause)> WaitForResponseOrNewPartitionsAsync(
+        Fetch underWay,
+        long wakes,
+        TimeSpan pause
+    )
     {
         while (!_session.IsFull)
         {
@@ -280,7 +301,9 @@ internal sealed partial class ReplicaFetcher(
         }
     }
 
-    /// <summary>An unexpected failure delays only this partition. Throws <see cref="IOException"/> when the leader cannot be reached.</summary>
+    /// <summary>
+    /// An unexpected failure delays only this partition. Throws <see cref="IOException"/> when the leader cannot be reached.
+    /// </summary>
     private async ValueTask TryAppendAsync(FollowedPartition followed, FetchResponse.PartitionData answer)
     {
         try
@@ -307,9 +330,13 @@ internal sealed partial class ReplicaFetcher(
             return answer.ErrorCode;
         }
 
-        var diverging = answer.DivergingEpoch is { EndOffset: >= 0 } part ? new OffsetAndEpoch(part.EndOffset, new LeaderEpoch(part.Epoch)) : (OffsetAndEpoch?)null;
+        var diverging = answer.DivergingEpoch is { EndOffset: >= 0 } part
+            ? new OffsetAndEpoch(part.EndOffset, new LeaderEpoch(part.Epoch))
+            : (OffsetAndEpoch?)null;
         var outcome = followed.Partition.ApplyFetchResponse(
-            followed.Epoch, new FetchedPartition(followed.FetchOffset, answer.Records.Memory, answer.HighWatermark, answer.LogStartOffset, diverging));
+            followed.Epoch,
+            new FetchedPartition(followed.FetchOffset, answer.Records.Memory, answer.HighWatermark, answer.LogStartOffset, diverging)
+        );
         if (outcome.Error == ErrorCode.None && IsThrottled(followed.Partition))
             quota.Record(answer.Records.Length);
         followed.IsCaughtUp = diverging is null && followed.Partition.Log.LogEndOffset >= answer.HighWatermark;
@@ -362,7 +389,15 @@ internal sealed partial class ReplicaFetcher(
             if (Report(followed, outcome) == ErrorCode.None && outcome.TruncatedFrom is not null)
                 return;
             var log = followed.Partition.Log;
-            LogUnreconciled(followed.Partition.TopicPartition, log.LogEndOffset, log.LeaderEpochs.Latest, source.Source, start, end, followed.Epoch);
+            LogUnreconciled(
+                followed.Partition.TopicPartition,
+                log.LogEndOffset,
+                log.LeaderEpochs.Latest,
+                source.Source,
+                start,
+                end,
+                followed.Epoch
+            );
         }
 
         // The leader is changing, or its log changed meanwhile.
@@ -389,25 +424,64 @@ internal sealed partial class ReplicaFetcher(
     [LoggerMessage(EventId = EventIds.LeaderUnreachable, Level = LogLevel.Warning, Message = "Cannot fetch from leader {Leader}: {Reason}")]
     private partial void LogLeaderUnreachable(NodeId leader, string reason);
 
-    [LoggerMessage(EventId = EventIds.LeaderReachable, Level = LogLevel.Information, Message = "Fetches from leader {Leader} again after {Duration}")]
+    [LoggerMessage(
+        EventId = EventIds.LeaderReachable,
+        Level = LogLevel.Information,
+        Message = "Fetches from leader {Leader} again after {Duration}"
+    )]
     private partial void LogLeaderReachable(NodeId leader, Duration duration);
 
-    [LoggerMessage(EventId = EventIds.Truncated, Level = LogLevel.Information, Message = "Truncated {Partition} from offset {From} to {Offset} to match leader {Leader} in epoch {Epoch}")]
+    [LoggerMessage(
+        EventId = EventIds.Truncated,
+        Level = LogLevel.Information,
+        Message = "Truncated {Partition} from offset {From} to {Offset} to match leader {Leader} in epoch {Epoch}"
+    )]
     private partial void LogTruncated(TopicPartition partition, long from, long offset, NodeId leader, LeaderEpoch epoch);
 
-    [LoggerMessage(EventId = EventIds.Unreconciled, Level = LogLevel.Warning, Message = "Could not reconcile {Partition}, which ends at offset {Offset} in epoch {Latest}, with leader {Leader}, which has offsets {First} to {Last} in epoch {Epoch}")]
-    private partial void LogUnreconciled(TopicPartition partition, long offset, LeaderEpoch latest, NodeId leader, long first, long last, LeaderEpoch epoch);
+    [LoggerMessage(
+        EventId = EventIds.Unreconciled,
+        Level = LogLevel.Warning,
+        Message = "Could not reconcile {Partition}, which ends at offset {Offset} in epoch {Latest}, with leader {Leader}, "
+            + "which has offsets {First} to {Last} in epoch {Epoch}"
+    )]
+    private partial void LogUnreconciled(
+        TopicPartition partition,
+        long offset,
+        LeaderEpoch latest,
+        NodeId leader,
+        long first,
+        long last,
+        LeaderEpoch epoch
+    );
 
-    [LoggerMessage(EventId = EventIds.CommittedRecordsLost, Level = LogLevel.Error, Message = "{Partition} lost {Count} committed offsets: leader {Leader} does not have them")]
+    [LoggerMessage(
+        EventId = EventIds.CommittedRecordsLost,
+        Level = LogLevel.Error,
+        Message = "{Partition} lost {Count} committed offsets: leader {Leader} does not have them"
+    )]
     private partial void LogCommittedRecordsLost(TopicPartition partition, long count, NodeId leader);
 
-    [LoggerMessage(EventId = EventIds.TruncatedRecordsSaved, Level = LogLevel.Warning, Message = "{Partition} had records from before the metadata was recovered that leader {Leader} lacks. They may have been acknowledged, and are kept as *.log.truncated in {Directory}")]
+    [LoggerMessage(
+        EventId = EventIds.TruncatedRecordsSaved,
+        Level = LogLevel.Warning,
+        Message = "{Partition} had records from before the metadata was recovered that leader {Leader} lacks. "
+            + "They may have been acknowledged, and are kept as *.log.truncated in {Directory}"
+    )]
     private partial void LogTruncatedRecordsSaved(TopicPartition partition, NodeId leader, string directory);
 
-    [LoggerMessage(EventId = EventIds.AppendFailed, Level = LogLevel.Error, Message = "Could not append records fetched from leader {Leader} to {Partition}: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.AppendFailed,
+        Level = LogLevel.Error,
+        Message = "Could not append records fetched from leader {Leader} to {Partition}: {Reason}"
+    )]
     private partial void LogAppendFailed(TopicPartition partition, NodeId leader, ErrorCode reason);
 
-    [LoggerMessage(EventId = EventIds.LeaderDamaged, Level = LogLevel.Error, Message = "The batch of {Partition} at offset {Offset} is damaged on leader {Leader}, so this replica cannot copy it and stays out of the ISR. Run \"logctl log verify\" on the data of that node")]
+    [LoggerMessage(
+        EventId = EventIds.LeaderDamaged,
+        Level = LogLevel.Error,
+        Message = "The batch of {Partition} at offset {Offset} is damaged on leader {Leader}, "
+            + "so this replica cannot copy it and stays out of the ISR. Run \"logctl log verify\" on the data of that node"
+    )]
     private partial void LogLeaderDamaged(TopicPartition partition, long offset, NodeId leader);
 }
 

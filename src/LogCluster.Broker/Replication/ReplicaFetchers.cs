@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// The fetchers of this node: <c>num.replica.fetchers</c> for each broker that leads partitions with a follower here, created when needed. They rest until
-/// <see cref="Start"/>. The partition table calls <see cref="OnRoleChanged"/>. Started and stopped once.
+/// The fetchers of this node: <c>num.replica.fetchers</c> for each broker that leads partitions with a follower here, created when needed.
+/// They rest until <see cref="Start"/>. The partition table calls <see cref="OnRoleChanged"/>. Started and stopped once.
 /// </summary>
 /// <param name="failed">Receives the unexpected failure of a single partition, from any thread.</param>
 internal sealed class ReplicaFetchers(
@@ -20,7 +20,8 @@ internal sealed class ReplicaFetchers(
     Action<Partition, Exception> failed,
     TimeProvider time,
     ILogger logger,
-    BackgroundLoops loops)
+    BackgroundLoops loops
+)
 {
     private readonly Lock _lock = new();
     private readonly SortedDictionary<(NodeId Source, int Index), ReplicaFetcher> _fetchers = [];
@@ -71,8 +72,8 @@ internal sealed class ReplicaFetchers(
     }
 
     /// <summary>
-    /// Changes the number of fetchers for each leader, and moves partitions between them. A late response to the former fetcher is appended only if it fits
-    /// the end of the log.
+    /// Changes the number of fetchers for each leader, and moves partitions between them. A late response to the former fetcher is appended
+    /// only if it fits the end of the log.
     /// </summary>
     public void Resize(int fetchersPerSource)
     {
@@ -84,7 +85,11 @@ internal sealed class ReplicaFetchers(
             foreach (var (partition, fetcher, epoch) in _assigned.Values.ToList())
             {
                 // With another epoch a change of role follows.
-                if (partition.FollowerPosition is not { } position || position.Epoch != epoch || FetcherOf(position.Leader, IndexOf(partition.TopicPartition)) == fetcher)
+                if (
+                    partition.FollowerPosition is not { } position
+                    || position.Epoch != epoch
+                    || FetcherOf(position.Leader, IndexOf(partition.TopicPartition)) == fetcher
+                )
                     continue;
                 fetcher.Forget(partition);
                 Assign(partition, position);

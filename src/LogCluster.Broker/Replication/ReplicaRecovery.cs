@@ -9,13 +9,20 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// Handles replicas that cannot do their work: the log failed, is damaged, could not be created, or the disk is full. If others are in sync, this broker
-/// reports the directory of such a replica as lost (KIP-858). The controller then elects another leader and removes the replica from the ISR. The damaged
-/// segments of a log are copied again from the leader, or all of it if need be. Any other replica resumes as a follower when its disk accepts records. Without
-/// another replica in sync it keeps its place and answers with errors. <see cref="ReportFailure"/> may be called from any thread; started and stopped once.
+/// Handles replicas that cannot do their work: the log failed, is damaged, could not be created, or the disk is full. If others are in
+/// sync, this broker reports the directory of such a replica as lost (KIP-858). The controller then elects another leader and removes the
+/// replica from the ISR. The damaged segments of a log are copied again from the leader, or all of it if need be. Any other replica resumes
+/// as a follower when its disk accepts records. Without another replica in sync it keeps its place and answers with errors.
+/// <see cref="ReportFailure"/> may be called from any thread; started and stopped once.
 /// </summary>
 internal sealed partial class ReplicaRecovery(
-    NodeId self, DirectoryAssignments assignments, DamageRepair repair, NodeFailures failures, TimeProvider time, ILogger logger)
+    NodeId self,
+    DirectoryAssignments assignments,
+    DamageRepair repair,
+    NodeFailures failures,
+    TimeProvider time,
+    ILogger logger
+)
 {
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
@@ -42,7 +49,8 @@ internal sealed partial class ReplicaRecovery(
     {
         if (partition.IsClosed || partition.IsOffline)
             return;
-        bool isKnown, wasQuiet;
+        bool isKnown,
+            wasQuiet;
         lock (_lock)
         {
             isKnown = _failed.TryGetValue(KeyOf(partition), out var known);
@@ -95,8 +103,8 @@ internal sealed partial class ReplicaRecovery(
     }
 
     /// <summary>
-    /// Repairs damaged replicas, one after the other, until <see cref="Stop"/>. Runs beside <see cref="RunAsync"/>, because a repair may wait long for a leader, and other replicas must give
-    /// up their places meanwhile.
+    /// Repairs damaged replicas, one after the other, until <see cref="Stop"/>. Runs beside <see cref="RunAsync"/>, because a repair may
+    /// wait long for a leader, and other replicas must give up their places meanwhile.
     /// </summary>
     public async Task RepairAsync(PartitionTable partitions)
     {
@@ -142,8 +150,11 @@ internal sealed partial class ReplicaRecovery(
 
     /// <summary>True for a damaged replica that has given up its place and follows another one.</summary>
     private bool MayRepair(Partition partition) =>
-        partition is { Damage: not null, IsClosed: false, IsOffline: false, Log.IsFailed: false } && partition.Leadership is var leadership &&
-        !leadership.InSyncReplicas.Contains(self) && leadership.Leader != self && leadership.Leader != NodeId.None;
+        partition is { Damage: not null, IsClosed: false, IsOffline: false, Log.IsFailed: false }
+        && partition.Leadership is var leadership
+        && !leadership.InSyncReplicas.Contains(self)
+        && leadership.Leader != self
+        && leadership.Leader != NodeId.None;
 
     private async Task<RepairOutcome> RepairAsync(Partition partition, PartitionTable partitions)
     {
@@ -173,13 +184,16 @@ internal sealed partial class ReplicaRecovery(
         return outcome;
     }
 
-    /// <summary>The damaged log stays beside its copy until the replica is back in the ISR. On a full disk all other partitions would suffer.</summary>
+    /// <summary>
+    /// The damaged log stays beside its copy until the replica is back in the ISR. On a full disk all other partitions would suffer.
+    /// </summary>
     private static bool TryChooseDirectoryForCopy(Partition partition, PartitionTable partitions)
     {
         try
         {
             var present = partitions.Directories.Of(partition.Log);
-            var target = partitions.Directories.OnlineForPartitions.OrderBy(directory => directory.IsCordoned)
+            var target = partitions
+                .Directories.OnlineForPartitions.OrderBy(directory => directory.IsCordoned)
                 .ThenBy(directory => directory != present)
                 .FirstOrDefault(directory => directory.Capacity.UsableBytes > partition.Log.SizeBytes);
             if (target is null)
@@ -245,21 +259,48 @@ internal sealed partial class ReplicaRecovery(
         assignments.Assign(key.TopicId, key.Partition, DirectoryIds.Lost);
     }
 
-    [LoggerMessage(EventId = EventIds.DamageFound, Level = LogLevel.Error, Message = "The log of {Partition} is damaged. Another replica takes over, and this one copies the damaged records from it: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.DamageFound,
+        Level = LogLevel.Error,
+        Message = "The log of {Partition} is damaged. Another replica takes over, and this one copies the damaged records from it: {Reason}"
+    )]
     private partial void LogDamageFound(TopicPartition partition, string reason);
 
-    [LoggerMessage(EventId = EventIds.OnlyReplicaDamaged, Level = LogLevel.Error, Message = "The log of {Partition} is damaged, and it has no other replica. Consumers get CORRUPT_MESSAGE there; restore the file from a backup, or run \"logctl log repair\" on the stopped node: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.OnlyReplicaDamaged,
+        Level = LogLevel.Error,
+        Message = "The log of {Partition} is damaged, and it has no other replica. Consumers get CORRUPT_MESSAGE there; "
+            + "restore the file from a backup, or run \"logctl log repair\" on the stopped node: {Reason}"
+    )]
     private partial void LogOnlyReplicaDamaged(TopicPartition partition, string reason);
 
-    [LoggerMessage(EventId = EventIds.DamageAwaitsReplica, Level = LogLevel.Error, Message = "The log of {Partition} is damaged, and no other replica is in sync. Consumers get CORRUPT_MESSAGE there until one is: start the other brokers, which may still have the damaged records: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.DamageAwaitsReplica,
+        Level = LogLevel.Error,
+        Message = "The log of {Partition} is damaged, and no other replica is in sync. Consumers get CORRUPT_MESSAGE there until one "
+            + "is: start the other brokers, which may still have the damaged records: {Reason}"
+    )]
     private partial void LogDamageAwaitsReplica(TopicPartition partition, string reason);
 
-    [LoggerMessage(EventId = EventIds.CopyLacksSpace, Level = LogLevel.Error, Message = "The log of {Partition} is damaged and has to be copied again as a whole. Its replica here stays out of the ISR until a log directory has {Bytes} bytes of free space")]
+    [LoggerMessage(
+        EventId = EventIds.CopyLacksSpace,
+        Level = LogLevel.Error,
+        Message = "The log of {Partition} is damaged and has to be copied again as a whole. "
+            + "Its replica here stays out of the ISR until a log directory has {Bytes} bytes of free space"
+    )]
     private partial void LogCopyLacksSpace(TopicPartition partition, long bytes);
 
-    [LoggerMessage(EventId = EventIds.DamageRepaired, Level = LogLevel.Information, Message = "The log of {Partition} has its damaged records again, from leader {Leader}")]
+    [LoggerMessage(
+        EventId = EventIds.DamageRepaired,
+        Level = LogLevel.Information,
+        Message = "The log of {Partition} has its damaged records again, from leader {Leader}"
+    )]
     private partial void LogDamageRepaired(TopicPartition partition, NodeId leader);
 
-    [LoggerMessage(EventId = EventIds.ReplicaCopied, Level = LogLevel.Warning, Message = "The log of {Partition} was set aside and is copied again from leader {Leader}")]
+    [LoggerMessage(
+        EventId = EventIds.ReplicaCopied,
+        Level = LogLevel.Warning,
+        Message = "The log of {Partition} was set aside and is copied again from leader {Leader}"
+    )]
     private partial void LogReplicaCopied(TopicPartition partition, NodeId leader);
 }

@@ -7,7 +7,8 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>The broker that a fetcher copies from, over one connection. The fetcher disposes it.</summary>
-internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers brokers, FetcherSettings settings, PeerClient client) : IDisposable
+internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers brokers, FetcherSettings settings, PeerClient client)
+    : IDisposable
 {
     /// <summary>Has topic ids, sessions, broker epochs and diverging epochs. Kafka's brokers use it since 4.1.</summary>
     private const short FetchVersion = 18;
@@ -31,8 +32,8 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
     }
 
     /// <summary>
-    /// Fetches committed records of one partition as a consumer does, which tells the leader nothing of this replica's progress. Throws <see cref="IOException"/>. The caller disposes the
-    /// response.
+    /// Fetches committed records of one partition as a consumer does, which tells the leader nothing of this replica's progress. Throws
+    /// <see cref="IOException"/>. The caller disposes the response.
     /// </summary>
     public async Task<BrokerResponse<FetchResponse>> FetchCommittedAsync(Uuid topicId, int index, LeaderEpoch epoch, long offset)
     {
@@ -46,7 +47,16 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
                 new()
                 {
                     TopicId = topicId,
-                    Partitions = [new() { Partition = index, CurrentLeaderEpoch = epoch.Value, FetchOffset = offset, PartitionMaxBytes = settings.PartitionBytesMax }],
+                    Partitions =
+                    [
+                        new()
+                        {
+                            Partition = index,
+                            CurrentLeaderEpoch = epoch.Value,
+                            FetchOffset = offset,
+                            PartitionMaxBytes = settings.PartitionBytesMax,
+                        },
+                    ],
                 },
             ],
         };
@@ -54,19 +64,22 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
     }
 
     /// <summary>The part of a fetch request for one partition.</summary>
-    public FetchRequest.FetchPartition Describe(int index, in FollowerPosition position) => new()
-    {
-        Partition = index,
-        CurrentLeaderEpoch = position.Epoch.Value,
-        FetchOffset = position.Offset,
-        LastFetchedEpoch = position.LastFetchedEpoch.Value,
-        LogStartOffset = position.LogStartOffset,
-        // 0 would say that the disk is full.
-        PartitionMaxBytes = Math.Max(1, settings.PartitionBytesMax),
-        HighWatermark = position.HighWatermark,
-    };
+    public FetchRequest.FetchPartition Describe(int index, in FollowerPosition position) =>
+        new()
+        {
+            Partition = index,
+            CurrentLeaderEpoch = position.Epoch.Value,
+            FetchOffset = position.Offset,
+            LastFetchedEpoch = position.LastFetchedEpoch.Value,
+            LogStartOffset = position.LogStartOffset,
+            // 0 would say that the disk is full.
+            PartitionMaxBytes = Math.Max(1, settings.PartitionBytesMax),
+            HighWatermark = position.HighWatermark,
+        };
 
-    /// <summary>The first and the last offset of the leader's log; null when that broker no longer leads. Throws <see cref="IOException"/>.</summary>
+    /// <summary>
+    /// The first and the last offset of the leader's log; null when that broker no longer leads. Throws <see cref="IOException"/>.
+    /// </summary>
     public async Task<(long StartOffset, long EndOffset)?> FindBoundsAsync(TopicPartition partition, LeaderEpoch epoch)
     {
         var (first, last) = (FindAsync(partition, epoch, OffsetQuery.Earliest), FindAsync(partition, epoch, OffsetQuery.Latest));
@@ -84,7 +97,15 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
                 new()
                 {
                     Name = partition.Topic,
-                    Partitions = [new() { PartitionIndex = partition.Partition, CurrentLeaderEpoch = epoch.Value, Timestamp = query }],
+                    Partitions =
+                    [
+                        new()
+                        {
+                            PartitionIndex = partition.Partition,
+                            CurrentLeaderEpoch = epoch.Value,
+                            Timestamp = query,
+                        },
+                    ],
                 },
             ],
         };
@@ -107,15 +128,25 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
 /// <param name="BackoffMax">The longest pause between failed attempts; the first pauses are shorter.</param>
 /// <param name="Timeout">The time for a response, on top of <paramref name="WaitMax"/>.</param>
 internal sealed record FetcherSettings(
-    string Listener, int FetchersPerSource, int MinBytes, int PartitionBytesMax, int ResponseBytesMax, TimeSpan WaitMax, TimeSpan BackoffMax, TimeSpan Timeout)
+    string Listener,
+    int FetchersPerSource,
+    int MinBytes,
+    int PartitionBytesMax,
+    int ResponseBytesMax,
+    TimeSpan WaitMax,
+    TimeSpan BackoffMax,
+    TimeSpan Timeout
+)
 {
-    public static FetcherSettings From(NodeConfig config) => new(
-        (config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT").ToUpperInvariant(),
-        config.Int("num.replica.fetchers"),
-        config.Int("replica.fetch.min.bytes"),
-        config.Int("replica.fetch.max.bytes"),
-        config.Int("replica.fetch.response.max.bytes"),
-        config.Milliseconds("replica.fetch.wait.max.ms"),
-        config.Milliseconds("replica.fetch.backoff.ms"),
-        config.Milliseconds("replica.socket.timeout.ms"));
+    public static FetcherSettings From(NodeConfig config) =>
+        new(
+            (config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT").ToUpperInvariant(),
+            config.Int("num.replica.fetchers"),
+            config.Int("replica.fetch.min.bytes"),
+            config.Int("replica.fetch.max.bytes"),
+            config.Int("replica.fetch.response.max.bytes"),
+            config.Milliseconds("replica.fetch.wait.max.ms"),
+            config.Milliseconds("replica.fetch.backoff.ms"),
+            config.Milliseconds("replica.socket.timeout.ms")
+        );
 }

@@ -4,7 +4,8 @@ using LogCluster.Metadata.Configuration;
 namespace LogCluster.Broker.Replication;
 
 /// <summary>
-/// The limits on replication of throttled replicas, as leader and as follower (KIP-73), and on moves between log directories (KIP-113), from the dynamic configuration. Thread-safe.
+/// The limits on replication of throttled replicas, as leader and as follower (KIP-73), and on moves between log directories (KIP-113),
+/// from the dynamic configuration. Thread-safe.
 /// </summary>
 internal sealed class ReplicationQuotas
 {
@@ -14,9 +15,16 @@ internal sealed class ReplicationQuotas
 
     public ReplicationQuotas(NodeConfig config, TimeProvider time)
     {
-        var (samples, length) = (config.Int("replication.quota.window.num"), TimeSpan.FromSeconds(config.Int("replication.quota.window.size.seconds")));
+        var (samples, length) = (
+            config.Int("replication.quota.window.num"),
+            TimeSpan.FromSeconds(config.Int("replication.quota.window.size.seconds"))
+        );
         (Leader, Follower) = (new ReplicationQuota(time, samples, length), new ReplicationQuota(time, samples, length));
-        Moves = new ReplicationQuota(time, config.Int("alter.log.dirs.replication.quota.window.num"), TimeSpan.FromSeconds(config.Int("alter.log.dirs.replication.quota.window.size.seconds")));
+        Moves = new ReplicationQuota(
+            time,
+            config.Int("alter.log.dirs.replication.quota.window.num"),
+            TimeSpan.FromSeconds(config.Int("alter.log.dirs.replication.quota.window.size.seconds"))
+        );
     }
 
     public ReplicationQuota Leader { get; }
@@ -26,16 +34,22 @@ internal sealed class ReplicationQuotas
     public ReplicationQuota Moves { get; }
 
     public void Apply(NodeConfig current) =>
-        (Leader.Limit, Follower.Limit, Moves.Limit) = (RateOf(current, LeaderRate), RateOf(current, FollowerRate), RateOf(current, MoveRate));
+        (Leader.Limit, Follower.Limit, Moves.Limit) = (
+            RateOf(current, LeaderRate),
+            RateOf(current, FollowerRate),
+            RateOf(current, MoveRate)
+        );
 
     /// <summary>The configuration table lacks these keys, as Kafka's does: they have no value at the start.</summary>
     private static long RateOf(NodeConfig config, string key) =>
-        config.Chain(key) is [{ Value: { } text }, ..] && long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var rate) ? rate : ReplicationQuota.Unlimited;
+        config.Chain(key) is [{ Value: { } text }, ..] && long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var rate)
+            ? rate
+            : ReplicationQuota.Unlimited;
 }
 
 /// <summary>
-/// The limit in one direction. Like Kafka it measures the rate over the last samples. Replicas in the ISR are never slowed down, so the rate may exceed the
-/// limit. Thread-safe.
+/// The limit in one direction. Like Kafka it measures the rate over the last samples. Replicas in the ISR are never slowed down, so the
+/// rate may exceed the limit. Thread-safe.
 /// </summary>
 /// <param name="samples"><c>replication.quota.window.num</c>, or its counterpart for moves.</param>
 /// <param name="sampleLength"><c>replication.quota.window.size.seconds</c>, or its counterpart for moves.</param>

@@ -33,7 +33,9 @@ internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     {
         var request = TRequest.Read(ref reader, context.Version);
         if (reader.Failed)
-            throw new InvalidFrameException($"A request of {Key} version {context.Version} is malformed: {reader.Error} at byte {reader.Position}.");
+            throw new InvalidFrameException(
+                $"A request of {Key} version {context.Version} is malformed: {reader.Error} at byte {reader.Position}."
+            );
         return RespondAsync(request, context);
     }
 
@@ -51,8 +53,8 @@ internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
 }
 
 /// <summary>
-/// A request in progress. Owns the frame that the request's slices point into. <see cref="ReleaseRequest"/> gives it back at the latest when the response is
-/// ready; a handler that no longer needs the bytes calls it earlier.
+/// A request in progress. Owns the frame that the request's slices point into. <see cref="ReleaseRequest"/> gives it back at the latest
+/// when the response is ready; a handler that no longer needs the bytes calls it earlier.
 /// </summary>
 /// <param name="table">The APIs of the listener that the request came to.</param>
 internal sealed class RequestContext(ApiTable table, ApiKey api, RequestHeader header, Connection connection, PooledBuffer frame)
@@ -70,7 +72,8 @@ internal sealed class RequestContext(ApiTable table, ApiKey api, RequestHeader h
     public Connection Connection { get; } = connection;
 
     /// <summary>
-    /// The next request of the connection starts when this completes. A pipelined handler that has to wait before it appends sets it before its first wait.
+    /// The next request of the connection starts when this completes. A pipelined handler that has to wait before it appends sets it before
+    /// its first wait.
     /// </summary>
     public Task Ordered { get; set; } = Task.CompletedTask;
 

@@ -10,12 +10,14 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Requests;
 
 /// <summary>
-/// The APIs that a listener offers. A request of another API or version closes its connection, as in Kafka. The exception is ApiVersions, whose response
-/// says which version to use instead.
+/// The APIs that a listener offers. A request of another API or version closes its connection, as in Kafka. The exception is ApiVersions,
+/// whose response says which version to use instead.
 /// </summary>
 internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics? metrics) : IRequestProcessor
 {
-    private readonly FrozenDictionary<short, IApiHandler> _handlers = handlers.ToDictionary(handler => (short)handler.Key).ToFrozenDictionary();
+    private readonly FrozenDictionary<short, IApiHandler> _handlers = handlers
+        .ToDictionary(handler => (short)handler.Key)
+        .ToFrozenDictionary();
 
     /// <summary>Requests wait here before they start. Null lets all pass.</summary>
     public FencingGate? Gate { get; init; }
@@ -70,7 +72,15 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics
         var response = new ApiVersionsResponse
         {
             ErrorCode = ErrorCode.UnsupportedVersion,
-            ApiKeys = [new() { ApiKey = (short)own.Key, MinVersion = own.AdvertisedLowestVersion, MaxVersion = own.HighestStableVersion }],
+            ApiKeys =
+            [
+                new()
+                {
+                    ApiKey = (short)own.Key,
+                    MinVersion = own.AdvertisedLowestVersion,
+                    MaxVersion = own.HighestStableVersion,
+                },
+            ],
         };
         context.ReleaseRequest();
         return new RequestRun(default, new ValueTask<WireWriter?>(context.Write(response, version: 0)));

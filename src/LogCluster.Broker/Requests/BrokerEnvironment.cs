@@ -68,7 +68,9 @@ internal sealed record BrokerEnvironment
 
     public required TransactionConfirmations Confirmations { get; init; }
 
-    /// <summary><c>transaction.partition.verification.enable</c>: old clients cannot begin a transaction that its coordinator does not know.</summary>
+    /// <summary>
+    /// <c>transaction.partition.verification.enable</c>: old clients cannot begin a transaction that its coordinator does not know.
+    /// </summary>
     public bool VerifiesTransactions => Live.Current.Flag("transaction.partition.verification.enable");
 
     public required ProducerIdPool ProducerIds { get; init; }
@@ -82,12 +84,18 @@ internal sealed record BrokerEnvironment
     public required BrokerMetrics? Metrics { get; init; }
 
     /// <summary>
-    /// The controller id for clients: this broker if the response lists it, otherwise the first listed one. Each broker forwards to the real controller.
-    /// librdkafka would wait for the address of an unlisted one until its call times out.
+    /// The controller id for clients: this broker if the response lists it, otherwise the first listed one. Each broker forwards to the
+    /// real controller. librdkafka would wait for the address of an unlisted one until its call times out.
     /// </summary>
-    public int ControllerAmong(IReadOnlyList<int> unfenced) => unfenced.Contains(Self.Value) ? Self.Value : unfenced is [var first, ..] ? first : NodeId.None.Value;
+    public int ControllerAmong(IReadOnlyList<int> unfenced) =>
+        unfenced.Contains(Self.Value) ? Self.Value
+        : unfenced is [var first, ..] ? first
+        : NodeId.None.Value;
 
-    /// <summary>The error for a partition that <see cref="Partitions"/> does not have: its topic is unknown, other brokers hold it, or its log could not be opened.</summary>
+    /// <summary>
+    /// The error for a partition that <see cref="Partitions"/> does not have: its topic is unknown, other brokers hold it, or its log could
+    /// not be opened.
+    /// </summary>
     public ErrorCode MissingPartition(bool byId, Uuid topicId, string topicName, int partition)
     {
         var image = Metadata.Current;
@@ -102,7 +110,9 @@ internal sealed record BrokerEnvironment
     }
 }
 
-/// <summary>What a client may do, as bits by Kafka's operation numbers (KIP-430). Without an authorizer that is everything that the resource has.</summary>
+/// <summary>
+/// What a client may do, as bits by Kafka's operation numbers (KIP-430). Without an authorizer that is everything that the resource has.
+/// </summary>
 internal static class AuthorizedOperations
 {
     /// <summary>Read, write, create, delete, alter, describe, describe configs, alter configs.</summary>

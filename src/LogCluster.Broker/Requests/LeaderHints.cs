@@ -5,8 +5,8 @@ using LogCluster.Networking;
 namespace LogCluster.Broker.Requests;
 
 /// <summary>
-/// The current leaders of partitions that this node does not lead. A response of Produce or Fetch names them, which saves the client a Metadata request
-/// (KIP-951). Belongs to one response.
+/// The current leaders of partitions that this node does not lead. A response of Produce or Fetch names them, which saves the client a
+/// Metadata request (KIP-951). Belongs to one response.
 /// </summary>
 internal sealed class LeaderHints(BrokerEnvironment node, Connection connection)
 {
@@ -14,7 +14,8 @@ internal sealed class LeaderHints(BrokerEnvironment node, Connection connection)
     private readonly MetadataImage _image = node.Metadata.Current;
 
     /// <summary>The leaders found so far that the client can reach by its listener, each once.</summary>
-    public IEnumerable<(NodeId Id, PeerAddress Address, string? Rack)> Nodes => _nodes.Select(node => (node.Key, node.Value.Address, node.Value.Rack));
+    public IEnumerable<(NodeId Id, PeerAddress Address, string? Rack)> Nodes =>
+        _nodes.Select(node => (node.Key, node.Value.Address, node.Value.Rack));
 
     /// <summary>The leader and its epoch; null for an unknown partition, or one without a leader that responds.</summary>
     public (NodeId Leader, LeaderEpoch Epoch)? Find(Uuid topicId, string topicName, int index)

@@ -1,8 +1,8 @@
 namespace LogCluster.Broker.Runtime;
 
 /// <summary>
-/// Watches the loops that run until the node stops. A loop that fails is reported and started again, after a pause that doubles with each failure.
-/// Thread-safe. After <see cref="Stop"/> no loop starts again.
+/// Watches the loops that run until the node stops. A loop that fails is reported and started again, after a pause that doubles with each
+/// failure. Thread-safe. After <see cref="Stop"/> no loop starts again.
 /// </summary>
 internal sealed class BackgroundLoops(NodeFailures failures, TimeProvider time) : IDisposable
 {
@@ -62,7 +62,8 @@ internal sealed class BackgroundLoops(NodeFailures failures, TimeProvider time) 
 }
 
 /// <summary>
-/// Pauses that double with each failure. The first retry comes soon, as most failures end with the election of a leader. Belongs to one loop.
+/// Pauses that double with each failure. The first retry comes soon, as most failures end with the election of a leader. Belongs to one
+/// loop.
 /// </summary>
 internal sealed class Backoff(TimeProvider time, TimeSpan max)
 {

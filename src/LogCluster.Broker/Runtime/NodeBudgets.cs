@@ -5,16 +5,24 @@ using LogCluster.Networking;
 namespace LogCluster.Broker.Runtime;
 
 /// <summary>
-/// The memory for frames that this node receives and sends. Clients, controllers and replication have budgets of their own, so clients that use up theirs
-/// do not stop the others. Sizes that the configuration leaves open follow the memory of the process.
+/// The memory for frames that this node receives and sends. Clients, controllers and replication have budgets of their own, so clients that
+/// use up theirs do not stop the others. Sizes that the configuration leaves open follow the memory of the process.
 /// </summary>
 /// <param name="FromLeaders">For the records that this node fetches.</param>
-/// <param name="InterBroker">For those that others fetch here, and for their requests about transactions. Together with the former, two nodes could each wait until the other one reads.</param>
+/// <param name="InterBroker">
+/// For those that others fetch here, and for their requests about transactions. Together with the former, two nodes could each wait until
+/// the other one reads.
+/// </param>
 /// <param name="Waiting">For what requests hold while they wait for long, and once more for the partitions of fetch sessions.</param>
 internal sealed record NodeBudgets(
-    MemoryBudget ClientRequests, MemoryBudget ClientResponses, MemoryBudget ControllerRequests, MemoryBudget ControllerResponses,
-    MemoryBudget FromLeaders, MemoryBudget InterBroker,
-    MemoryBudget Waiting)
+    MemoryBudget ClientRequests,
+    MemoryBudget ClientResponses,
+    MemoryBudget ControllerRequests,
+    MemoryBudget ControllerResponses,
+    MemoryBudget FromLeaders,
+    MemoryBudget InterBroker,
+    MemoryBudget Waiting
+)
 {
     private const long RequestBytesMax = 512L << 20;
     private const long ResponseBytesMax = 256L << 20;
@@ -23,15 +31,23 @@ internal sealed record NodeBudgets(
     private const long ControllerBytesMax = 128L << 20;
 
     public IReadOnlyList<MemoryBudget> All =>
-    [
-        ClientRequests, ClientRequests.Spare!, ClientResponses, ControllerRequests, ControllerResponses, FromLeaders, InterBroker,
-        Waiting,
-    ];
+        [
+            ClientRequests,
+            ClientRequests.Spare!,
+            ClientResponses,
+            ControllerRequests,
+            ControllerResponses,
+            FromLeaders,
+            InterBroker,
+            Waiting,
+        ];
 
     public static NodeBudgets From(NodeConfig config, long memoryBytes)
     {
         var requestBytes = config.Long("queued.max.request.bytes");
-        var responseBytes = config.IsGiven("logcluster.queued.max.response.bytes") ? config.Long("logcluster.queued.max.response.bytes") : Math.Min(ResponseBytesMax, memoryBytes / 8);
+        var responseBytes = config.IsGiven("logcluster.queued.max.response.bytes")
+            ? config.Long("logcluster.queued.max.response.bytes")
+            : Math.Min(ResponseBytesMax, memoryBytes / 8);
         var controllerBytes = Math.Min(ControllerBytesMax, memoryBytes / 16);
         requestBytes = requestBytes > 0 ? requestBytes : Math.Min(RequestBytesMax, memoryBytes / 4);
         return new NodeBudgets(
@@ -41,23 +57,27 @@ internal sealed record NodeBudgets(
             new MemoryBudget("responses of the controller", controllerBytes),
             new MemoryBudget("responses of leaders", Math.Min(ResponseBytesMax, memoryBytes / 8)),
             new MemoryBudget("responses to followers", Math.Min(ResponseBytesMax, memoryBytes / 16)),
-            new MemoryBudget("waiting requests", memoryBytes / 16));
+            new MemoryBudget("waiting requests", memoryBytes / 16)
+        );
     }
 
     public ConnectionLimits ClientLimits(NodeConfig config) => LimitsOf(config, ClientRequests, ClientResponses);
 
     public ConnectionLimits ControllerLimits(NodeConfig config) => LimitsOf(config, ControllerRequests, ControllerResponses);
 
-    private static ConnectionLimits LimitsOf(NodeConfig config, MemoryBudget requests, MemoryBudget responses) => new()
-    {
-        InFlightMax = config.Int("logcluster.connection.in.flight.requests.max"),
-        IdleMax = config.Long("connections.max.idle.ms") < 0 ? TimeSpan.MaxValue : config.Milliseconds("connections.max.idle.ms"),
-        RequestBudget = requests,
-        ResponseBudget = responses,
-    };
+    private static ConnectionLimits LimitsOf(NodeConfig config, MemoryBudget requests, MemoryBudget responses) =>
+        new()
+        {
+            InFlightMax = config.Int("logcluster.connection.in.flight.requests.max"),
+            IdleMax = config.Long("connections.max.idle.ms") < 0 ? TimeSpan.MaxValue : config.Milliseconds("connections.max.idle.ms"),
+            RequestBudget = requests,
+            ResponseBudget = responses,
+        };
 }
 
-/// <summary>What the operating system or container allows this process. Where the configuration asks for more, the node keeps to these limits.</summary>
+/// <summary>
+/// What the operating system or container allows this process. Where the configuration asks for more, the node keeps to these limits.
+/// </summary>
 /// <param name="OpenFilesMax">Files and sockets together.</param>
 public sealed record ProcessLimits(long MemoryBytes, long OpenFilesMax)
 {

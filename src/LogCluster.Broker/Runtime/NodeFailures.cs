@@ -6,12 +6,16 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker.Runtime;
 
 /// <summary>
-/// Logs and counts failures that a unit of the node did not expect. The unit that reports a failure recovers or retires; the rest of the node goes on
-/// (decision 0012). A failure that repeats is logged once a minute, with a count. Thread-safe.
+/// Logs and counts failures that a unit of the node did not expect. The unit that reports a failure recovers or retires; the rest of the
+/// node goes on (decision 0012). A failure that repeats is logged once a minute, with a count. Thread-safe.
 /// </summary>
 /// <param name="observer">Sees every failure. In the simulator a failure without a cause is a defect.</param>
 internal sealed partial class NodeFailures(
-    TimeProvider time, ILogger logger, Counter<long>? counter = null, Action<FailureDomain, string, Exception>? observer = null)
+    TimeProvider time,
+    ILogger logger,
+    Counter<long>? counter = null,
+    Action<FailureDomain, string, Exception>? observer = null
+)
 {
     private static readonly TimeSpan RepeatInterval = TimeSpan.FromMinutes(1);
 
@@ -69,7 +73,11 @@ internal sealed partial class NodeFailures(
         }
     }
 
-    [LoggerMessage(EventId = EventIds.UnexpectedFailure, Level = LogLevel.Error, Message = "Unexpected failure in {Domain} {Unit}; {Count} similar failures were not logged")]
+    [LoggerMessage(
+        EventId = EventIds.UnexpectedFailure,
+        Level = LogLevel.Error,
+        Message = "Unexpected failure in {Domain} {Unit}; {Count} similar failures were not logged"
+    )]
     private partial void LogUnexpectedFailure(Exception reason, FailureDomain domain, string unit, int count);
 }
 

@@ -4,9 +4,19 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Runtime;
 
-/// <summary>What every part of a node runs on: the seams to the world, memory, and the places where failures are reported and loops are watched.</summary>
+/// <summary>
+/// What every part of a node runs on: the seams to the world, memory, and the places where failures are reported and loops are watched.
+/// </summary>
 internal sealed record NodeRuntime(
-    IDisk Disk, INetwork Network, TimeProvider Time, Random Random, NodeLogging Logging, NodeBudgets Budgets, NodeFailures Failures, BackgroundLoops Loops)
+    IDisk Disk,
+    INetwork Network,
+    TimeProvider Time,
+    Random Random,
+    NodeLogging Logging,
+    NodeBudgets Budgets,
+    NodeFailures Failures,
+    BackgroundLoops Loops
+)
 {
     /// <summary>Milliseconds since 1970.</summary>
     public long NowMs => Time.GetUtcNow().ToUnixTimeMilliseconds();
@@ -15,6 +25,8 @@ internal sealed record NodeRuntime(
     public Random OwnRandom() => new(Random.Next());
 
     /// <summary>Accepts connections whose requests <paramref name="processor"/> handles. The caller adds listeners, and stops it.</summary>
-    public ConnectionServer Serve(IRequestProcessor processor, ConnectionLimits limits) => new(
-        Network, processor, limits, Time, Logging.Of(LogArea.Network), reason => Failures.Report(FailureDomain.Request, "from a client", reason));
+    public ConnectionServer Serve(IRequestProcessor processor, ConnectionLimits limits) =>
+        new(Network, processor, limits, Time, Logging.Of(LogArea.Network), reason =>
+            Failures.Report(FailureDomain.Request, "from a client", reason)
+        );
 }

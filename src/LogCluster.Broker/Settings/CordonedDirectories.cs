@@ -3,7 +3,8 @@ using LogCluster.Metadata.Configuration;
 namespace LogCluster.Broker.Settings;
 
 /// <summary>
-/// <c>cordoned.log.dirs</c> (KIP-1066): the log directories that get no new partitions, named as in <c>log.dirs</c>; <c>*</c> alone means all of them.
+/// <c>cordoned.log.dirs</c> (KIP-1066): the log directories that get no new partitions, named as in <c>log.dirs</c>; <c>*</c> alone means
+/// all of them.
 /// </summary>
 internal static class CordonedDirectories
 {
@@ -32,6 +33,7 @@ internal static class CordonedDirectories
     public static IEnumerable<string> Of(NodeConfig config)
     {
         var named = Trimmed(config.List(Key)).ToList();
-        return LogDirectories(config).Where(directory => named.Contains(directory, StringComparer.Ordinal) || named.Contains(Every, StringComparer.Ordinal));
+        return LogDirectories(config)
+            .Where(directory => named.Contains(directory, StringComparer.Ordinal) || named.Contains(Every, StringComparer.Ordinal));
     }
 }

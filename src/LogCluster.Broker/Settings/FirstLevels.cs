@@ -26,8 +26,12 @@ internal static class FirstLevels
                 throw new BrokerConfigurationException($"--feature asks for {name} {level}, but {fault}.");
         }
 
-        return [.. FeatureLevels.Finalized.Select(first => (first.Name, Level: chosen.GetValueOrDefault(first.Name, first.Level)))
-            .Where(first => first.Level > 0)];
+        return
+        [
+            .. FeatureLevels
+                .Finalized.Select(first => (first.Name, Level: chosen.GetValueOrDefault(first.Name, first.Level)))
+                .Where(first => first.Level > 0),
+        ];
     }
 
     private static string? FaultOf(string name, short level, short kraftVersion)

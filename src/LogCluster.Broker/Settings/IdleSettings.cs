@@ -24,7 +24,8 @@ internal sealed class IdleSettings(ILogger logger)
         if (foreign.Count > 0)
             logger.LogForeignSettings(string.Join(", ", foreign.Select(ForeignKeys.Describe)));
         var idle = keys.Except(foreign, StringComparer.Ordinal)
-            .Where(key => ConfigTable.Find(ConfigScope.Broker, key) is not { HasEffect: true }).ToList();
+            .Where(key => ConfigTable.Find(ConfigScope.Broker, key) is not { HasEffect: true })
+            .ToList();
         if (idle.Count > 0)
             logger.LogSettingsWithoutEffect(string.Join(", ", idle));
     }

@@ -12,8 +12,13 @@ internal static class ListenerRules
 
     /// <summary>Null if they fit; otherwise one plain sentence.</summary>
     public static string? FaultOf(NodeSettings node, NodeConfig config) =>
-        OfProtocols(node, config).Concat(OfRoles(node)).Concat(OfQuorum(node, config)).Concat(OfPorts(node))
-            .Concat(OfAdvertised(node)).Concat(OfInterBrokerListener(node, config)).FirstOrDefault();
+        OfProtocols(node, config)
+            .Concat(OfRoles(node))
+            .Concat(OfQuorum(node, config))
+            .Concat(OfPorts(node))
+            .Concat(OfAdvertised(node))
+            .Concat(OfInterBrokerListener(node, config))
+            .FirstOrDefault();
 
     private static IEnumerable<string> OfProtocols(NodeSettings node, NodeConfig config)
     {
@@ -30,7 +35,8 @@ internal static class ListenerRules
 
         // A broker connects to the listeners of the controllers, so their protocol counts there, too.
         var used = node.AllListeners.Select(listener => listener.Name).Concat(node.Quorum.ListenerNames).ToList();
-        var mentioned = node.Advertised.Select(spec => spec.Name)
+        var mentioned = node
+            .Advertised.Select(spec => spec.Name)
             .Concat(node.IsBroker && config.IsGiven(InterBrokerKey) ? [node.InterBrokerListener] : []);
         foreach (var name in used.Concat(mentioned))
         {

@@ -55,7 +55,9 @@ internal sealed record ListenerSpec(string Name, PeerAddress Address)
         if (scheme <= 0 || colon < scheme + 3)
             return null;
         var host = entry[(scheme + 3)..colon].Trim('[', ']');
-        return IsHost(host) && int.TryParse(entry.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
+        return
+            IsHost(host)
+            && int.TryParse(entry.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
             && port <= ushort.MaxValue
             ? new ListenerSpec(entry[..scheme].ToUpperInvariant(), new PeerAddress(host, port))
             : null;

@@ -5,8 +5,8 @@ using LogCluster.Metadata.Images;
 namespace LogCluster.Broker.Settings;
 
 /// <summary>
-/// The configuration of this node with its dynamic values from the metadata (KIP-226). <see cref="Current"/> may be read from any thread; the metadata
-/// follower calls <see cref="Apply"/>.
+/// The configuration of this node with its dynamic values from the metadata (KIP-226). <see cref="Current"/> may be read from any thread;
+/// the metadata follower calls <see cref="Apply"/>.
 /// </summary>
 internal sealed class LiveConfig(NodeId self, NodeConfig started)
 {

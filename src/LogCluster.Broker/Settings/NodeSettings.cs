@@ -17,7 +17,8 @@ internal sealed record NodeSettings(
     IReadOnlyList<ListenerSpec> Listeners,
     IReadOnlyList<ListenerSpec> ControllerListeners,
     IReadOnlyList<ListenerSpec> Advertised,
-    QuorumSettings Quorum)
+    QuorumSettings Quorum
+)
 {
     private const short Plaintext = 0;
 
@@ -59,35 +60,43 @@ internal sealed record NodeSettings(
 
     /// <summary>The addresses of this node's controller. A node without controller listeners has only those for clients.</summary>
     public IReadOnlyList<VoterEndpoint> ControllerEndpoints =>
-    [
-        .. (ControllerListeners.Count > 0 ? ControllerListeners : Listeners).Select(AdvertisedOf)
-            .Select(spec => new VoterEndpoint(spec.Name, spec.Address.Host, (ushort)spec.Address.Port)),
-    ];
+        [
+            .. (ControllerListeners.Count > 0 ? ControllerListeners : Listeners)
+                .Select(AdvertisedOf)
+                .Select(spec => new VoterEndpoint(spec.Name, spec.Address.Host, (ushort)spec.Address.Port)),
+        ];
 
     /// <summary>False if a controller listener accepts any address and no advertised listener names one.</summary>
     public bool NamesControllerHosts => ControllerListeners.All(listener => Configured(listener).NamesHost);
 
     /// <summary>True if this node alone decides on the cluster id, so it may format an empty directory itself.</summary>
-    public bool MakesItsOwnCluster => Quorum.IsAlone || (IsBroker && IsController && (Quorum.StaticVoters is [var only] ? only.Id == Self : IsItsOwnBootstrapServer));
+    public bool MakesItsOwnCluster =>
+        Quorum.IsAlone || (IsBroker && IsController && (Quorum.StaticVoters is [var only] ? only.Id == Self : IsItsOwnBootstrapServer));
 
     /// <summary>True if a blank node can ask the controllers for its cluster.</summary>
     public bool DiscoversItsCluster => Quorum is { StaticVoters: [], BootstrapServers: not [] } && !IsItsOwnBootstrapServer;
 
-    /// <summary>True if a blank node may create a cluster with the others. All others of the cluster must then become voters by themselves.</summary>
+    /// <summary>
+    /// True if a blank node may create a cluster with the others. All others of the cluster must then become voters by themselves.
+    /// </summary>
     public bool MayCreateCluster => IsController && Quorum.JoinsByItself;
 
     /// <summary>
-    /// True if the controllers are to be found only here, as in Kafka's own server.properties. It must be a loopback address: by any other, this node may have
-    /// created a cluster whose other controllers still have its metadata.
+    /// True if the controllers are to be found only here, as in Kafka's own server.properties. It must be a loopback address: by any other,
+    /// this node may have created a cluster whose other controllers still have its metadata.
     /// </summary>
-    public bool IsItsOwnBootstrapServer => Quorum is { StaticVoters: [], BootstrapServers: [var server] } &&
-        ListenerSpec.IsLoopback(server.Host) &&
-        ControllerListeners.Any(listener => listener.Address.Port == server.Port);
+    public bool IsItsOwnBootstrapServer =>
+        Quorum is { StaticVoters: [], BootstrapServers: [var server] }
+        && ListenerSpec.IsLoopback(server.Host)
+        && ControllerListeners.Any(listener => listener.Address.Port == server.Port);
 
     /// <summary>The number of controllers on other nodes, by the configuration.</summary>
-    public int OtherControllerCount => Quorum.StaticVoters.Count > 0
-        ? Quorum.StaticVoters.Count(voter => voter.Id != Self)
-        : Quorum.BootstrapServers.Count(address => !ControllerEndpoints.Any(own => own.Host == address.Host && own.Port == address.Port));
+    public int OtherControllerCount =>
+        Quorum.StaticVoters.Count > 0
+            ? Quorum.StaticVoters.Count(voter => voter.Id != Self)
+            : Quorum.BootstrapServers.Count(address =>
+                !ControllerEndpoints.Any(own => own.Host == address.Host && own.Port == address.Port)
+            );
 
     /// <summary>The entry of <c>advertised.listeners</c> for the listener, or else the listener itself.</summary>
     public ListenerSpec Configured(ListenerSpec listener) =>
@@ -110,17 +119,21 @@ internal sealed record NodeSettings(
     /// </summary>
     public NodeConfig WithOwnDefaults(NodeConfig config) =>
         MakesItsOwnCluster && Listeners.All(own => ListenerSpec.IsLoopback(own.Address.Host))
-        ? config.WithDefault("group.initial.rebalance.delay.ms", "0", "default of a lone node on loopback")
-        : config;
+            ? config.WithDefault("group.initial.rebalance.delay.ms", "0", "default of a lone node on loopback")
+            : config;
 
     /// <summary>The one spelling of a directory by which the node compares it with others.</summary>
-    public static string FullPathOf(string directory, string baseDirectory) => Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory, baseDirectory));
+    public static string FullPathOf(string directory, string baseDirectory) =>
+        Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory, baseDirectory));
 
     /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public static NodeSettings From(NodeConfig config, string baseDirectory)
     {
         var roles = config.List("process.roles");
-        var (isBroker, isController) = (roles.Contains("broker", StringComparer.Ordinal), roles.Contains("controller", StringComparer.Ordinal));
+        var (isBroker, isController) = (
+            roles.Contains("broker", StringComparer.Ordinal),
+            roles.Contains("controller", StringComparer.Ordinal)
+        );
         var directories = config.LogDirectories.Select(path => FullPathOf(path, baseDirectory)).ToList();
         if (directories.Count == 0)
             throw new BrokerConfigurationException("log.dirs must name at least one directory.");
@@ -140,11 +153,21 @@ internal sealed record NodeSettings(
             throw new BrokerConfigurationException(fault);
         var advertised = Parse(config, "advertised.listeners");
         var settings = new NodeSettings(
-            config.NodeId, [metadata, .. directories], isBroker, isController, listeners, controllerListeners, advertised, quorum)
+            config.NodeId,
+            [metadata, .. directories],
+            isBroker,
+            isController,
+            listeners,
+            controllerListeners,
+            advertised,
+            quorum
+        )
         {
             KeepsMetadataApart = isApart,
             HostName = config.HostName,
-            InterBrokerListener = (config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT").ToUpperInvariant(),
+            InterBrokerListener = (
+                config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT"
+            ).ToUpperInvariant(),
             JournalBytesMax = config.Long("logcluster.journal.bytes.max"),
             RecoveryThreads = config.Int("num.recovery.threads.per.data.dir"),
             BaseDirectory = baseDirectory,
@@ -161,10 +184,15 @@ internal sealed record NodeSettings(
         foreach (var (key, promise) in Protections)
         {
             if (config.Text(key) is { Length: > 0 } value)
-                throw new BrokerConfigurationException($"{key} is {value}, but {promise}. Remove the setting to run without this protection.");
+                throw new BrokerConfigurationException(
+                    $"{key} is {value}, but {promise}. Remove the setting to run without this protection."
+                );
         }
 
-        if (config.Text("security.inter.broker.protocol") is { } protocol && !protocol.Equals("PLAINTEXT", StringComparison.OrdinalIgnoreCase))
+        if (
+            config.Text("security.inter.broker.protocol") is { } protocol
+            && !protocol.Equals("PLAINTEXT", StringComparison.OrdinalIgnoreCase)
+        )
             throw new BrokerConfigurationException($"security.inter.broker.protocol is {protocol}; only PLAINTEXT is supported.");
     }
 }

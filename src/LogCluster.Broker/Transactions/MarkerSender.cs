@@ -11,10 +11,17 @@ using LogCluster.Replication;
 namespace LogCluster.Broker.Transactions;
 
 /// <summary>
-/// Sends the markers of ended transactions to the leaders of their partitions, until each partition has one, and reports that to the coordinator. Thread-safe.
+/// Sends the markers of ended transactions to the leaders of their partitions, until each partition has one, and reports that to the
+/// coordinator. Thread-safe.
 /// </summary>
 /// <param name="metadata">The newest image.</param>
-internal sealed class MarkerSender(NodeId self, MarkerWriter writer, BrokerConnections brokers, Func<MetadataImage> metadata, NodeRuntime runtime) : IDisposable
+internal sealed class MarkerSender(
+    NodeId self,
+    MarkerWriter writer,
+    BrokerConnections brokers,
+    Func<MetadataImage> metadata,
+    NodeRuntime runtime
+) : IDisposable
 {
     private const short WriteTxnMarkersVersion = 2;
 
@@ -25,8 +32,8 @@ internal sealed class MarkerSender(NodeId self, MarkerWriter writer, BrokerConne
     private readonly CancellationTokenSource _stop = new();
 
     /// <summary>
-    /// The transactions whose markers are on their way. A coordinator that has read its log again asks for the same markers, but they must not be sent twice: with older clients the
-    /// second one could end the next transaction.
+    /// The transactions whose markers are on their way. A coordinator that has read its log again asks for the same markers, but they must
+    /// not be sent twice: with older clients the second one could end the next transaction.
     /// </summary>
     private readonly ConcurrentDictionary<(int Shard, int CoordinatorEpoch, long DecisionEndOffset), bool> _sending = new();
 
@@ -58,17 +65,26 @@ internal sealed class MarkerSender(NodeId self, MarkerWriter writer, BrokerConne
         {
             try
             {
-                var sending = unmarked.GroupBy(LeaderOf).OrderBy(led => led.Key).Select(led => SendToAsync(led.Key, ended, [.. led])).ToList();
+                var sending = unmarked
+                    .GroupBy(LeaderOf)
+                    .OrderBy(led => led.Key)
+                    .Select(led => SendToAsync(led.Key, ended, [.. led]))
+                    .ToList();
                 foreach (var task in sending)
                     marked = marked.Union(await task);
             }
             catch (Exception e) when (!_stop.IsCancellationRequested)
             {
-                runtime.Failures.Report(FailureDomain.Coordinator, $"markers of transaction {Excerpt.Of(ended.Producer.TransactionalId)}", e);
+                runtime.Failures.Report(
+                    FailureDomain.Coordinator,
+                    $"markers of transaction {Excerpt.Of(ended.Producer.TransactionalId)}",
+                    e
+                );
             }
 
             unmarked = unmarked.Except(marked);
-            // Reports all of them each time: the coordinator may have read its state again. It may also have committed a report that failed, so no partition gets a second marker.
+            // Reports all of them each time: the coordinator may have read its state again. It may also have committed a report that
+            // failed, so no partition gets a second marker.
             var answer = await coordinator.OnMarkersWrittenAsync(ended, marked);
             // Another coordinator sends the markers again.
             if (answer == ErrorCode.NotCoordinator || (answer == ErrorCode.None && unmarked.IsEmpty))
@@ -79,10 +95,15 @@ internal sealed class MarkerSender(NodeId self, MarkerWriter writer, BrokerConne
     }
 
     /// <summary>Null for a partition that was deleted with its topic.</summary>
-    private NodeId? LeaderOf(TopicPartition partition) => metadata().FindTopic(partition.Topic)?.Partitions.GetValueOrDefault(partition.Partition)?.Leader;
+    private NodeId? LeaderOf(TopicPartition partition) =>
+        metadata().FindTopic(partition.Topic)?.Partitions.GetValueOrDefault(partition.Partition)?.Leader;
 
     /// <summary>Returns the partitions that need no more marker.</summary>
-    private async Task<IReadOnlyList<TopicPartition>> SendToAsync(NodeId? leader, EndingTransaction ended, IReadOnlyList<TopicPartition> partitions)
+    private async Task<IReadOnlyList<TopicPartition>> SendToAsync(
+        NodeId? leader,
+        EndingTransaction ended,
+        IReadOnlyList<TopicPartition> partitions
+    )
     {
         if (leader is null)
             return partitions;
@@ -90,13 +111,23 @@ internal sealed class MarkerSender(NodeId self, MarkerWriter writer, BrokerConne
             return [];
         var results = leader == self ? await WriteHereAsync(ended, partitions) : await WriteThereAsync(leader.Value, ended, partitions);
         // With a newer epoch in its log, a partition has nothing left of this transaction.
-        return [.. results.Where(result => result.Error is ErrorCode.None or ErrorCode.InvalidProducerEpoch).Select(result => result.Partition)];
+        return
+        [
+            .. results.Where(result => result.Error is ErrorCode.None or ErrorCode.InvalidProducerEpoch).Select(result => result.Partition),
+        ];
     }
 
-    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> WriteHereAsync(EndingTransaction ended, IReadOnlyList<TopicPartition> partitions)
+    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> WriteHereAsync(
+        EndingTransaction ended,
+        IReadOnlyList<TopicPartition> partitions
+    )
     {
         var marker = new TransactionMarker(
-            ended.Producer.ProducerId, ended.Producer.ProducerEpoch, new EndTransactionMarker(ended.IsCommit, ended.CoordinatorEpoch), ended.HasOwnEpoch);
+            ended.Producer.ProducerId,
+            ended.Producer.ProducerEpoch,
+            new EndTransactionMarker(ended.IsCommit, ended.CoordinatorEpoch),
+            ended.HasOwnEpoch
+        );
         var writing = partitions.Select(partition => (Partition: partition, Error: writer.WriteAsync(marker, partition))).ToList();
         var results = new List<(TopicPartition Partition, ErrorCode Error)>();
         foreach (var (partition, error) in writing)
@@ -104,7 +135,11 @@ internal sealed class MarkerSender(NodeId self, MarkerWriter writer, BrokerConne
         return results;
     }
 
-    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> WriteThereAsync(NodeId leader, EndingTransaction ended, IReadOnlyList<TopicPartition> partitions)
+    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> WriteThereAsync(
+        NodeId leader,
+        EndingTransaction ended,
+        IReadOnlyList<TopicPartition> partitions
+    )
     {
         var request = new WriteTxnMarkersRequest
         {
@@ -117,18 +152,29 @@ internal sealed class MarkerSender(NodeId self, MarkerWriter writer, BrokerConne
                     TransactionResult = ended.IsCommit,
                     CoordinatorEpoch = ended.CoordinatorEpoch,
                     TransactionVersion = ended.HasOwnEpoch ? (sbyte)2 : (sbyte)0,
-                    Topics = [.. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                        .Select(topic => new WriteTxnMarkersRequest.WritableTxnMarkerTopic { Name = topic.Key, PartitionIndexes = [.. topic.Select(partition => partition.Partition)] })],
+                    Topics =
+                    [
+                        .. partitions
+                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new WriteTxnMarkersRequest.WritableTxnMarkerTopic
+                            {
+                                Name = topic.Key,
+                                PartitionIndexes = [.. topic.Select(partition => partition.Partition)],
+                            }),
+                    ],
                 },
             ],
         };
         try
         {
             using var response = await brokers.SendAsync(leader, request, WriteTxnMarkersVersion, Timeout);
-            return [.. from marker in response.Body.Markers
-                       from topic in marker.Topics
-                       from partition in topic.Partitions
-                       select (new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode)];
+            return
+            [
+                .. from marker in response.Body.Markers
+                from topic in marker.Topics
+                from partition in topic.Partitions
+                select (new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode),
+            ];
         }
         catch (IOException)
         {

@@ -7,8 +7,8 @@ using LogCluster.Replication;
 namespace LogCluster.Broker.Transactions;
 
 /// <summary>
-/// Writes the markers that end transactions into partitions that this node leads. The coordinator of groups writes those of its own partitions, because it also has to
-/// publish or drop the offsets of the transaction. Thread-safe.
+/// Writes the markers that end transactions into partitions that this node leads. The coordinator of groups writes those of its own
+/// partitions, because it also has to publish or drop the offsets of the transaction. Thread-safe.
 /// </summary>
 internal sealed class MarkerWriter(PartitionTable partitions, GroupCoordinator groups)
 {
@@ -23,14 +23,17 @@ internal sealed class MarkerWriter(PartitionTable partitions, GroupCoordinator g
         if (target.Topic == InternalTopic.Transactions.Name || partitions.Find(target.Topic, target.Partition) is not { } partition)
             return ErrorCode.UnknownTopicOrPartition;
         var appended = partition.Producing.Append(marker);
-        return appended.Error == ErrorCode.None ? await partition.Producing.WaitForReplicasAsync(appended, ReplicationTimeout) : appended.Error;
+        return appended.Error == ErrorCode.None
+            ? await partition.Producing.WaitForReplicasAsync(appended, ReplicationTimeout)
+            : appended.Error;
     }
 
     /// <summary>Other coordinators only know errors of partitions, and retry these.</summary>
-    private async Task<ErrorCode> EndGroupOffsetsAsync(TransactionMarker marker, int partition) => await groups.EndTransactionAsync(partition, marker) switch
-    {
-        ErrorCode.NotCoordinator or ErrorCode.CoordinatorLoadInProgress => ErrorCode.NotLeaderOrFollower,
-        ErrorCode.CoordinatorNotAvailable => ErrorCode.NotEnoughReplicas,
-        var error => error,
-    };
+    private async Task<ErrorCode> EndGroupOffsetsAsync(TransactionMarker marker, int partition) =>
+        await groups.EndTransactionAsync(partition, marker) switch
+        {
+            ErrorCode.NotCoordinator or ErrorCode.CoordinatorLoadInProgress => ErrorCode.NotLeaderOrFollower,
+            ErrorCode.CoordinatorNotAvailable => ErrorCode.NotEnoughReplicas,
+            var error => error,
+        };
 }

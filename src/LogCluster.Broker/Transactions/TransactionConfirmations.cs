@@ -8,10 +8,17 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Transactions;
 
 /// <summary>
-/// Has the coordinator of a transaction confirm that partitions belong to it, before their leader appends the first batch (KIP-890). Thread-safe.
+/// Has the coordinator of a transaction confirm that partitions belong to it, before their leader appends the first batch (KIP-890).
+/// Thread-safe.
 /// </summary>
 /// <param name="metadata">The newest image.</param>
-internal sealed class TransactionConfirmations(NodeId self, TransactionCoordinator coordinator, BrokerConnections brokers, Func<MetadataImage> metadata, TimeProvider time)
+internal sealed class TransactionConfirmations(
+    NodeId self,
+    TransactionCoordinator coordinator,
+    BrokerConnections brokers,
+    Func<MetadataImage> metadata,
+    TimeProvider time
+)
 {
     private const short AddPartitionsVersion = 5;
 
@@ -27,14 +34,19 @@ internal sealed class TransactionConfirmations(NodeId self, TransactionCoordinat
     private static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(50);
 
     /// <summary>
-    /// With <paramref name="adds"/> the partitions become part of the transaction. Otherwise those that are not part of it get TRANSACTION_ABORTABLE. The result has an error for each
-    /// partition.
+    /// With <paramref name="adds"/> the partitions become part of the transaction. Otherwise those that are not part of it get
+    /// TRANSACTION_ABORTABLE. The result has an error for each partition.
     /// </summary>
     /// <param name="renewGuards">
-    /// Takes new guards, and says whether one of them changed. While the last transaction of the producer ends, its markers arrive, and earlier guards would refuse the new one.
+    /// Takes new guards, and says whether one of them changed. While the last transaction of the producer ends, its markers arrive, and
+    /// earlier guards would refuse the new one.
     /// </param>
     public async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> ConfirmAsync(
-        TransactionalProducer producer, IReadOnlyCollection<TopicPartition> partitions, bool adds, Func<bool> renewGuards)
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool adds,
+        Func<bool> renewGuards
+    )
     {
         var startedAt = time.GetTimestamp();
         for (var pause = FirstPause; ; pause = pause * 2 < PauseMax ? pause * 2 : PauseMax)
@@ -50,7 +62,11 @@ internal sealed class TransactionConfirmations(NodeId self, TransactionCoordinat
         }
     }
 
-    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AskAsync(TransactionalProducer producer, IReadOnlyCollection<TopicPartition> partitions, bool adds)
+    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AskAsync(
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool adds
+    )
     {
         if (FindCoordinator(producer.TransactionalId) is not { } node)
             return All(partitions, ErrorCode.CoordinatorNotAvailable);
@@ -59,17 +75,30 @@ internal sealed class TransactionConfirmations(NodeId self, TransactionCoordinat
         if (adds)
             return All(partitions, await coordinator.AddPartitionsAsync(producer, partitions, hasOwnEpoch: true, waits: true));
         var (error, added) = await coordinator.FindPartitionsAsync(producer);
-        return error != ErrorCode.None ? All(partitions, error) : partitions.ToDictionary(partition => partition, partition => added.Contains(partition) ? ErrorCode.None : ErrorCode.TransactionAbortable);
+        return error != ErrorCode.None
+            ? All(partitions, error)
+            : partitions.ToDictionary(
+                partition => partition,
+                partition => added.Contains(partition) ? ErrorCode.None : ErrorCode.TransactionAbortable
+            );
     }
 
-    private static Dictionary<TopicPartition, ErrorCode> All(IReadOnlyCollection<TopicPartition> partitions, ErrorCode result) => partitions.ToDictionary(partition => partition, _ => result);
+    private static Dictionary<TopicPartition, ErrorCode> All(IReadOnlyCollection<TopicPartition> partitions, ErrorCode result) =>
+        partitions.ToDictionary(partition => partition, _ => result);
 
     private NodeId? FindCoordinator(string transactionalId) =>
-        metadata().FindTopic(InternalTopic.Transactions.Name) is { } topic && topic.Partitions[KeyPartitioner.PartitionOf(transactionalId, topic.Partitions.Count)].Leader is var leader && leader != NodeId.None
+        metadata().FindTopic(InternalTopic.Transactions.Name) is { } topic
+        && topic.Partitions[KeyPartitioner.PartitionOf(transactionalId, topic.Partitions.Count)].Leader is var leader
+        && leader != NodeId.None
             ? leader
             : null;
 
-    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AskAsync(NodeId node, TransactionalProducer producer, IReadOnlyCollection<TopicPartition> partitions, bool adds)
+    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AskAsync(
+        NodeId node,
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool adds
+    )
     {
         var request = new AddPartitionsToTxnRequest
         {
@@ -81,8 +110,16 @@ internal sealed class TransactionConfirmations(NodeId self, TransactionCoordinat
                     ProducerId = producer.ProducerId,
                     ProducerEpoch = producer.ProducerEpoch,
                     VerifyOnly = !adds,
-                    Topics = [.. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                        .Select(topic => new AddPartitionsToTxnRequest.AddPartitionsToTxnTopic { Name = topic.Key, Partitions = [.. topic.Select(partition => partition.Partition)] })],
+                    Topics =
+                    [
+                        .. partitions
+                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new AddPartitionsToTxnRequest.AddPartitionsToTxnTopic
+                            {
+                                Name = topic.Key,
+                                Partitions = [.. topic.Select(partition => partition.Partition)],
+                            }),
+                    ],
                 },
             ],
         };

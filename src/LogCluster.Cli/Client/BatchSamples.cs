@@ -15,7 +15,10 @@ internal static class BatchSamples
     /// <summary>Below what a broker returns at once (fetch.max.bytes).</summary>
     private const int ResponseBytesMax = 50 << 20;
 
-    public static async Task<SortedDictionary<TopicPartition, BatchSample>> SampleAsync(this Cluster cluster, IReadOnlyDictionary<TopicPartition, long> positions)
+    public static async Task<SortedDictionary<TopicPartition, BatchSample>> SampleAsync(
+        this Cluster cluster,
+        IReadOnlyDictionary<TopicPartition, long> positions
+    )
     {
         var samples = new SortedDictionary<TopicPartition, BatchSample>();
         await cluster.ForEachLeaderAsync([.. positions.Keys.Order()], async (leader, partitions) =>
@@ -24,18 +27,27 @@ internal static class BatchSamples
                 new FetchRequest
                 {
                     MaxBytes = ResponseBytesMax,
-                    Topics = [.. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal).Select(topic => new FetchRequest.FetchTopic
-                    {
-                        Topic = topic.Key,
-                        Partitions = [.. topic.Select(partition => new FetchRequest.FetchPartition
-                        {
-                            Partition = partition.Partition,
-                            FetchOffset = positions[partition],
-                            PartitionMaxBytes = Math.Min(SampleBytesMax, ResponseBytesMax / partitions.Count),
-                        })],
-                    })],
+                    Topics =
+                    [
+                        .. partitions
+                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new FetchRequest.FetchTopic
+                            {
+                                Topic = topic.Key,
+                                Partitions =
+                                [
+                                    .. topic.Select(partition => new FetchRequest.FetchPartition
+                                    {
+                                        Partition = partition.Partition,
+                                        FetchOffset = positions[partition],
+                                        PartitionMaxBytes = Math.Min(SampleBytesMax, ResponseBytesMax / partitions.Count),
+                                    }),
+                                ],
+                            }),
+                    ],
                 },
-                VersionMax);
+                VersionMax
+            );
             var retries = new List<(TopicPartition, ErrorCode)>();
             foreach (var topic in response.Body.Responses)
             {
@@ -83,7 +95,13 @@ internal sealed record BatchSample
             codecs.Add(found.Current.Header.Codec);
         }
 
-        return new BatchSample { Batches = batches, Records = records, Bytes = bytes, Codecs = [.. codecs] };
+        return new BatchSample
+        {
+            Batches = batches,
+            Records = records,
+            Bytes = bytes,
+            Codecs = [.. codecs],
+        };
     }
 
     public static BatchSample Sum(IEnumerable<BatchSample> samples)

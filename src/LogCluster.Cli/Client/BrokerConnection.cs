@@ -56,8 +56,11 @@ internal sealed class BrokerConnection : IDisposable
     public bool Supports(ApiKey key) => TryNegotiate(key, short.MaxValue) is not null;
 
     /// <summary>Returns the newest common version up to <paramref name="versionMax"/>. Fails the command if there is none.</summary>
-    public short Negotiate(ApiKey key, short versionMax = short.MaxValue) => TryNegotiate(key, versionMax) ??
-        throw new LogctlException($"{Address} does not support {key}{(_supported.ContainsKey((short)key) ? " in a version that logctl supports" : "")}.");
+    public short Negotiate(ApiKey key, short versionMax = short.MaxValue) =>
+        TryNegotiate(key, versionMax)
+        ?? throw new LogctlException(
+            $"{Address} does not support {key}{(_supported.ContainsKey((short)key) ? " in a version that logctl supports" : "")}."
+        );
 
     private short? TryNegotiate(ApiKey key, short versionMax)
     {
@@ -70,16 +73,17 @@ internal sealed class BrokerConnection : IDisposable
 
     /// <summary>Sends a request in the newest common version. Throws <see cref="IOException"/> when the connection ends first.</summary>
     public Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(
-        IRequest<TRequest, TResponse> request, short versionMax = short.MaxValue, TimeSpan? timeout = null)
+        IRequest<TRequest, TResponse> request,
+        short versionMax = short.MaxValue,
+        TimeSpan? timeout = null
+    )
         where TRequest : IRequest<TRequest, TResponse>
-        where TResponse : IMessage<TResponse> =>
-        _client.SendAsync(request, Negotiate(TRequest.Key, versionMax), timeout ?? _timeout);
+        where TResponse : IMessage<TResponse> => _client.SendAsync(request, Negotiate(TRequest.Key, versionMax), timeout ?? _timeout);
 
     /// <summary>Sends a request that has no response: Produce with acks=0.</summary>
     public Task SendWithoutResponseAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short versionMax = short.MaxValue)
         where TRequest : IRequest<TRequest, TResponse>
-        where TResponse : IMessage<TResponse> =>
-        _client.SendWithoutResponseAsync(request, Negotiate(TRequest.Key, versionMax));
+        where TResponse : IMessage<TResponse> => _client.SendWithoutResponseAsync(request, Negotiate(TRequest.Key, versionMax));
 
     /// <summary>All features of the broker. <see cref="Versions"/> lacks those that may be at level 0: version 3 cannot say that.</summary>
     public async Task<ApiVersionsResponse> DescribeFeaturesAsync()

@@ -3,7 +3,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Client;
 
-/// <summary>A registered broker. A fenced one is out of service for the controller; a silent one does not accept connections from here.</summary>
+/// <summary>
+/// A registered broker. A fenced one is out of service for the controller; a silent one does not accept connections from here.
+/// </summary>
 internal sealed record BrokerState(BrokerInfo Info, bool IsFenced, bool Responds);
 
 /// <summary>Describes all registered brokers, also those that Metadata omits because they are fenced (KIP-1073).</summary>
@@ -25,9 +27,17 @@ internal static class BrokerStates
     public static async Task<IReadOnlyList<(BrokerInfo Info, bool IsFenced)>> RegisteredBrokersAsync(this Cluster cluster)
     {
         var any = await cluster.AnyAsync();
-        using var response = await any.SendAsync(new DescribeClusterRequest { IncludeFencedBrokers = any.Negotiate(ApiKey.DescribeCluster) >= FencedBrokersVersion });
+        using var response = await any.SendAsync(
+            new DescribeClusterRequest { IncludeFencedBrokers = any.Negotiate(ApiKey.DescribeCluster) >= FencedBrokersVersion }
+        );
         response.Body.ErrorCode.ThrowIfError("The cluster", response.Body.ErrorMessage);
-        return [.. response.Body.Brokers.OrderBy(broker => broker.BrokerId)
-            .Select(broker => (new BrokerInfo(new NodeId(broker.BrokerId), new PeerAddress(broker.Host, broker.Port), broker.Rack), broker.IsFenced))];
+        return
+        [
+            .. response
+                .Body.Brokers.OrderBy(broker => broker.BrokerId)
+                .Select(broker =>
+                    (new BrokerInfo(new NodeId(broker.BrokerId), new PeerAddress(broker.Host, broker.Port), broker.Rack), broker.IsFenced)
+                ),
+        ];
     }
 }

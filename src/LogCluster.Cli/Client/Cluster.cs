@@ -21,7 +21,9 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
     /// <summary>A broker that takes longer to accept a connection is reported as silent.</summary>
     private static readonly TimeSpan ProbePatience = TimeSpan.FromSeconds(3);
 
-    /// <summary>Controllers elect a leader within a second or two; a majority that is gone does not come back while a command waits.</summary>
+    /// <summary>
+    /// Controllers elect a leader within a second or two; a majority that is gone does not come back while a command waits.
+    /// </summary>
     private static readonly TimeSpan QuorumPatience = TimeSpan.FromSeconds(3);
 
     /// <summary>How long no controller is expected after a request in vain. Several checks of one command would each wait for it.</summary>
@@ -53,8 +55,8 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
     public WaitNotices Waits { get; } = new(errors);
 
     /// <summary>
-    /// Connects to the first broker of the bootstrap list that responds. The connection is not shared with the requests to leaders and coordinators: those may wait
-    /// long, and a broker responds in order.
+    /// Connects to the first broker of the bootstrap list that responds. The connection is not shared with the requests to leaders and
+    /// coordinators: those may wait long, and a broker responds in order.
     /// </summary>
     public async Task<BrokerConnection> AnyAsync()
     {
@@ -66,7 +68,10 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
         {
             try
             {
-                return _any = _candidates.Count > 1 ? await ConnectAsync(address, forMetadata: true).WaitAsync(BootstrapPatience) : await ConnectAsync(address, forMetadata: true);
+                return _any =
+                    _candidates.Count > 1
+                        ? await ConnectAsync(address, forMetadata: true).WaitAsync(BootstrapPatience)
+                        : await ConnectAsync(address, forMetadata: true);
             }
             catch (IOException fault)
             {
@@ -94,7 +99,8 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
     }
 
     /// <summary>
-    /// Calls any broker, and another one of the bootstrap list if the connection breaks within the timeout. So the call must be safe to repeat.
+    /// Calls any broker, and another one of the bootstrap list if the connection breaks within the timeout. So the call must be safe to
+    /// repeat.
     /// </summary>
     public async Task<T> CallAnyAsync<T>(Func<BrokerConnection, Task<T>> call)
     {
@@ -124,7 +130,8 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
             _brokers = await DescribeAsync([]);
             if (!_brokers.Brokers.TryGetValue(node.Value, out broker))
             {
-                // For a moment the metadata has a leader that the controller has just fenced. Another one follows, as after a broken connection.
+                // For a moment the metadata has a leader that the controller has just fenced. Another one follows, as after a broken
+                // connection.
                 throw new IOException($"Broker {node} is not part of the cluster.");
             }
         }
@@ -145,7 +152,9 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
     /// none for a while, instead of waiting for a response that cannot come.
     /// </summary>
     public async Task<BrokerConnection> ControllerAsync() =>
-        await WaitForControllerAsync() ? await AnyAsync() : throw new LogctlException("The controllers have no majority, so nothing can be changed. See: logctl health");
+        await WaitForControllerAsync()
+            ? await AnyAsync()
+            : throw new LogctlException("The controllers have no majority, so nothing can be changed. See: logctl health");
 
     /// <summary>Waits up to ten seconds for an active controller; returns false if none is elected.</summary>
     public async Task<bool> WaitForControllerAsync()
@@ -162,10 +171,17 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
         return true;
     }
 
-    public async Task<QuorumInfo> DescribeQuorumAsync() => await TryDescribeQuorumAsync() ??
-        throw new LogctlException(Gaps.HasNoController ? "The controllers have no majority. See: logctl health" : "This cluster does not describe its controllers.");
+    public async Task<QuorumInfo> DescribeQuorumAsync() =>
+        await TryDescribeQuorumAsync()
+        ?? throw new LogctlException(
+            Gaps.HasNoController
+                ? "The controllers have no majority. See: logctl health"
+                : "This cluster does not describe its controllers."
+        );
 
-    /// <summary>False, and notes the gap, when the controllers have no leader. Clusters that do not describe their controllers have one.</summary>
+    /// <summary>
+    /// False, and notes the gap, when the controllers have no leader. Clusters that do not describe their controllers have one.
+    /// </summary>
     public async Task<bool> HasControllerAsync() => await TryDescribeQuorumAsync() is not null || !Gaps.HasNoController;
 
     /// <summary>Returns null, and notes the gap, when the controllers have no leader.</summary>
@@ -193,13 +209,16 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
         }
     }
 
-    /// <summary>Throws <see cref="TimeoutException"/> if the broker finds no controller, and <see cref="IOException"/> if the broker itself is gone.</summary>
+    /// <summary>
+    /// Throws <see cref="TimeoutException"/> if the broker finds no controller, and <see cref="IOException"/> if the broker itself is gone.
+    /// </summary>
     private async Task<QuorumInfo> RequestQuorumAsync(PeerAddress broker)
     {
         var patience = timeout < QuorumPatience ? timeout : QuorumPatience;
         // A late response would hold up the next requests, so this one has its own connection.
         using var own = await BrokerConnection.OpenAsync(broker, ClientId, patience);
-        using var response = await own.SendAsync(QuorumInfo.Request, timeout: System.Threading.Timeout.InfiniteTimeSpan).WaitAsync(patience);
+        using var response = await own.SendAsync(QuorumInfo.Request, timeout: System.Threading.Timeout.InfiniteTimeSpan)
+            .WaitAsync(patience);
         return QuorumInfo.From(response.Body);
     }
 
@@ -246,7 +265,11 @@ internal sealed class Cluster(IReadOnlyList<PeerAddress> bootstrap, TimeSpan tim
         Task<BrokerConnection> opening;
         lock (_connections)
         {
-            if (!_connections.TryGetValue((address.ToString(), forMetadata), out opening!) || opening.IsFaulted || (opening.IsCompletedSuccessfully && opening.Result.IsBroken))
+            if (
+                !_connections.TryGetValue((address.ToString(), forMetadata), out opening!)
+                || opening.IsFaulted
+                || (opening.IsCompletedSuccessfully && opening.Result.IsBroken)
+            )
                 _connections[(address.ToString(), forMetadata)] = opening = BrokerConnection.OpenAsync(address, ClientId, timeout);
         }
 
@@ -289,6 +312,9 @@ internal sealed class NoBrokerException(IReadOnlyList<IOException> faults)
     : LogctlException($"No broker responds: {string.Join("; ", faults.Select(fault => fault.Message.TrimEnd('.')))}.")
 {
     /// <summary>True if no address exists or nothing listens there. After any other fault the brokers may well run.</summary>
-    public bool HasNoListener { get; } = faults.All(fault =>
-        fault.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused or SocketError.HostNotFound or SocketError.NoData });
+    public bool HasNoListener { get; } =
+        faults.All(fault =>
+            fault.InnerException
+                is SocketException { SocketErrorCode: SocketError.ConnectionRefused or SocketError.HostNotFound or SocketError.NoData }
+        );
 }

@@ -1,8 +1,8 @@
 namespace LogCluster.Cli.Client;
 
 /// <summary>
-/// What a command could not find out because part of the cluster is down. A display shows the rest, and ends with this as a sentence and with
-/// exit code 1. For a change that is complete it is only a note. Thread-safe.
+/// What a command could not find out because part of the cluster is down. A display shows the rest, and ends with this as a sentence and
+/// with exit code 1. For a change that is complete it is only a note. Thread-safe.
 /// </summary>
 internal sealed class ClusterGaps
 {
@@ -45,12 +45,13 @@ internal sealed class ClusterGaps
     }
 
     /// <summary><c>brokers 2 and 3 do not respond</c>; null without brokers.</summary>
-    public static string? Silence(IReadOnlyList<int> brokers) => brokers.Count switch
-    {
-        0 => null,
-        1 => $"broker {brokers[0]} does not respond",
-        _ => $"brokers {string.Join(", ", brokers.SkipLast(1))} and {brokers[^1]} do not respond",
-    };
+    public static string? Silence(IReadOnlyList<int> brokers) =>
+        brokers.Count switch
+        {
+            0 => null,
+            1 => $"broker {brokers[0]} does not respond",
+            _ => $"brokers {string.Join(", ", brokers.SkipLast(1))} and {brokers[^1]} do not respond",
+        };
 
     /// <summary>Returns the sentences and forgets the gaps; null if there are none.</summary>
     /// <param name="introduction">Begins the sentence about brokers, controllers and leaders.</param>
@@ -68,7 +69,12 @@ internal sealed class ClusterGaps
         var headless = HasNoController ? "the controllers have no majority" : null;
         var leaderless = HasLeaderless ? "some partitions have no leader" : null;
         string[] all = [.. new[] { Silence(brokers), headless, leaderless }.OfType<string>()];
-        string[] sentences = [.. WrongAddress is null ? [] : new[] { WrongAddress.Sentence }, .. others, .. all.Length == 0 ? [] : new[] { $"{introduction}{string.Join(", and ", all)}." }];
+        string[] sentences =
+        [
+            .. WrongAddress is null ? [] : new[] { WrongAddress.Sentence },
+            .. others,
+            .. all.Length == 0 ? [] : new[] { $"{introduction}{string.Join(", and ", all)}." },
+        ];
         (HasNoController, HasLeaderless, WrongAddress) = (false, false, null);
         return sentences.Length == 0 ? null : string.Join(' ', sentences);
     }

@@ -36,12 +36,24 @@ internal sealed class ClusterMetadata
 
     public static ClusterMetadata From(MetadataResponse response) => new(response);
 
-    private static TopicInfo ToTopic(MetadataResponse.MetadataResponseTopic topic) => new(
-        topic.Name!,
-        topic.TopicId,
-        topic.IsInternal,
-        [.. topic.Partitions.OrderBy(partition => partition.PartitionIndex).Select(partition => new PartitionInfo(
-            partition.PartitionIndex, new NodeId(partition.LeaderId), partition.LeaderEpoch, partition.ReplicaNodes, partition.IsrNodes, partition.OfflineReplicas))]);
+    private static TopicInfo ToTopic(MetadataResponse.MetadataResponseTopic topic) =>
+        new(
+            topic.Name!,
+            topic.TopicId,
+            topic.IsInternal,
+            [
+                .. topic
+                    .Partitions.OrderBy(partition => partition.PartitionIndex)
+                    .Select(partition => new PartitionInfo(
+                        partition.PartitionIndex,
+                        new NodeId(partition.LeaderId),
+                        partition.LeaderEpoch,
+                        partition.ReplicaNodes,
+                        partition.IsrNodes,
+                        partition.OfflineReplicas
+                    )),
+            ]
+        );
 
     /// <summary>Returns the topic, or fails the command with the reason.</summary>
     public TopicInfo Require(string topic)
@@ -68,7 +80,8 @@ internal sealed record TopicInfo(string Name, Uuid Id, bool IsInternal, IReadOnl
 {
     public PartitionInfo? Find(int partition) => Partitions.FirstOrDefault(candidate => candidate.Partition == partition);
 
-    public IEnumerable<PartitionPlace> Places => Partitions.Select(partition => new PartitionPlace(new TopicPartition(Name, partition.Partition), partition));
+    public IEnumerable<PartitionPlace> Places =>
+        Partitions.Select(partition => new PartitionPlace(new TopicPartition(Name, partition.Partition), partition));
 }
 
 /// <summary>A partition with its name and its replicas.</summary>
@@ -78,7 +91,13 @@ internal readonly record struct PartitionPlace(TopicPartition Id, PartitionInfo 
 /// A partition in the metadata. Eligible and last known leaders are null when the cluster does not report them (KIP-966).
 /// </summary>
 internal sealed record PartitionInfo(
-    int Partition, NodeId Leader, int LeaderEpoch, IReadOnlyList<int> Replicas, IReadOnlyList<int> InSync, IReadOnlyList<int> Offline)
+    int Partition,
+    NodeId Leader,
+    int LeaderEpoch,
+    IReadOnlyList<int> Replicas,
+    IReadOnlyList<int> InSync,
+    IReadOnlyList<int> Offline
+)
 {
     public IReadOnlyList<int>? EligibleLeaders { get; init; }
 
@@ -110,7 +129,9 @@ internal static class TopicPages
             return names is null ? [.. metadata.Topics.Values] : [.. names.Select(metadata.Require)];
         }
 
-        var found = new SortedDictionary<string, List<DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic>>(StringComparer.Ordinal);
+        var found = new SortedDictionary<string, List<DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic>>(
+            StringComparer.Ordinal
+        );
         DescribeTopicPartitionsRequest.CursorData? cursor = null;
         do
         {
@@ -132,19 +153,31 @@ internal static class TopicPages
 
             var next = response.Body.NextCursor;
             cursor = next is null ? null : new() { TopicName = next.TopicName, PartitionIndex = next.PartitionIndex };
-        }
-        while (cursor is not null);
+        } while (cursor is not null);
         return [.. found.Values.Select(Join)];
     }
 
-    private static TopicInfo Join(List<DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic> pages) => new(
-        pages[0].Name!,
-        pages[0].TopicId,
-        pages[0].IsInternal,
-        [.. pages.SelectMany(page => page.Partitions).OrderBy(partition => partition.PartitionIndex).Select(partition => new PartitionInfo(
-            partition.PartitionIndex, new NodeId(partition.LeaderId), partition.LeaderEpoch, partition.ReplicaNodes, partition.IsrNodes, partition.OfflineReplicas)
-        {
-            EligibleLeaders = partition.EligibleLeaderReplicas ?? [],
-            LastKnownEligible = partition.LastKnownElr ?? [],
-        })]);
+    private static TopicInfo Join(List<DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic> pages) =>
+        new(
+            pages[0].Name!,
+            pages[0].TopicId,
+            pages[0].IsInternal,
+            [
+                .. pages
+                    .SelectMany(page => page.Partitions)
+                    .OrderBy(partition => partition.PartitionIndex)
+                    .Select(partition => new PartitionInfo(
+                        partition.PartitionIndex,
+                        new NodeId(partition.LeaderId),
+                        partition.LeaderEpoch,
+                        partition.ReplicaNodes,
+                        partition.IsrNodes,
+                        partition.OfflineReplicas
+                    )
+                    {
+                        EligibleLeaders = partition.EligibleLeaderReplicas ?? [],
+                        LastKnownEligible = partition.LastKnownElr ?? [],
+                    }),
+            ]
+        );
 }

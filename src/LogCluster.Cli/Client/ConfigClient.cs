@@ -12,59 +12,99 @@ internal static class ConfigClient
 
     public static async Task ApplyAsync(Cluster cluster, ResourceName resource, IReadOnlyList<ConfigChange> changes, bool validateOnly)
     {
-        var broker = resource.IsBroker && resource.Name.Length > 0 ? await BrokerForAsync(cluster, resource) : await cluster.ControllerAsync();
-        using var response = await broker.SendAsync(new IncrementalAlterConfigsRequest
-        {
-            ValidateOnly = validateOnly,
-            Resources =
-            [
-                new()
-                {
-                    ResourceType = resource.Type,
-                    ResourceName = resource.Name,
-                    Configs = [.. changes.Select(change => new IncrementalAlterConfigsRequest.AlterableConfig
+        var broker =
+            resource.IsBroker && resource.Name.Length > 0 ? await BrokerForAsync(cluster, resource) : await cluster.ControllerAsync();
+        using var response = await broker.SendAsync(
+            new IncrementalAlterConfigsRequest
+            {
+                ValidateOnly = validateOnly,
+                Resources =
+                [
+                    new()
                     {
-                        Name = change.Name,
-                        ConfigOperation = change.Operation,
-                        Value = change.Value,
-                    })],
-                },
-            ],
-        });
+                        ResourceType = resource.Type,
+                        ResourceName = resource.Name,
+                        Configs =
+                        [
+                            .. changes.Select(change => new IncrementalAlterConfigsRequest.AlterableConfig
+                            {
+                                Name = change.Name,
+                                ConfigOperation = change.Operation,
+                                Value = change.Value,
+                            }),
+                        ],
+                    },
+                ],
+            }
+        );
         response.Body.Responses[0].ErrorCode.ThrowIfError($"{resource}", response.Body.Responses[0].ErrorMessage);
     }
 
     /// <summary>Returns the value of one key; null if there is none.</summary>
-    public static async Task<string?> ReadAsync(Cluster cluster, ResourceName resource, string key) => await ReadAsync(await BrokerForAsync(cluster, resource), resource, key);
+    public static async Task<string?> ReadAsync(Cluster cluster, ResourceName resource, string key) =>
+        await ReadAsync(await BrokerForAsync(cluster, resource), resource, key);
 
     /// <inheritdoc cref="ReadAsync(Cluster, ResourceName, string)"/>
     public static async Task<string?> ReadAsync(BrokerConnection broker, ResourceName resource, string key) =>
         (await ReadAllAsync(broker, resource, key)).Find(config => config.Name == key)?.Value;
 
     /// <summary>Returns these keys, or all of them. Secret ones have no value.</summary>
-    public static async Task<List<DescribeConfigsResponse.DescribeConfigsResourceResult>> ReadAllAsync(BrokerConnection broker, ResourceName resource, params string[] keys)
+    public static async Task<List<DescribeConfigsResponse.DescribeConfigsResourceResult>> ReadAllAsync(
+        BrokerConnection broker,
+        ResourceName resource,
+        params string[] keys
+    )
     {
-        using var response = await broker.SendAsync(new DescribeConfigsRequest
-        {
-            Resources = [new() { ResourceType = resource.Type, ResourceName = resource.Name, ConfigurationKeys = keys.Length == 0 ? null : [.. keys] }],
-        });
+        using var response = await broker.SendAsync(
+            new DescribeConfigsRequest
+            {
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = resource.Type,
+                        ResourceName = resource.Name,
+                        ConfigurationKeys = keys.Length == 0 ? null : [.. keys],
+                    },
+                ],
+            }
+        );
         response.Body.Results[0].ErrorCode.ThrowIfError($"{resource}", response.Body.Results[0].ErrorMessage);
         return response.Body.Results[0].Configs;
     }
 
     /// <summary>Returns the values of some keys of many topics, request by request. Omits topics that do not exist.</summary>
-    public static async Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(Cluster cluster, IEnumerable<string> topics, params string[] keys)
+    public static async Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(
+        Cluster cluster,
+        IEnumerable<string> topics,
+        params string[] keys
+    )
     {
         var values = new List<(string Topic, string Key, string Value)>();
         foreach (var some in topics.Chunk(TopicsPerRequest))
         {
             var any = await cluster.AnyAsync();
-            using var response = await any.SendAsync(new DescribeConfigsRequest
-            {
-                Resources = [.. some.Select(ResourceName.Topic).Select(topic => new DescribeConfigsRequest.DescribeConfigsResource { ResourceType = topic.Type, ResourceName = topic.Name, ConfigurationKeys = [.. keys] })],
-            });
+            using var response = await any.SendAsync(
+                new DescribeConfigsRequest
+                {
+                    Resources =
+                    [
+                        .. some.Select(ResourceName.Topic)
+                            .Select(topic => new DescribeConfigsRequest.DescribeConfigsResource
+                            {
+                                ResourceType = topic.Type,
+                                ResourceName = topic.Name,
+                                ConfigurationKeys = [.. keys],
+                            }),
+                    ],
+                }
+            );
             foreach (var result in response.Body.Results)
-                values.AddRange(result.Configs.Where(config => config.Value is not null).Select(config => (result.ResourceName, config.Name, config.Value!)));
+                values.AddRange(
+                    result
+                        .Configs.Where(config => config.Value is not null)
+                        .Select(config => (result.ResourceName, config.Name, config.Value!))
+                );
         }
 
         return values;
@@ -96,7 +136,12 @@ internal sealed record ResourceName(sbyte Type, string Name)
     private const sbyte BrokerType = 4;
 
     private static readonly (string Word, sbyte Type)[] Words =
-        [("topic", TopicType), ("broker", BrokerType), ("client-metrics", 16), ("group", 32)];
+    [
+        ("topic", TopicType),
+        ("broker", BrokerType),
+        ("client-metrics", 16),
+        ("group", 32),
+    ];
 
     public bool IsBroker => Type == BrokerType;
 
@@ -110,7 +155,9 @@ internal sealed record ResourceName(sbyte Type, string Name)
         var (word, name) = slash < 0 ? (text, "") : (text[..slash], text[(slash + 1)..]);
         var type = Array.Find(Words, entry => entry.Word == word).Type;
         if (type == 0 || (name.Length == 0 && type != BrokerType))
-            throw new WrongCommandLineException($"{text} is not a resource: use topic/NAME, broker/ID, broker, group/NAME or client-metrics/NAME.");
+            throw new WrongCommandLineException(
+                $"{text} is not a resource: use topic/NAME, broker/ID, broker, group/NAME or client-metrics/NAME."
+            );
         if (type == BrokerType && name.Length > 0 && !int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out _))
             throw new WrongCommandLineException($"{name} is not a broker id.");
         return new ResourceName(type, name);

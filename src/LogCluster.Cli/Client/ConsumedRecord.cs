@@ -13,7 +13,8 @@ internal sealed record ConsumedRecord(
     TimestampType TimestampType,
     byte[]? Key,
     byte[]? Value,
-    IReadOnlyList<KeyValuePair<string, byte[]?>> Headers)
+    IReadOnlyList<KeyValuePair<string, byte[]?>> Headers
+)
 {
     public static ConsumedRecord From(TopicPartition partition, in RecordBatchHeader batch, in RecordView record)
     {
@@ -21,7 +22,15 @@ internal sealed record ConsumedRecord(
         foreach (var header in record.Headers)
             headers.Add(new(header.Key, header.Value.ToArray()));
         return new ConsumedRecord(
-            partition, record.Offset, batch.LeaderEpoch.Value, record.TimestampMs, batch.TimestampType, record.Key.ToArray(), record.Value.ToArray(), headers);
+            partition,
+            record.Offset,
+            batch.LeaderEpoch.Value,
+            record.TimestampMs,
+            batch.TimestampType,
+            record.Key.ToArray(),
+            record.Value.ToArray(),
+            headers
+        );
     }
 }
 

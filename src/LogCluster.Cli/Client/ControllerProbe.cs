@@ -18,15 +18,23 @@ internal static class ControllerProbe
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
 
-    /// <summary>The voters with their addresses, also while they have no leader. Omits those whose address the cluster does not report.</summary>
+    /// <summary>
+    /// The voters with their addresses, also while they have no leader. Omits those whose address the cluster does not report.
+    /// </summary>
     public static async Task<IReadOnlyList<ControllerStatus>> FindControllersAsync(this Cluster cluster)
     {
         if (await cluster.TryDescribeQuorumAsync() is not { } quorum)
             return cluster.Gaps.HasNoController ? [.. (await cluster.ProbeControllersAsync()).Where(controller => controller.Id > 0)] : [];
         return
         [
-            .. quorum.Partition.CurrentVoters.OrderBy(voter => voter.ReplicaId)
-                .SelectMany(voter => quorum.ListenersOf(voter.ReplicaId).Take(1).Select(listener => new ControllerStatus(voter.ReplicaId, new PeerAddress(listener.Host, listener.Port), true))),
+            .. quorum
+                .Partition.CurrentVoters.OrderBy(voter => voter.ReplicaId)
+                .SelectMany(voter =>
+                    quorum
+                        .ListenersOf(voter.ReplicaId)
+                        .Take(1)
+                        .Select(listener => new ControllerStatus(voter.ReplicaId, new PeerAddress(listener.Host, listener.Port), true))
+                ),
         ];
     }
 
@@ -42,23 +50,46 @@ internal static class ControllerProbe
             known[status.Address.ToString()] = status;
         var named = asked.SelectMany(status => status.Controllers).DistinctBy(controller => controller.Id).ToList();
         // An address that only a controller knew is asked now; the others get their ids.
-        var missing = await Task.WhenAll(named.Where(controller => !known.ContainsKey(controller.Address.ToString())).Select(controller => AskAsync(controller.Address)));
-        return [.. asked.Concat(missing)
-            .Select(status => status with { Id = named.Find(controller => controller.Address == status.Address).Id })
-            // The configuration may still name a controller that has left.
-            .Where(status => status.Responds || named.Count == 0 || named.Exists(controller => controller.Address == status.Address))
-            .OrderBy(status => status.Id).ThenBy(status => status.Address.ToString(), StringComparer.Ordinal)];
+        var missing = await Task.WhenAll(
+            named.Where(controller => !known.ContainsKey(controller.Address.ToString())).Select(controller => AskAsync(controller.Address))
+        );
+        return
+        [
+            .. asked
+                .Concat(missing)
+                .Select(status => status with { Id = named.Find(controller => controller.Address == status.Address).Id })
+                // The configuration may still name a controller that has left.
+                .Where(status => status.Responds || named.Count == 0 || named.Exists(controller => controller.Address == status.Address))
+                .OrderBy(status => status.Id)
+                .ThenBy(status => status.Address.ToString(), StringComparer.Ordinal),
+        ];
     }
 
     private static async Task<List<PeerAddress>> AddressesAsync(Cluster cluster, BrokerInfo broker)
     {
         var connection = await cluster.ConnectAsync(broker.Id);
-        using var response = await connection.SendAsync(new DescribeConfigsRequest
-        {
-            Resources = [new() { ResourceType = BrokerResource, ResourceName = broker.Id.ToString(), ConfigurationKeys = [BootstrapKey, VotersKey] }],
-        });
+        using var response = await connection.SendAsync(
+            new DescribeConfigsRequest
+            {
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = BrokerResource,
+                        ResourceName = broker.Id.ToString(),
+                        ConfigurationKeys = [BootstrapKey, VotersKey],
+                    },
+                ],
+            }
+        );
         var addresses = new List<PeerAddress>();
-        foreach (var entry in response.Body.Results[0].Configs.SelectMany(config => (config.Value ?? "").Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)))
+        foreach (
+            var entry in response
+                .Body.Results[0]
+                .Configs.SelectMany(config =>
+                    (config.Value ?? "").Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
+                )
+        )
         {
             // controller.quorum.voters has ID@HOST:PORT.
             var address = entry[(entry.IndexOf('@', StringComparison.Ordinal) + 1)..];
@@ -78,7 +109,10 @@ internal static class ControllerProbe
             using var response = await connection.SendAsync(new DescribeClusterRequest { EndpointType = ControllerEndpoints });
             return new ControllerStatus(0, address, true)
             {
-                Controllers = [.. response.Body.Brokers.Select(controller => (controller.BrokerId, new PeerAddress(controller.Host, controller.Port)))],
+                Controllers =
+                [
+                    .. response.Body.Brokers.Select(controller => (controller.BrokerId, new PeerAddress(controller.Host, controller.Port))),
+                ],
             };
         }
         catch (Exception e) when (e is IOException or LogctlException)

@@ -31,29 +31,30 @@ internal static class ErrorNames
             throw new LogctlException($"{subject}: {code.Describe(message)}.");
     }
 
-    private static string Meaning(ErrorCode code) => code switch
-    {
-        ErrorCode.UnknownTopicOrPartition => "the topic or partition does not exist",
-        ErrorCode.TopicAlreadyExists => "the topic already exists",
-        ErrorCode.InvalidTopicException => "the topic name is invalid",
-        ErrorCode.OffsetOutOfRange => "the log does not contain that offset",
-        ErrorCode.CorruptMessage => "the records are corrupt",
-        ErrorCode.MessageTooLarge => "the records are larger than the topic permits",
-        ErrorCode.LeaderNotAvailable => "the partition has no leader",
-        ErrorCode.NetworkException => "the broker does not respond",
-        ErrorCode.RequestTimedOut => "the request timed out",
-        ErrorCode.NotEnoughReplicas or ErrorCode.NotEnoughReplicasAfterAppend => "there are too few in-sync replicas",
-        ErrorCode.GroupIdNotFound => "the group does not exist",
-        ErrorCode.TransactionalIdNotFound => "the transactional id does not exist",
-        ErrorCode.ConcurrentTransactions => "the last transaction has not ended in all partitions",
-        ErrorCode.NonEmptyGroup => "the group has members",
-        ErrorCode.InvalidConfig => "the configuration is invalid",
-        ErrorCode.InvalidPartitions => "the number of partitions is invalid",
-        ErrorCode.InvalidReplicationFactor => "there are not enough brokers for so many replicas",
-        ErrorCode.InvalidRequest => "the broker does not understand the request",
-        ErrorCode.CoordinatorNotAvailable => "the coordinator is not available",
-        ErrorCode.CoordinatorLoadInProgress => "the coordinator is still loading its groups",
-        ErrorCode.UnsupportedVersion => "the broker does not support the request",
-        _ => "the broker rejected the request",
-    };
+    private static string Meaning(ErrorCode code) =>
+        code switch
+        {
+            ErrorCode.UnknownTopicOrPartition => "the topic or partition does not exist",
+            ErrorCode.TopicAlreadyExists => "the topic already exists",
+            ErrorCode.InvalidTopicException => "the topic name is invalid",
+            ErrorCode.OffsetOutOfRange => "the log does not contain that offset",
+            ErrorCode.CorruptMessage => "the records are corrupt",
+            ErrorCode.MessageTooLarge => "the records are larger than the topic permits",
+            ErrorCode.LeaderNotAvailable => "the partition has no leader",
+            ErrorCode.NetworkException => "the broker does not respond",
+            ErrorCode.RequestTimedOut => "the request timed out",
+            ErrorCode.NotEnoughReplicas or ErrorCode.NotEnoughReplicasAfterAppend => "there are too few in-sync replicas",
+            ErrorCode.GroupIdNotFound => "the group does not exist",
+            ErrorCode.TransactionalIdNotFound => "the transactional id does not exist",
+            ErrorCode.ConcurrentTransactions => "the last transaction has not ended in all partitions",
+            ErrorCode.NonEmptyGroup => "the group has members",
+            ErrorCode.InvalidConfig => "the configuration is invalid",
+            ErrorCode.InvalidPartitions => "the number of partitions is invalid",
+            ErrorCode.InvalidReplicationFactor => "there are not enough brokers for so many replicas",
+            ErrorCode.InvalidRequest => "the broker does not understand the request",
+            ErrorCode.CoordinatorNotAvailable => "the coordinator is not available",
+            ErrorCode.CoordinatorLoadInProgress => "the coordinator is still loading its groups",
+            ErrorCode.UnsupportedVersion => "the broker does not support the request",
+            _ => "the broker rejected the request",
+        };
 }

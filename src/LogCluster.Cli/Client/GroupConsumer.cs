@@ -6,7 +6,14 @@ namespace LogCluster.Cli.Client;
 /// Reads topics as a member of a group: from the committed offsets, or from <c>start</c> where there are none. Commits the offsets of
 /// returned records periodically and at the end. Used once.
 /// </summary>
-internal sealed class GroupConsumer(Cluster cluster, string group, IReadOnlyList<string> topics, OffsetPosition start, bool isEndless, FetchSettings settings)
+internal sealed class GroupConsumer(
+    Cluster cluster,
+    string group,
+    IReadOnlyList<string> topics,
+    OffsetPosition start,
+    bool isEndless,
+    FetchSettings settings
+)
 {
     private static readonly TimeSpan CommitInterval = TimeSpan.FromSeconds(5);
 
@@ -80,7 +87,13 @@ internal sealed class GroupConsumer(Cluster cluster, string group, IReadOnlyList
         var committed = await cluster.FetchOffsetsAsync(group, isStable: true);
         if (!isEndless)
         {
-            foreach (var (partition, end) in await new OffsetPosition.Latest().ResolveAsync(cluster, _membership.Assignment, settings.IsCommittedOnly))
+            foreach (
+                var (partition, end) in await new OffsetPosition.Latest().ResolveAsync(
+                    cluster,
+                    _membership.Assignment,
+                    settings.IsCommittedOnly
+                )
+            )
                 fetcher.Ends[partition] = end;
         }
 
@@ -126,7 +139,9 @@ internal sealed class GroupConsumer(Cluster cluster, string group, IReadOnlyList
         {
             lock (_processed)
             {
-                foreach (var (partition, offset) in offsets.Where(entry => _processed.TryGetValue(entry.Key, out var now) && now == entry.Value))
+                foreach (
+                    var (partition, offset) in offsets.Where(entry => _processed.TryGetValue(entry.Key, out var now) && now == entry.Value)
+                )
                     _processed.Remove(partition);
             }
         }

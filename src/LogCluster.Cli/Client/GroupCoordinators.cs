@@ -23,19 +23,28 @@ internal static class GroupCoordinators
     /// <summary>The first version that looks up several keys at once.</summary>
     private const short BatchedVersion = 4;
 
-    public static Task<(ErrorCode Error, T? Result)> OnCoordinatorAsync<T>(this Cluster cluster, string group, Func<BrokerConnection, Task<(ErrorCode Error, T? Result)>> call) =>
-        cluster.OnCoordinatorAsync(CoordinatorKind.Group, group, call);
+    public static Task<(ErrorCode Error, T? Result)> OnCoordinatorAsync<T>(
+        this Cluster cluster,
+        string group,
+        Func<BrokerConnection, Task<(ErrorCode Error, T? Result)>> call
+    ) => cluster.OnCoordinatorAsync(CoordinatorKind.Group, group, call);
 
     /// <summary>
     /// Runs <paramref name="call"/> until it succeeds or its error is permanent. The caller handles that error. Fails with
     /// <see cref="NoCoordinatorException"/> if there is no coordinator.
     /// </summary>
     public static async Task<(ErrorCode Error, T? Result)> OnCoordinatorAsync<T>(
-        this Cluster cluster, CoordinatorKind kind, string name, Func<BrokerConnection, Task<(ErrorCode Error, T? Result)>> call)
+        this Cluster cluster,
+        CoordinatorKind kind,
+        string name,
+        Func<BrokerConnection, Task<(ErrorCode Error, T? Result)>> call
+    )
     {
         var delay = new RetryDelay(cluster.Timeout);
         var isReplaceable = false;
-        using var notice = cluster.Waits.Begin(async () => await cluster.FindLostCoordinatorAsync(kind, name) is { } lost ? $"the coordinator of {kind.Noun} {name}: {lost}" : null);
+        using var notice = cluster.Waits.Begin(async () =>
+            await cluster.FindLostCoordinatorAsync(kind, name) is { } lost ? $"the coordinator of {kind.Noun} {name}: {lost}" : null
+        );
         while (true)
         {
             var (error, response) = await TryAsync(cluster, kind, name, call);
@@ -51,24 +60,38 @@ internal static class GroupCoordinators
             if (!IsTransient(error))
                 return (error, response);
             if (!await delay.WaitAsync())
-                return await cluster.FindLostCoordinatorAsync(kind, name) is { } lost ? throw NoCoordinator(kind, name, lost, hasController: true) : (error, response);
+                return await cluster.FindLostCoordinatorAsync(kind, name) is { } lost
+                    ? throw NoCoordinator(kind, name, lost, hasController: true)
+                    : (error, response);
         }
     }
 
     private static NoCoordinatorException NoCoordinator(CoordinatorKind kind, string name, LostCoordinator? lost, bool hasController)
     {
         var hasLeader = lost is { HasLeader: true };
-        var effect = hasLeader ? $"The coordinator of {kind.Noun} {name} cannot store anything" : $"{char.ToUpperInvariant(kind.Noun[0])}{kind.Noun[1..]} {name} has no coordinator";
-        var prospect = hasController ? "" : $", and the controllers have no majority to {(hasLeader ? "go on without it" : "elect another")}";
+        var effect = hasLeader
+            ? $"The coordinator of {kind.Noun} {name} cannot store anything"
+            : $"{char.ToUpperInvariant(kind.Noun[0])}{kind.Noun[1..]} {name} has no coordinator";
+        var prospect = hasController
+            ? ""
+            : $", and the controllers have no majority to {(hasLeader ? "go on without it" : "elect another")}";
         return new($"{effect}: {(lost is null ? "the last one does not respond" : $"{lost}")}{prospect}.", lost);
     }
 
-    private static bool IsTransient(ErrorCode error) => error is
-        ErrorCode.NotCoordinator or ErrorCode.CoordinatorNotAvailable or ErrorCode.CoordinatorLoadInProgress or ErrorCode.NetworkException or
-        ErrorCode.UnstableOffsetCommit;
+    private static bool IsTransient(ErrorCode error) =>
+        error
+            is ErrorCode.NotCoordinator
+                or ErrorCode.CoordinatorNotAvailable
+                or ErrorCode.CoordinatorLoadInProgress
+                or ErrorCode.NetworkException
+                or ErrorCode.UnstableOffsetCommit;
 
     private static async Task<(ErrorCode Error, T? Result)> TryAsync<T>(
-        Cluster cluster, CoordinatorKind kind, string name, Func<BrokerConnection, Task<(ErrorCode Error, T? Result)>> call)
+        Cluster cluster,
+        CoordinatorKind kind,
+        string name,
+        Func<BrokerConnection, Task<(ErrorCode Error, T? Result)>> call
+    )
     {
         try
         {
@@ -96,7 +119,13 @@ internal static class GroupCoordinators
     {
         var isBatched = broker.Negotiate(ApiKey.FindCoordinator) >= BatchedVersion;
         using var response = await broker.SendAsync(
-            new FindCoordinatorRequest { KeyType = kind.KeyType, Key = isBatched ? "" : name, CoordinatorKeys = isBatched ? [name] : [] });
+            new FindCoordinatorRequest
+            {
+                KeyType = kind.KeyType,
+                Key = isBatched ? "" : name,
+                CoordinatorKeys = isBatched ? [name] : [],
+            }
+        );
         if (!isBatched)
             return (response.Body.ErrorCode, new NodeId(response.Body.NodeId));
         var found = response.Body.Coordinators[0];

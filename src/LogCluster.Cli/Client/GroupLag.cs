@@ -6,30 +6,45 @@ namespace LogCluster.Cli.Client;
 internal static class GroupLag
 {
     /// <summary>
-    /// Covers every partition of the topics that the group reads, so that a partition without a commit counts with all its records. Reads the
-    /// committed offsets before the log end offsets, so the lag is never negative. Records that arrive in between count. Deleted topics and
-    /// deleted records do not.
+    /// Covers every partition of the topics that the group reads, so that a partition without a commit counts with all its records. Reads
+    /// the committed offsets before the log end offsets, so the lag is never negative. Records that arrive in between count. Deleted topics
+    /// and deleted records do not.
     /// </summary>
-    public static async Task<IReadOnlyList<PartitionLag>> LagAsync(this Cluster cluster, GroupDescription group, CancellationToken cancellation)
+    public static async Task<IReadOnlyList<PartitionLag>> LagAsync(
+        this Cluster cluster,
+        GroupDescription group,
+        CancellationToken cancellation
+    )
     {
         var committed = await cluster.OffsetsOfAsync(group);
         var assigned = group.Members.SelectMany(member => member.Partitions ?? []);
-        var metadata = await cluster.DescribeAsync(committed.Keys.Concat(assigned).Select(partition => partition.Topic).Distinct(StringComparer.Ordinal));
+        var metadata = await cluster.DescribeAsync(
+            committed.Keys.Concat(assigned).Select(partition => partition.Topic).Distinct(StringComparer.Ordinal)
+        );
         var places = metadata.Topics.Values.SelectMany(topic => topic.Places).ToList();
         var ends = await cluster.FindKnownOffsetsAsync(places, OffsetQueries.Latest);
         var starts = await cluster.FindKnownOffsetsAsync(places.Where(place => ends.ContainsKey(place.Id)), OffsetQueries.Earliest);
         // Without a commit everything counts: members start there unless their auto.offset.reset says otherwise, which only they know.
-        var next = new SortedDictionary<TopicPartition, long>(starts.ToDictionary(
-            entry => entry.Key, entry => committed.TryGetValue(entry.Key, out var known) ? Math.Max(known.Offset, entry.Value.Offset) : entry.Value.Offset));
+        var next = new SortedDictionary<TopicPartition, long>(
+            starts.ToDictionary(
+                entry => entry.Key,
+                entry => committed.TryGetValue(entry.Key, out var known) ? Math.Max(known.Offset, entry.Value.Offset) : entry.Value.Offset
+            )
+        );
         var behind = next.Where(entry => entry.Value < ends[entry.Key].Offset).Select(entry => entry.Key).ToHashSet();
         var times = await FirstUnreadAsync(cluster, behind, next, ends, cancellation);
-        return [.. places.Select(place => new PartitionLag(
-            place.Id,
-            committed.TryGetValue(place.Id, out var offset) ? offset.Offset : null,
-            ends.TryGetValue(place.Id, out var end) ? end.Offset : null,
-            next.TryGetValue(place.Id, out var unread) ? Math.Max(0, end.Offset - unread) : null,
-            !next.ContainsKey(place.Id) ? null
-                : !behind.Contains(place.Id) ? 0 : Age.SecondsSince(times.GetValueOrDefault(place.Id, -1))))];
+        return
+        [
+            .. places.Select(place => new PartitionLag(
+                place.Id,
+                committed.TryGetValue(place.Id, out var offset) ? offset.Offset : null,
+                ends.TryGetValue(place.Id, out var end) ? end.Offset : null,
+                next.TryGetValue(place.Id, out var unread) ? Math.Max(0, end.Offset - unread) : null,
+                !next.ContainsKey(place.Id) ? null
+                    : !behind.Contains(place.Id) ? 0
+                    : Age.SecondsSince(times.GetValueOrDefault(place.Id, -1))
+            )),
+        ];
     }
 
     /// <summary>
@@ -40,7 +55,8 @@ internal static class GroupLag
         IReadOnlySet<TopicPartition> behind,
         SortedDictionary<TopicPartition, long> next,
         SortedDictionary<TopicPartition, ListedOffset> ends,
-        CancellationToken cancellation)
+        CancellationToken cancellation
+    )
     {
         var times = new SortedDictionary<TopicPartition, long>();
         var fetcher = new RecordFetcher(cluster, new FetchSettings { PartitionBytesMax = 1 << 20, MaxWaitMs = 0 });
@@ -72,5 +88,10 @@ internal sealed record PartitionLag(TopicPartition Partition, long? Committed, l
     private const double VeryLateSeconds = 3600;
 
     public static Shown ShowSeconds(double? seconds) =>
-        Shown.Seconds(seconds, seconds is >= VeryLateSeconds ? Tone.Bad : seconds is >= LateSeconds ? Tone.Warning : Tone.Plain);
+        Shown.Seconds(
+            seconds,
+            seconds is >= VeryLateSeconds ? Tone.Bad
+                : seconds is >= LateSeconds ? Tone.Warning
+                : Tone.Plain
+        );
 }

@@ -38,7 +38,12 @@ internal sealed class GroupMembership(Cluster cluster, string group, IReadOnlyLi
                 return;
             if (error == ErrorCode.UnknownMemberId)
                 _memberId = "";
-            var isRetriable = error is ErrorCode.MemberIdRequired or ErrorCode.UnknownMemberId or ErrorCode.RebalanceInProgress or ErrorCode.IllegalGeneration;
+            var isRetriable =
+                error
+                is ErrorCode.MemberIdRequired
+                    or ErrorCode.UnknownMemberId
+                    or ErrorCode.RebalanceInProgress
+                    or ErrorCode.IllegalGeneration;
             if (!isRetriable || !await delay.WaitAsync())
                 throw new LogctlException($"Group {group}: {error.Describe()}.");
         }
@@ -51,7 +56,10 @@ internal sealed class GroupMembership(Cluster cluster, string group, IReadOnlyLi
         var (error, _) = await cluster.OnCoordinatorAsync<object>(group, async coordinator =>
         {
             using var notice = cluster.Waits.Begin(() => $"all members of group {group} to join");
-            using var response = await coordinator.SendAsync(JoinRequest(), timeout: TimeSpan.FromMilliseconds(RebalanceTimeoutMs) + cluster.Timeout);
+            using var response = await coordinator.SendAsync(
+                JoinRequest(),
+                timeout: TimeSpan.FromMilliseconds(RebalanceTimeoutMs) + cluster.Timeout
+            );
             var joined = response.Body;
             if (joined.ErrorCode is ErrorCode.None or ErrorCode.MemberIdRequired)
                 _memberId = joined.MemberId;
@@ -63,15 +71,23 @@ internal sealed class GroupMembership(Cluster cluster, string group, IReadOnlyLi
         return error == ErrorCode.None ? await SyncAsync(isLeader ? await AssignAsync(members) : []) : error;
     }
 
-    private JoinGroupRequest JoinRequest() => new()
-    {
-        GroupId = group,
-        MemberId = _memberId,
-        SessionTimeoutMs = SessionTimeoutMs,
-        RebalanceTimeoutMs = RebalanceTimeoutMs,
-        ProtocolType = ProtocolType,
-        Protocols = [new() { Name = RangeAssignor.Name, Metadata = Encode(new ConsumerProtocolSubscription { Topics = [.. topics] }, SubscriptionVersion) }],
-    };
+    private JoinGroupRequest JoinRequest() =>
+        new()
+        {
+            GroupId = group,
+            MemberId = _memberId,
+            SessionTimeoutMs = SessionTimeoutMs,
+            RebalanceTimeoutMs = RebalanceTimeoutMs,
+            ProtocolType = ProtocolType,
+            Protocols =
+            [
+                new()
+                {
+                    Name = RangeAssignor.Name,
+                    Metadata = Encode(new ConsumerProtocolSubscription { Topics = [.. topics] }, SubscriptionVersion),
+                },
+            ],
+        };
 
     private static List<string> SubscribedTopics(ReadOnlyMemory<byte> metadata)
     {
@@ -80,24 +96,37 @@ internal sealed class GroupMembership(Cluster cluster, string group, IReadOnlyLi
         return reader.Failed ? [] : subscription.Topics;
     }
 
-    private async Task<List<SyncGroupRequest.SyncGroupRequestAssignment>> AssignAsync(List<(string Member, IReadOnlyList<string> Topics)> members)
+    private async Task<List<SyncGroupRequest.SyncGroupRequestAssignment>> AssignAsync(
+        List<(string Member, IReadOnlyList<string> Topics)> members
+    )
     {
         var metadata = await cluster.DescribeAsync(members.SelectMany(member => member.Topics).Distinct(StringComparer.Ordinal));
         var counts = metadata.Topics.Values.ToDictionary(topic => topic.Name, topic => topic.Partitions.Count, StringComparer.Ordinal);
         var byMember = members.ToDictionary(member => member.Member, member => member.Topics, StringComparer.Ordinal);
         return
         [
-            .. RangeAssignor.Assign(byMember, counts).Select(member => new SyncGroupRequest.SyncGroupRequestAssignment
-            {
-                MemberId = member.Key,
-                Assignment = Encode(
-                    new ConsumerProtocolAssignment
-                    {
-                        AssignedPartitions = [.. member.Value.GroupBy(partition => partition.Topic, StringComparer.Ordinal).Select(topic =>
-                            new ConsumerProtocolAssignment.TopicPartition { Topic = topic.Key, Partitions = [.. topic.Select(partition => partition.Partition)] })],
-                    },
-                    SubscriptionVersion),
-            }),
+            .. RangeAssignor
+                .Assign(byMember, counts)
+                .Select(member => new SyncGroupRequest.SyncGroupRequestAssignment
+                {
+                    MemberId = member.Key,
+                    Assignment = Encode(
+                        new ConsumerProtocolAssignment
+                        {
+                            AssignedPartitions =
+                            [
+                                .. member
+                                    .Value.GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                                    .Select(topic => new ConsumerProtocolAssignment.TopicPartition
+                                    {
+                                        Topic = topic.Key,
+                                        Partitions = [.. topic.Select(partition => partition.Partition)],
+                                    }),
+                            ],
+                        },
+                        SubscriptionVersion
+                    ),
+                }),
         ];
     }
 
@@ -114,7 +143,10 @@ internal sealed class GroupMembership(Cluster cluster, string group, IReadOnlyLi
                 ProtocolName = RangeAssignor.Name,
                 Assignments = assignments,
             };
-            using var response = await coordinator.SendAsync(request, timeout: TimeSpan.FromMilliseconds(RebalanceTimeoutMs) + cluster.Timeout);
+            using var response = await coordinator.SendAsync(
+                request,
+                timeout: TimeSpan.FromMilliseconds(RebalanceTimeoutMs) + cluster.Timeout
+            );
             return (response.Body.ErrorCode, response.Body.ErrorCode == ErrorCode.None ? Decode(response.Body.Assignment) : null);
         });
         Assignment = mine ?? [];
@@ -129,7 +161,12 @@ internal sealed class GroupMembership(Cluster cluster, string group, IReadOnlyLi
         var decoded = VersionPrefix.Read<ConsumerProtocolAssignment>(ref reader, out _);
         if (reader.Failed)
             throw new LogctlException($"The assignment from the group leader cannot be read: {reader.Error}.");
-        return [.. decoded.AssignedPartitions.SelectMany(topic => topic.Partitions.Select(partition => new TopicPartition(topic.Topic, partition)))];
+        return
+        [
+            .. decoded.AssignedPartitions.SelectMany(topic =>
+                topic.Partitions.Select(partition => new TopicPartition(topic.Topic, partition))
+            ),
+        ];
     }
 
     private static byte[] Encode<T>(T message, short version)
@@ -145,7 +182,14 @@ internal sealed class GroupMembership(Cluster cluster, string group, IReadOnlyLi
     {
         var (error, _) = await cluster.OnCoordinatorAsync<object>(group, async coordinator =>
         {
-            using var response = await coordinator.SendAsync(new HeartbeatRequest { GroupId = group, MemberId = _memberId, GenerationId = _generation });
+            using var response = await coordinator.SendAsync(
+                new HeartbeatRequest
+                {
+                    GroupId = group,
+                    MemberId = _memberId,
+                    GenerationId = _generation,
+                }
+            );
             return (response.Body.ErrorCode, null);
         });
         return error == ErrorCode.None;
@@ -162,7 +206,9 @@ internal sealed class GroupMembership(Cluster cluster, string group, IReadOnlyLi
             return;
         await cluster.OnCoordinatorAsync<object>(group, async coordinator =>
         {
-            using var response = await coordinator.SendAsync(new LeaveGroupRequest { GroupId = group, Members = [new() { MemberId = _memberId }] });
+            using var response = await coordinator.SendAsync(
+                new LeaveGroupRequest { GroupId = group, Members = [new() { MemberId = _memberId }] }
+            );
             return (response.Body.ErrorCode, null);
         });
     }
@@ -177,12 +223,21 @@ internal static class RangeAssignor
     public const string Name = "range";
 
     public static SortedDictionary<string, List<TopicPartition>> Assign(
-        IReadOnlyDictionary<string, IReadOnlyList<string>> topicsByMember, IReadOnlyDictionary<string, int> partitionCounts)
+        IReadOnlyDictionary<string, IReadOnlyList<string>> topicsByMember,
+        IReadOnlyDictionary<string, int> partitionCounts
+    )
     {
-        var assigned = new SortedDictionary<string, List<TopicPartition>>(topicsByMember.ToDictionary(member => member.Key, _ => new List<TopicPartition>(), StringComparer.Ordinal), StringComparer.Ordinal);
+        var assigned = new SortedDictionary<string, List<TopicPartition>>(
+            topicsByMember.ToDictionary(member => member.Key, _ => new List<TopicPartition>(), StringComparer.Ordinal),
+            StringComparer.Ordinal
+        );
         foreach (var (topic, count) in partitionCounts.OrderBy(entry => entry.Key, StringComparer.Ordinal))
         {
-            var members = topicsByMember.Where(member => member.Value.Contains(topic, StringComparer.Ordinal)).Select(member => member.Key).Order(StringComparer.Ordinal).ToList();
+            var members = topicsByMember
+                .Where(member => member.Value.Contains(topic, StringComparer.Ordinal))
+                .Select(member => member.Key)
+                .Order(StringComparer.Ordinal)
+                .ToList();
             var next = 0;
             for (var i = 0; i < members.Count; i++)
             {

@@ -14,14 +14,25 @@ internal static class GroupOffsets
 
     /// <summary>Returns the committed offsets of a group, without those of open transactions. Empty for a group that has none.</summary>
     /// <param name="isStable">Waits for the end of transactions that commit offsets of the group.</param>
-    public static async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchOffsetsAsync(this Cluster cluster, string group, bool isStable = false)
+    public static async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchOffsetsAsync(
+        this Cluster cluster,
+        string group,
+        bool isStable = false
+    )
     {
         var (error, offsets) = await cluster.OnCoordinatorAsync<SortedDictionary<TopicPartition, GroupOffset>>(group, async coordinator =>
         {
             if (coordinator.Negotiate(ApiKey.OffsetFetch, VersionMax) < BatchedVersion)
                 throw new LogctlException($"{coordinator.Address} does not support OffsetFetch in a version that logctl supports.");
             using var response = await coordinator.SendAsync(
-                new OffsetFetchRequest { Topics = [], Groups = [new() { GroupId = group, Topics = null }], RequireStable = isStable }, VersionMax);
+                new OffsetFetchRequest
+                {
+                    Topics = [],
+                    Groups = [new() { GroupId = group, Topics = null }],
+                    RequireStable = isStable,
+                },
+                VersionMax
+            );
             return OffsetsOf(response.Body.Groups[0]);
         });
         error.ThrowIfError($"Offsets of group {group}");
@@ -38,7 +49,11 @@ internal static class GroupOffsets
                 if (partition.ErrorCode != ErrorCode.None)
                     return (partition.ErrorCode, null);
                 if (partition.CommittedOffset >= 0)
-                    offsets[new TopicPartition(topic.Name, partition.PartitionIndex)] = new(partition.CommittedOffset, partition.CommittedLeaderEpoch, partition.Metadata);
+                    offsets[new TopicPartition(topic.Name, partition.PartitionIndex)] = new(
+                        partition.CommittedOffset,
+                        partition.CommittedLeaderEpoch,
+                        partition.Metadata
+                    );
             }
         }
 
@@ -49,7 +64,12 @@ internal static class GroupOffsets
     /// Commits as a member of a generation. Without a member id, the coordinator rejects the commit while the group has members.
     /// </summary>
     public static async Task<ErrorCode> TryCommitAsync(
-        this Cluster cluster, string group, IReadOnlyDictionary<TopicPartition, GroupOffset> offsets, string memberId = "", int generation = -1)
+        this Cluster cluster,
+        string group,
+        IReadOnlyDictionary<TopicPartition, GroupOffset> offsets,
+        string memberId = "",
+        int generation = -1
+    )
     {
         if (offsets.Count == 0)
             return ErrorCode.None;
@@ -61,19 +81,28 @@ internal static class GroupOffsets
                     GroupId = group,
                     MemberId = memberId,
                     GenerationIdOrMemberEpoch = generation,
-                    Topics = [.. offsets.GroupBy(entry => entry.Key.Topic, StringComparer.Ordinal).Select(topic => new OffsetCommitRequest.OffsetCommitRequestTopic
-                    {
-                        Name = topic.Key,
-                        Partitions = [.. topic.Select(entry => new OffsetCommitRequest.OffsetCommitRequestPartition
-                        {
-                            PartitionIndex = entry.Key.Partition,
-                            CommittedOffset = entry.Value.Offset,
-                            CommittedLeaderEpoch = entry.Value.LeaderEpoch,
-                            CommittedMetadata = entry.Value.Metadata ?? "",
-                        })],
-                    })],
+                    Topics =
+                    [
+                        .. offsets
+                            .GroupBy(entry => entry.Key.Topic, StringComparer.Ordinal)
+                            .Select(topic => new OffsetCommitRequest.OffsetCommitRequestTopic
+                            {
+                                Name = topic.Key,
+                                Partitions =
+                                [
+                                    .. topic.Select(entry => new OffsetCommitRequest.OffsetCommitRequestPartition
+                                    {
+                                        PartitionIndex = entry.Key.Partition,
+                                        CommittedOffset = entry.Value.Offset,
+                                        CommittedLeaderEpoch = entry.Value.LeaderEpoch,
+                                        CommittedMetadata = entry.Value.Metadata ?? "",
+                                    }),
+                                ],
+                            }),
+                    ],
                 },
-                VersionMax);
+                VersionMax
+            );
             var errors = response.Body.Topics.SelectMany(topic => topic.Partitions).Select(partition => partition.ErrorCode);
             return (errors.FirstOrDefault(code => code != ErrorCode.None), null);
         });
@@ -82,7 +111,9 @@ internal static class GroupOffsets
 
     public static async Task CommitAsync(this Cluster cluster, string group, IReadOnlyDictionary<TopicPartition, long> offsets)
     {
-        var commits = new SortedDictionary<TopicPartition, GroupOffset>(offsets.ToDictionary(entry => entry.Key, entry => new GroupOffset(entry.Value, -1, null)));
+        var commits = new SortedDictionary<TopicPartition, GroupOffset>(
+            offsets.ToDictionary(entry => entry.Key, entry => new GroupOffset(entry.Value, -1, null))
+        );
         var error = await cluster.TryCommitAsync(group, commits);
         if (error == ErrorCode.UnknownMemberId)
             throw new LogctlException($"Group {group} has a member again, so nothing was committed ({error.Name()}).");
@@ -93,17 +124,33 @@ internal static class GroupOffsets
     {
         var (error, _) = await cluster.OnCoordinatorAsync<object>(group, async coordinator =>
         {
-            using var response = await coordinator.SendAsync(new OffsetDeleteRequest
-            {
-                GroupId = group,
-                Topics = [.. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal).Select(topic => new OffsetDeleteRequest.OffsetDeleteRequestTopic
+            using var response = await coordinator.SendAsync(
+                new OffsetDeleteRequest
                 {
-                    Name = topic.Key,
-                    Partitions = [.. topic.Select(partition => new OffsetDeleteRequest.OffsetDeleteRequestPartition { PartitionIndex = partition.Partition })],
-                })],
-            });
+                    GroupId = group,
+                    Topics =
+                    [
+                        .. partitions
+                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new OffsetDeleteRequest.OffsetDeleteRequestTopic
+                            {
+                                Name = topic.Key,
+                                Partitions =
+                                [
+                                    .. topic.Select(partition => new OffsetDeleteRequest.OffsetDeleteRequestPartition
+                                    {
+                                        PartitionIndex = partition.Partition,
+                                    }),
+                                ],
+                            }),
+                    ],
+                }
+            );
             var errors = response.Body.Topics.SelectMany(topic => topic.Partitions).Select(partition => partition.ErrorCode);
-            return (response.Body.ErrorCode != ErrorCode.None ? response.Body.ErrorCode : errors.FirstOrDefault(code => code != ErrorCode.None), null);
+            return (
+                response.Body.ErrorCode != ErrorCode.None ? response.Body.ErrorCode : errors.FirstOrDefault(code => code != ErrorCode.None),
+                null
+            );
         });
         error.ThrowIfError($"Offsets of group {group}");
     }

@@ -9,13 +9,18 @@ internal static class GroupQueries
 {
     private const string ConsumerProtocol = "consumer";
 
-    /// <summary>Asks every broker, because each knows only its own groups. Omits the groups of brokers that do not respond, and notes the gap.</summary>
+    /// <summary>
+    /// Asks every broker, because each knows only its own groups. Omits the groups of brokers that do not respond, and notes the gap.
+    /// </summary>
     public static async Task<IReadOnlyList<GroupInfo>> ListGroupsAsync(this Cluster cluster)
     {
         var brokers = (await cluster.DescribeAsync([])).Brokers.Values;
         var silent = await cluster.FindSilentAsync();
-        var lists = await Task.WhenAll(brokers.Where(broker => !silent.Contains(broker.Id.Value)).Select(async broker =>
-            await ListGroupsAsync(cluster, await cluster.ConnectAsync(broker.Id), broker.Id)));
+        var lists = await Task.WhenAll(
+            brokers
+                .Where(broker => !silent.Contains(broker.Id.Value))
+                .Select(async broker => await ListGroupsAsync(cluster, await cluster.ConnectAsync(broker.Id), broker.Id))
+        );
         return [.. lists.SelectMany(list => list).OrderBy(group => group.Group, StringComparer.Ordinal)];
     }
 
@@ -34,7 +39,16 @@ internal static class GroupQueries
             // A broker without groups lists nothing.
             if (response.Body.ErrorCode != ErrorCode.CoordinatorNotAvailable)
                 response.Body.ErrorCode.ThrowIfError($"Groups of broker {coordinator}");
-            return [.. response.Body.Groups.Select(group => new GroupInfo(group.GroupId, group.ProtocolType, group.GroupState, group.GroupType, coordinator))];
+            return
+            [
+                .. response.Body.Groups.Select(group => new GroupInfo(
+                    group.GroupId,
+                    group.ProtocolType,
+                    group.GroupState,
+                    group.GroupType,
+                    coordinator
+                )),
+            ];
         }
     }
 
@@ -60,20 +74,33 @@ internal static class GroupQueries
             if (described.ErrorCode == ErrorCode.None && (described.GroupState != "Dead" || described.Members.Count > 0))
                 return (ErrorCode.None, From(described));
             var other = (await ListGroupsAsync(cluster, coordinator, NodeId.None)).Find(listed => listed.Group == group);
-            return (ErrorCode.None, other is null ? null : new GroupDescription(group, other.State, other.ProtocolType, "", []) { Type = other.Type });
+            return (
+                ErrorCode.None,
+                other is null ? null : new GroupDescription(group, other.State, other.ProtocolType, "", []) { Type = other.Type }
+            );
         });
         error.ThrowIfError($"Group {group}");
         return description;
     }
 
-    private static GroupDescription From(DescribeGroupsResponse.DescribedGroup group) => new(
-        group.GroupId,
-        group.GroupState,
-        group.ProtocolType,
-        group.ProtocolData,
-        [.. group.Members.Select(member => new MemberInfo(
-            member.MemberId, member.GroupInstanceId, member.ClientId, member.ClientHost, group.ProtocolType == ConsumerProtocol ? Assignment(member.MemberAssignment) : null))
-            .OrderBy(member => member.MemberId, StringComparer.Ordinal)]);
+    private static GroupDescription From(DescribeGroupsResponse.DescribedGroup group) =>
+        new(
+            group.GroupId,
+            group.GroupState,
+            group.ProtocolType,
+            group.ProtocolData,
+            [
+                .. group
+                    .Members.Select(member => new MemberInfo(
+                        member.MemberId,
+                        member.GroupInstanceId,
+                        member.ClientId,
+                        member.ClientHost,
+                        group.ProtocolType == ConsumerProtocol ? Assignment(member.MemberAssignment) : null
+                    ))
+                    .OrderBy(member => member.MemberId, StringComparer.Ordinal),
+            ]
+        );
 
     private static List<TopicPartition> Assignment(ReadOnlyMemory<byte> bytes)
     {
@@ -81,8 +108,16 @@ internal static class GroupQueries
             return [];
         var reader = new WireReader(bytes);
         var assignment = VersionPrefix.Read<ConsumerProtocolAssignment>(ref reader, out _);
-        return reader.Failed ? [] : [.. assignment.AssignedPartitions
-            .SelectMany(topic => topic.Partitions.Select(partition => new TopicPartition(topic.Topic, partition))).Order()];
+        return reader.Failed
+            ? []
+            :
+            [
+                .. assignment
+                    .AssignedPartitions.SelectMany(topic =>
+                        topic.Partitions.Select(partition => new TopicPartition(topic.Topic, partition))
+                    )
+                    .Order(),
+            ];
     }
 
     public static async Task DeleteGroupAsync(this Cluster cluster, string group)
@@ -114,14 +149,24 @@ internal sealed record GroupDescription(string Group, string State, string Proto
     public void RequireInactive()
     {
         if (IsActive && Members.Count == 0 && Type != "classic")
-            throw new LogctlException($"Group {Group} is of type {Type} and {State}, so only its members can change its offsets: stop them first.");
+            throw new LogctlException(
+                $"Group {Group} is of type {Type} and {State}, so only its members can change its offsets: stop them first."
+            );
         if (IsActive)
-            throw new LogctlException($"Group {Group} is {State}, so only its members can change its offsets: stop {string.Join(", ", Members)} first.");
+            throw new LogctlException(
+                $"Group {Group} is {State}, so only its members can change its offsets: stop {string.Join(", ", Members)} first."
+            );
     }
 }
 
 /// <summary>A member of a group with its assigned partitions; null if the group is not a consumer group.</summary>
-internal sealed record MemberInfo(string MemberId, string? InstanceId, string ClientId, string Host, IReadOnlyList<TopicPartition>? Partitions)
+internal sealed record MemberInfo(
+    string MemberId,
+    string? InstanceId,
+    string ClientId,
+    string Host,
+    IReadOnlyList<TopicPartition>? Partitions
+)
 {
     public override string ToString() => $"{MemberId} ({ClientId} at {Host})";
 }

@@ -10,10 +10,14 @@ internal static class HangingTransactions
     public static readonly TimeSpan Confirmation = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The open transactions of partitions that their coordinator does not know, or that began longer ago than <paramref name="longestTimeout"/>. Fails
-    /// the command while a coordinator is missing, because it might know them.
+    /// The open transactions of partitions that their coordinator does not know, or that began longer ago than
+    /// <paramref name="longestTimeout"/>. Fails the command while a coordinator is missing, because it might know them.
     /// </summary>
-    public static async Task<IReadOnlyList<OpenTransaction>> FindHangingAsync(this Cluster cluster, IReadOnlyCollection<TopicPartition> partitions, TimeSpan longestTimeout)
+    public static async Task<IReadOnlyList<OpenTransaction>> FindHangingAsync(
+        this Cluster cluster,
+        IReadOnlyCollection<TopicPartition> partitions,
+        TimeSpan longestTimeout
+    )
     {
         var suspects = await FindSuspectsAsync(cluster, partitions, longestTimeout);
         if (suspects.Count == 0)
@@ -24,7 +28,11 @@ internal static class HangingTransactions
         return again.FindAll(transaction => suspects.Exists(suspect => suspect.IsSame(transaction)));
     }
 
-    private static async Task<List<OpenTransaction>> FindSuspectsAsync(Cluster cluster, IReadOnlyCollection<TopicPartition> partitions, TimeSpan longestTimeout)
+    private static async Task<List<OpenTransaction>> FindSuspectsAsync(
+        Cluster cluster,
+        IReadOnlyCollection<TopicPartition> partitions,
+        TimeSpan longestTimeout
+    )
     {
         var open = await cluster.FindOpenTransactionsAsync(partitions);
         // The timestamps of records do not tell the age of a transaction: a copy of an old record keeps its timestamp.
@@ -32,7 +40,10 @@ internal static class HangingTransactions
     }
 
     /// <summary>The open transactions of partitions, as their leaders know them, with the ids that their coordinators know.</summary>
-    public static async Task<List<OpenTransaction>> FindOpenTransactionsAsync(this Cluster cluster, IReadOnlyCollection<TopicPartition> partitions)
+    public static async Task<List<OpenTransaction>> FindOpenTransactionsAsync(
+        this Cluster cluster,
+        IReadOnlyCollection<TopicPartition> partitions
+    )
     {
         var open = new List<OpenTransaction>();
         await cluster.ForEachLeaderAsync(partitions, (leader, led) => DescribeAsync(leader, led, open));
@@ -40,20 +51,42 @@ internal static class HangingTransactions
             return open;
         await RequireCoordinatorsAsync(cluster);
         var known = await cluster.DescribeTransactionsAsync(openFor: TimeSpan.Zero);
-        return [.. open.OrderBy(transaction => transaction.Partition).ThenBy(transaction => transaction.StartOffset).Select(transaction => transaction with
-        {
-            Known = known.FirstOrDefault(candidate => candidate.ProducerId == transaction.ProducerId && candidate.Partitions.Contains(transaction.Partition)),
-        })];
+        return
+        [
+            .. open.OrderBy(transaction => transaction.Partition)
+                .ThenBy(transaction => transaction.StartOffset)
+                .Select(transaction =>
+                    transaction with
+                    {
+                        Known = known.FirstOrDefault(candidate =>
+                            candidate.ProducerId == transaction.ProducerId && candidate.Partitions.Contains(transaction.Partition)
+                        ),
+                    }
+                ),
+        ];
     }
 
     private static async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> DescribeAsync(
-        BrokerConnection leader, IReadOnlyList<TopicPartition> partitions, List<OpenTransaction> open)
+        BrokerConnection leader,
+        IReadOnlyList<TopicPartition> partitions,
+        List<OpenTransaction> open
+    )
     {
-        using var response = await leader.SendAsync(new DescribeProducersRequest
-        {
-            Topics = [.. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                .Select(topic => new DescribeProducersRequest.TopicRequest { Name = topic.Key, PartitionIndexes = [.. topic.Select(partition => partition.Partition)] })],
-        });
+        using var response = await leader.SendAsync(
+            new DescribeProducersRequest
+            {
+                Topics =
+                [
+                    .. partitions
+                        .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                        .Select(topic => new DescribeProducersRequest.TopicRequest
+                        {
+                            Name = topic.Key,
+                            PartitionIndexes = [.. topic.Select(partition => partition.Partition)],
+                        }),
+                ],
+            }
+        );
         var retries = new List<(TopicPartition, ErrorCode)>();
         foreach (var topic in response.Body.Topics)
         {
@@ -69,8 +102,18 @@ internal static class HangingTransactions
                 described.ErrorCode.ThrowIfError($"{partition}", described.ErrorMessage);
                 lock (open)
                 {
-                    open.AddRange(described.ActiveProducers.Where(producer => producer.CurrentTxnStartOffset >= 0).Select(producer => new OpenTransaction(
-                        partition, producer.CurrentTxnStartOffset, producer.ProducerId, (short)producer.ProducerEpoch, producer.CoordinatorEpoch, Age.SecondsSince(producer.LastTimestamp))));
+                    open.AddRange(
+                        described
+                            .ActiveProducers.Where(producer => producer.CurrentTxnStartOffset >= 0)
+                            .Select(producer => new OpenTransaction(
+                                partition,
+                                producer.CurrentTxnStartOffset,
+                                producer.ProducerId,
+                                (short)producer.ProducerEpoch,
+                                producer.CoordinatorEpoch,
+                                Age.SecondsSince(producer.LastTimestamp)
+                            ))
+                    );
                 }
             }
         }
@@ -82,44 +125,62 @@ internal static class HangingTransactions
     {
         var metadata = await cluster.DescribeAsync([CoordinatorKind.TransactionTopic]);
         var silent = await cluster.FindSilentAsync();
-        if (metadata.Topics.GetValueOrDefault(CoordinatorKind.TransactionTopic)?.Partitions.FirstOrDefault(partition => partition.IsOfflineWithout(silent)) is { } lost)
-            throw new LogctlException($"{CoordinatorKind.TransactionTopic}-{lost.Partition} has no leader, and its transactions are unknown until it has one. See: logctl health");
+        if (
+            metadata
+                .Topics.GetValueOrDefault(CoordinatorKind.TransactionTopic)
+                ?.Partitions.FirstOrDefault(partition => partition.IsOfflineWithout(silent)) is
+            { } lost
+        )
+            throw new LogctlException(
+                $"{CoordinatorKind.TransactionTopic}-{lost.Partition} has no leader, "
+                    + "and its transactions are unknown until it has one. See: logctl health"
+            );
     }
 
     /// <summary>Appends the marker of an abort to the partition alone, as no coordinator will.</summary>
-    public static Task AbortAsync(this Cluster cluster, OpenTransaction transaction) => cluster.ForEachLeaderAsync([transaction.Partition], async (leader, _) =>
-    {
-        using var response = await leader.SendAsync(new WriteTxnMarkersRequest
+    public static Task AbortAsync(this Cluster cluster, OpenTransaction transaction) =>
+        cluster.ForEachLeaderAsync([transaction.Partition], async (leader, _) =>
         {
-            Markers =
-            [
-                new()
+            using var response = await leader.SendAsync(
+                new WriteTxnMarkersRequest
                 {
-                    ProducerId = transaction.ProducerId,
-                    ProducerEpoch = transaction.ProducerEpoch,
-                    TransactionResult = false,
-                    CoordinatorEpoch = Math.Max(0, transaction.CoordinatorEpoch),
-                    Topics = [new() { Name = transaction.Partition.Topic, PartitionIndexes = [transaction.Partition.Partition] }],
-                },
-            ],
+                    Markers =
+                    [
+                        new()
+                        {
+                            ProducerId = transaction.ProducerId,
+                            ProducerEpoch = transaction.ProducerEpoch,
+                            TransactionResult = false,
+                            CoordinatorEpoch = Math.Max(0, transaction.CoordinatorEpoch),
+                            Topics = [new() { Name = transaction.Partition.Topic, PartitionIndexes = [transaction.Partition.Partition] }],
+                        },
+                    ],
+                }
+            );
+            var error = response.Body.Markers[0].Topics[0].Partitions[0].ErrorCode;
+            if (error.IsRetriable())
+                return [(transaction.Partition, error)];
+            error.ThrowIfError($"{transaction.Partition}");
+            return [];
         });
-        var error = response.Body.Markers[0].Topics[0].Partitions[0].ErrorCode;
-        if (error.IsRetriable())
-            return [(transaction.Partition, error)];
-        error.ThrowIfError($"{transaction.Partition}");
-        return [];
-    });
 }
 
 /// <summary>A transaction that is open in a partition.</summary>
 /// <param name="IdleSeconds">Since the timestamp of the producer's last record there; null if that has none.</param>
 internal sealed record OpenTransaction(
-    TopicPartition Partition, long StartOffset, long ProducerId, short ProducerEpoch, int CoordinatorEpoch, double? IdleSeconds)
+    TopicPartition Partition,
+    long StartOffset,
+    long ProducerId,
+    short ProducerEpoch,
+    int CoordinatorEpoch,
+    double? IdleSeconds
+)
 {
     /// <summary>Null when its coordinator does not know that it has this partition.</summary>
     public TransactionInfo? Known { get; init; }
 
     public string? TransactionalId => Known?.Id;
 
-    public bool IsSame(OpenTransaction other) => (Partition, StartOffset, ProducerId) == (other.Partition, other.StartOffset, other.ProducerId);
+    public bool IsSame(OpenTransaction other) =>
+        (Partition, StartOffset, ProducerId) == (other.Partition, other.StartOffset, other.ProducerId);
 }

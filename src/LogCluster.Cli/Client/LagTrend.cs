@@ -3,7 +3,9 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Client;
 
-/// <summary>Compares the lag of groups with the last look at it: how fast they read, and whether they catch up. Used by one watch.</summary>
+/// <summary>
+/// Compares the lag of groups with the last look at it: how fast they read, and whether they catch up. Used by one watch.
+/// </summary>
 internal sealed class LagTrend
 {
     public static readonly string[] Columns = ["readPerSecond|read/s", "writtenPerSecond|written/s", "trend"];
@@ -34,6 +36,8 @@ internal sealed class LagTrend
             return new Shown("caught up", Tone: Tone.Good);
         if (read > written)
             return new Shown($"shrinking, {Shown.Duration(lag / (read - written))} left", Tone: Tone.Good);
-        return read < written ? new Shown("growing", Tone: Tone.Bad) : new Shown(read > 0 ? "steady" : "standing still", Tone: Tone.Warning);
+        return read < written
+            ? new Shown("growing", Tone: Tone.Bad)
+            : new Shown(read > 0 ? "steady" : "standing still", Tone: Tone.Warning);
     }
 }

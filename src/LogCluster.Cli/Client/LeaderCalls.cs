@@ -13,7 +13,8 @@ internal static class LeaderCalls
     public static async Task ForEachLeaderAsync(
         this Cluster cluster,
         IReadOnlyCollection<TopicPartition> partitions,
-        Func<BrokerConnection, IReadOnlyList<TopicPartition>, Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>>> call)
+        Func<BrokerConnection, IReadOnlyList<TopicPartition>, Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>>> call
+    )
     {
         var left = await cluster.TryForEachLeaderAsync(partitions, call, cluster.Timeout);
         if (left.Count == 0)
@@ -30,22 +31,34 @@ internal static class LeaderCalls
         this Cluster cluster,
         IReadOnlyCollection<TopicPartition> partitions,
         Func<BrokerConnection, IReadOnlyList<TopicPartition>, Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>>> call,
-        TimeSpan patience)
+        TimeSpan patience
+    )
     {
         var left = partitions;
         var delay = new RetryDelay(patience);
         var isElectionPossible = false;
         List<(TopicPartition Partition, ErrorCode Error)> awaited = [];
-        using var notice = cluster.Waits.Begin(() => awaited is [var (partition, error), ..]
-            ? $"the leader of {partition}{(awaited.Count > 1 ? $" and {awaited.Count - 1} more" : "")}: {error.Describe()}" : null);
+        using var notice = cluster.Waits.Begin(() =>
+            awaited is [var (partition, error), ..]
+                ? $"the leader of {partition}{(awaited.Count > 1 ? $" and {awaited.Count - 1} more" : "")}: {error.Describe()}"
+                : null
+        );
         while (left.Count > 0)
         {
             string[] topics = [.. left.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal)];
-            var metadata = ReferenceEquals(left, partitions) ? await cluster.DescribeCachedAsync(topics) : await cluster.DescribeAsync(topics);
+            var metadata = ReferenceEquals(left, partitions)
+                ? await cluster.DescribeCachedAsync(topics)
+                : await cluster.DescribeAsync(topics);
             var byLeader = left.GroupBy(partition => LeaderOf(metadata, partition)).OrderBy(group => group.Key).ToList();
             var retries = new List<(TopicPartition Partition, ErrorCode Error)>(
-                byLeader.Where(group => group.Key == NodeId.None).SelectMany(group => group).Select(partition => (partition, ErrorCode.LeaderNotAvailable)));
-            var responses = await Task.WhenAll(byLeader.Where(group => group.Key != NodeId.None).Select(group => CallAsync(cluster, group.Key, [.. group], call)));
+                byLeader
+                    .Where(group => group.Key == NodeId.None)
+                    .SelectMany(group => group)
+                    .Select(partition => (partition, ErrorCode.LeaderNotAvailable))
+            );
+            var responses = await Task.WhenAll(
+                byLeader.Where(group => group.Key != NodeId.None).Select(group => CallAsync(cluster, group.Key, [.. group], call))
+            );
             retries.AddRange(responses.SelectMany(response => response));
             if (retries.Count == 0)
                 break;
@@ -70,14 +83,18 @@ internal static class LeaderCalls
     /// </summary>
     public static async Task<List<TopicPartition>> WithoutLostAsync(this Cluster cluster, List<TopicPartition> partitions)
     {
-        var metadata = await cluster.DescribeCachedAsync([.. partitions.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal)]);
+        var metadata = await cluster.DescribeCachedAsync([
+            .. partitions.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal),
+        ]);
         var leaders = partitions.Select(partition => LeaderOf(metadata, partition).Value).ToHashSet();
         var silent = await cluster.FindSilentAsync(metadata.Brokers.Values.Where(broker => leaders.Contains(broker.Id.Value)));
         if (silent.Count == 0 || await cluster.TryDescribeQuorumAsync() is not null)
             return partitions;
         foreach (var id in silent)
             cluster.Gaps.AddBroker(id);
-        return partitions.FindAll(partition => LeaderOf(metadata, partition) is var leader && leader != NodeId.None && !silent.Contains(leader.Value));
+        return partitions.FindAll(partition =>
+            LeaderOf(metadata, partition) is var leader && leader != NodeId.None && !silent.Contains(leader.Value)
+        );
     }
 
     public static LogctlException NoLeaderEver(TopicPartition partition) =>
@@ -87,7 +104,8 @@ internal static class LeaderCalls
         Cluster cluster,
         NodeId leader,
         IReadOnlyList<TopicPartition> partitions,
-        Func<BrokerConnection, IReadOnlyList<TopicPartition>, Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>>> call)
+        Func<BrokerConnection, IReadOnlyList<TopicPartition>, Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>>> call
+    )
     {
         try
         {
@@ -101,8 +119,10 @@ internal static class LeaderCalls
     }
 
     private static NodeId LeaderOf(ClusterMetadata metadata, TopicPartition partition) =>
-        (metadata.Require(partition.Topic).Find(partition.Partition) ??
-            throw new LogctlException($"Topic {partition.Topic} has no partition {partition.Partition}.")).Leader;
+        (
+            metadata.Require(partition.Topic).Find(partition.Partition)
+            ?? throw new LogctlException($"Topic {partition.Topic} has no partition {partition.Partition}.")
+        ).Leader;
 }
 
 /// <summary>Waits between retries, longer each time, until the time for all of them is over. Create one for each operation.</summary>

@@ -4,8 +4,8 @@ using LogCluster.Protocol.GroupRecords;
 namespace LogCluster.Cli.Client;
 
 /// <summary>
-/// The partition that holds a group or transaction, while it has no leader, or one that cannot commit because an in-sync replica is missing. The
-/// replicas that are left still have what the group committed.
+/// The partition that holds a group or transaction, while it has no leader, or one that cannot commit because an in-sync replica is
+/// missing. The replicas that are left still have what the group committed.
 /// </summary>
 /// <param name="Missing">The brokers that do not respond.</param>
 /// <param name="Replicas">The brokers with a replica that respond.</param>
@@ -38,12 +38,14 @@ internal static class LostCoordinators
         var responding = partition.Replicas.Where(id => metadata.Brokers.ContainsKey(id) && !silent.Contains(id)).ToList();
         var hasLeader = !partition.IsOfflineWithout(silent);
         var missing = (hasLeader ? partition.InSync : partition.Replicas).Except(responding).Order().ToList();
-        return hasLeader && missing.Count == 0 ? null : new LostCoordinator(new TopicPartition(topic.Name, partition.Partition), hasLeader, missing, responding);
+        return hasLeader && missing.Count == 0
+            ? null
+            : new LostCoordinator(new TopicPartition(topic.Name, partition.Partition), hasLeader, missing, responding);
     }
 
     /// <summary>
-    /// Describes a group for a display. Without a coordinator it returns what a replica knows, which may lack the last commits, and notes the gap. Fails the command
-    /// when the group does not exist.
+    /// Describes a group for a display. Without a coordinator it returns what a replica knows, which may lack the last commits, and notes
+    /// the gap. Fails the command when the group does not exist.
     /// </summary>
     public static async Task<GroupDescription> ShowGroupAsync(this Cluster cluster, string group, CancellationToken cancellation)
     {
@@ -67,7 +69,12 @@ internal static class LostCoordinators
         group.CopiedOffsets ?? await cluster.FetchOffsetsAsync(group.Group);
 
     private static async Task<SortedDictionary<TopicPartition, GroupOffset>> ReadOffsetsAsync(
-        Cluster cluster, NodeId replica, TopicPartition partition, string group, CancellationToken cancellation)
+        Cluster cluster,
+        NodeId replica,
+        TopicPartition partition,
+        string group,
+        CancellationToken cancellation
+    )
     {
         var offsets = new SortedDictionary<TopicPartition, GroupOffset>();
         var fetcher = new RecordFetcher(cluster, new FetchSettings { Replica = replica, MaxWaitMs = 0 });
@@ -78,7 +85,10 @@ internal static class LostCoordinators
             if (read is not OffsetCommitKey key || key.Group != group)
                 continue;
             var committed = new TopicPartition(key.Topic, key.Partition);
-            if (record.Value is not null && GroupRecordFrame.ReadValue(read.RecordType, record.Value, out _, out _) is OffsetCommitValue value)
+            if (
+                record.Value is not null
+                && GroupRecordFrame.ReadValue(read.RecordType, record.Value, out _, out _) is OffsetCommitValue value
+            )
                 offsets[committed] = new GroupOffset(value.Offset, value.LeaderEpoch, value.Metadata);
             else
                 offsets.Remove(committed);

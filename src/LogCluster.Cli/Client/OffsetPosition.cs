@@ -6,7 +6,8 @@ namespace LogCluster.Cli.Client;
 /// <summary>A position in the logs of partitions as the user types it, and the offsets that it stands for.</summary>
 internal abstract record OffsetPosition
 {
-    public const string Help = "earliest, latest, an OFFSET, -N (the last N), a time (2026-01-31T12:00:00Z or @MS), or a duration before now (2h30m)";
+    public const string Help =
+        "earliest, latest, an OFFSET, -N (the last N), a time (2026-01-31T12:00:00Z or @MS), or a duration before now (2h30m)";
 
     public sealed record Earliest : OffsetPosition;
 
@@ -44,7 +45,11 @@ internal abstract record OffsetPosition
     /// Returns an offset for each partition, within the limits of its log unless the user gave the offset itself. A time after the last
     /// record means the end.
     /// </summary>
-    public async Task<SortedDictionary<TopicPartition, long>> ResolveAsync(Cluster cluster, IReadOnlyCollection<TopicPartition> partitions, bool isCommittedOnly = false)
+    public async Task<SortedDictionary<TopicPartition, long>> ResolveAsync(
+        Cluster cluster,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool isCommittedOnly = false
+    )
     {
         switch (this)
         {

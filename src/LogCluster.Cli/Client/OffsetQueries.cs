@@ -13,18 +13,26 @@ internal static class OffsetQueries
     private static readonly TimeSpan DisplayPatience = TimeSpan.FromSeconds(2);
 
     public static Task<SortedDictionary<TopicPartition, ListedOffset>> FindOffsetsAsync(
-        this Cluster cluster, IEnumerable<TopicPartition> partitions, long timestamp, bool isCommittedOnly = false) =>
-        cluster.FindOffsetsAsync(partitions.ToDictionary(partition => partition, _ => timestamp), isCommittedOnly);
+        this Cluster cluster,
+        IEnumerable<TopicPartition> partitions,
+        long timestamp,
+        bool isCommittedOnly = false
+    ) => cluster.FindOffsetsAsync(partitions.ToDictionary(partition => partition, _ => timestamp), isCommittedOnly);
 
     /// <summary>
     /// Finds the first offset of each partition whose record is not older than the timestamp (in ms), or one of the special positions
     /// above.
     /// </summary>
     public static async Task<SortedDictionary<TopicPartition, ListedOffset>> FindOffsetsAsync(
-        this Cluster cluster, IReadOnlyDictionary<TopicPartition, long> timestamps, bool isCommittedOnly = false)
+        this Cluster cluster,
+        IReadOnlyDictionary<TopicPartition, long> timestamps,
+        bool isCommittedOnly = false
+    )
     {
         var found = new SortedDictionary<TopicPartition, ListedOffset>();
-        await cluster.ForEachLeaderAsync([.. timestamps.Keys.Order()], (leader, partitions) => FindAsync(cluster, leader, partitions, timestamps, isCommittedOnly, found));
+        await cluster.ForEachLeaderAsync([.. timestamps.Keys.Order()], (leader, partitions) =>
+            FindAsync(cluster, leader, partitions, timestamps, isCommittedOnly, found)
+        );
         return found;
     }
 
@@ -32,7 +40,11 @@ internal static class OffsetQueries
     /// The same for a display: it omits partitions without a leader, and those whose leader does not respond at once, and notes the gap.
     /// </summary>
     public static async Task<SortedDictionary<TopicPartition, ListedOffset>> FindKnownOffsetsAsync(
-        this Cluster cluster, IEnumerable<PartitionPlace> places, long timestamp, bool isCommittedOnly = false)
+        this Cluster cluster,
+        IEnumerable<PartitionPlace> places,
+        long timestamp,
+        bool isCommittedOnly = false
+    )
     {
         var all = places.ToList();
         var led = all.Where(place => place.Info.Leader != NodeId.None).ToList();
@@ -41,7 +53,10 @@ internal static class OffsetQueries
         var timestamps = led.ToDictionary(place => place.Id, _ => timestamp);
         var found = new SortedDictionary<TopicPartition, ListedOffset>();
         var left = await cluster.TryForEachLeaderAsync(
-            [.. timestamps.Keys.Order()], (leader, partitions) => FindAsync(cluster, leader, partitions, timestamps, isCommittedOnly, found), DisplayPatience);
+            [.. timestamps.Keys.Order()],
+            (leader, partitions) => FindAsync(cluster, leader, partitions, timestamps, isCommittedOnly, found),
+            DisplayPatience
+        );
         var unknown = left.Select(entry => entry.Partition).ToHashSet();
         foreach (var place in led.Where(place => unknown.Contains(place.Id)))
             cluster.Gaps.AddBroker(place.Info.Leader.Value);
@@ -54,7 +69,8 @@ internal static class OffsetQueries
         IReadOnlyList<TopicPartition> partitions,
         IReadOnlyDictionary<TopicPartition, long> timestamps,
         bool isCommittedOnly,
-        SortedDictionary<TopicPartition, ListedOffset> found)
+        SortedDictionary<TopicPartition, ListedOffset> found
+    )
     {
         using var response = await leader.SendAsync(Request(partitions, timestamps, isCommittedOnly, cluster.TimeoutMs));
         var retries = new List<(TopicPartition, ErrorCode)>();
@@ -79,23 +95,33 @@ internal static class OffsetQueries
     }
 
     private static ListOffsetsRequest Request(
-        IReadOnlyList<TopicPartition> partitions, IReadOnlyDictionary<TopicPartition, long> timestamps, bool isCommittedOnly, int timeoutMs) => new()
+        IReadOnlyList<TopicPartition> partitions,
+        IReadOnlyDictionary<TopicPartition, long> timestamps,
+        bool isCommittedOnly,
+        int timeoutMs
+    ) =>
+        new()
         {
             ReplicaId = -1,
             IsolationLevel = (sbyte)(isCommittedOnly ? 1 : 0),
             TimeoutMs = timeoutMs,
             Topics =
-        [
-            .. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal).Select(topic => new ListOffsetsRequest.ListOffsetsTopic
-            {
-                Name = topic.Key,
-                Partitions = [.. topic.Select(partition => new ListOffsetsRequest.ListOffsetsPartition
-                {
-                    PartitionIndex = partition.Partition,
-                    Timestamp = timestamps[partition],
-                })],
-            }),
-        ],
+            [
+                .. partitions
+                    .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                    .Select(topic => new ListOffsetsRequest.ListOffsetsTopic
+                    {
+                        Name = topic.Key,
+                        Partitions =
+                        [
+                            .. topic.Select(partition => new ListOffsetsRequest.ListOffsetsPartition
+                            {
+                                PartitionIndex = partition.Partition,
+                                Timestamp = timestamps[partition],
+                            }),
+                        ],
+                    }),
+            ],
         };
 }
 

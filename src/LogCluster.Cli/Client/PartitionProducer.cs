@@ -9,7 +9,8 @@ namespace LogCluster.Cli.Client;
 /// The batches for one partition: one that is being filled and those in flight. A batch without a response is sent again with the same
 /// sequence, so that the broker detects the duplicate (KIP-98). Used by its producer alone.
 /// </summary>
-internal sealed class PartitionProducer(Cluster cluster, TopicPartition partition, ProducerSettings settings, ProducerIdentity? identity) : IDisposable
+internal sealed class PartitionProducer(Cluster cluster, TopicPartition partition, ProducerSettings settings, ProducerIdentity? identity)
+    : IDisposable
 {
     /// <summary>The last version that identifies topics by name.</summary>
     private const short VersionMax = 12;
@@ -55,7 +56,9 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
         await before;
         var delay = new RetryDelay(cluster.Timeout);
         var error = ErrorCode.None;
-        using var notice = cluster.Waits.Begin(() => error == ErrorCode.None ? null : $"an acknowledgement of {partition}: {error.Describe()}");
+        using var notice = cluster.Waits.Begin(() =>
+            error == ErrorCode.None ? null : $"an acknowledgement of {partition}: {error.Describe()}"
+        );
         while (true)
         {
             error = await TrySendAsync(batch, count);
@@ -67,7 +70,10 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
             if (error is ErrorCode.NetworkException or ErrorCode.LeaderNotAvailable && !await cluster.WaitForControllerAsync())
                 throw LeaderCalls.NoLeaderEver(partition);
             if (error == ErrorCode.RequestTimedOut && !await cluster.WaitForControllerAsync())
-                throw new LogctlException($"{partition}: an in-sync replica does not respond, and the controllers have no majority to remove it from the ISR. The leader has the records and may still commit them. With --acks 1 it is enough.");
+                throw new LogctlException(
+                    $"{partition}: an in-sync replica does not respond, and the controllers have no majority to remove it from the "
+                        + "ISR. The leader has the records and may still commit them. With --acks 1 it is enough."
+                );
             if (!await delay.WaitAsync())
                 throw new LogctlException($"{partition}: {error.Describe()}.");
         }
@@ -79,7 +85,8 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
         try
         {
             if (_leader == NodeId.None)
-                _leader = (await cluster.DescribeAsync([partition.Topic])).Require(partition.Topic).Find(partition.Partition)?.Leader ?? NodeId.None;
+                _leader = (await cluster.DescribeAsync([partition.Topic])).Require(partition.Topic).Find(partition.Partition)?.Leader
+                    ?? NodeId.None;
             if (_leader == NodeId.None)
                 return ErrorCode.LeaderNotAvailable;
             var leader = await cluster.ConnectAsync(_leader);
@@ -112,7 +119,10 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
         if (await cluster.HasControllerAsync())
             return false;
         var silent = await cluster.FindSilentAsync();
-        return (await cluster.DescribeAsync([partition.Topic])).Require(partition.Topic).Find(partition.Partition)?.InSync.Any(silent.Contains) == true;
+        return (await cluster.DescribeAsync([partition.Topic]))
+                .Require(partition.Topic)
+                .Find(partition.Partition)
+                ?.InSync.Any(silent.Contains) == true;
     }
 
     private ErrorCode Complete(ProduceResponse.PartitionProduceResponse response, int count)
@@ -121,17 +131,24 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
         if (response.ErrorCode.IsRetriable() && response.ErrorCode != ErrorCode.CorruptMessage)
             return response.ErrorCode;
         if (response.ErrorCode != ErrorCode.DuplicateSequenceNumber)
-            response.ErrorCode.ThrowIfError($"{partition}", response.RecordErrors.Count > 0 ? response.RecordErrors[0].BatchIndexErrorMessage : response.ErrorMessage);
+            response.ErrorCode.ThrowIfError(
+                $"{partition}",
+                response.RecordErrors.Count > 0 ? response.RecordErrors[0].BatchIndexErrorMessage : response.ErrorMessage
+            );
         Produced.Add(response.BaseOffset, count);
         return ErrorCode.None;
     }
 
-    private ProduceRequest Request(byte[] batch) => new()
-    {
-        Acks = settings.Acks,
-        TimeoutMs = cluster.TimeoutMs,
-        TopicData = [new() { Name = partition.Topic, PartitionData = [new() { Index = partition.Partition, Records = new RecordData(batch) }] }],
-    };
+    private ProduceRequest Request(byte[] batch) =>
+        new()
+        {
+            Acks = settings.Acks,
+            TimeoutMs = cluster.TimeoutMs,
+            TopicData =
+            [
+                new() { Name = partition.Topic, PartitionData = [new() { Index = partition.Partition, Records = new RecordData(batch) }] },
+            ],
+        };
 
     public void Dispose() => _filling.Dispose();
 }

@@ -12,26 +12,35 @@ internal sealed class QuorumInfo(DescribeQuorumResponse response)
 
     /// <summary>Voters first, each in the order of their ids.</summary>
     public IEnumerable<(DescribeQuorumResponse.ReplicaState Replica, bool IsVoter)> Replicas =>
-        Partition.CurrentVoters.OrderBy(replica => replica.ReplicaId).Select(replica => (replica, true))
+        Partition
+            .CurrentVoters.OrderBy(replica => replica.ReplicaId)
+            .Select(replica => (replica, true))
             .Concat(Partition.Observers.OrderBy(replica => replica.ReplicaId).Select(replica => (replica, false)));
 
     /// <summary>
-    /// The time since a node last fetched the metadata log, in seconds; null if it never did. By the clock of the leader, which counts as having fetched just now.
+    /// The time since a node last fetched the metadata log, in seconds; null if it never did. By the clock of the leader, which counts as
+    /// having fetched just now.
     /// </summary>
     public double? SecondsSinceFetch(int node)
     {
         var nowMs = Partition.CurrentVoters.Max(voter => voter.LastFetchTimestamp);
-        return Replicas.Select(replica => replica.Replica).FirstOrDefault(replica => replica.ReplicaId == node) is { LastFetchTimestamp: >= 0 and var fetchedMs }
-            ? Math.Max(0, nowMs - fetchedMs) / 1000.0 : null;
+        return
+            Replicas.Select(replica => replica.Replica).FirstOrDefault(replica => replica.ReplicaId == node)
+                is { LastFetchTimestamp: >= 0 and var fetchedMs }
+            ? Math.Max(0, nowMs - fetchedMs) / 1000.0
+            : null;
     }
 
     public bool IsVoter(int node) => Partition.CurrentVoters.Exists(voter => voter.ReplicaId == node);
 
-    public IReadOnlyList<DescribeQuorumResponse.Listener> ListenersOf(int node) => response.Nodes.Find(known => known.NodeId == node)?.Listeners ?? [];
+    public IReadOnlyList<DescribeQuorumResponse.Listener> ListenersOf(int node) =>
+        response.Nodes.Find(known => known.NodeId == node)?.Listeners ?? [];
 
-    public List<string> EndpointsOf(int node) => [.. ListenersOf(node).Select(listener => $"{listener.Name}://{listener.Host}:{listener.Port}")];
+    public List<string> EndpointsOf(int node) =>
+        [.. ListenersOf(node).Select(listener => $"{listener.Name}://{listener.Host}:{listener.Port}")];
 
-    public static DescribeQuorumRequest Request => new() { Topics = [new() { TopicName = MetadataTopic, Partitions = [new() { PartitionIndex = 0 }] }] };
+    public static DescribeQuorumRequest Request =>
+        new() { Topics = [new() { TopicName = MetadataTopic, Partitions = [new() { PartitionIndex = 0 }] }] };
 
     public static QuorumInfo From(DescribeQuorumResponse response)
     {

@@ -9,33 +9,54 @@ internal static class Reassignments
     private const sbyte UncleanElection = 1;
 
     /// <summary>
-    /// Starts moves, and returns the partitions that the controller refused, with the errors. Null as the new replicas cancels a move; that there is none is no error.
+    /// Starts moves, and returns the partitions that the controller refused, with the errors. Null as the new replicas cancels a move; that
+    /// there is none is no error.
     /// </summary>
     /// <param name="keepsFactor">The controller refuses another number of replicas than a partition has, if it can (KIP-860).</param>
     public static async Task<SortedDictionary<TopicPartition, (ErrorCode Error, string Reason)>> ReassignAsync(
-        this Cluster cluster, IEnumerable<(TopicPartition Partition, IReadOnlyList<int>? Replicas)> targets, bool keepsFactor = false)
+        this Cluster cluster,
+        IEnumerable<(TopicPartition Partition, IReadOnlyList<int>? Replicas)> targets,
+        bool keepsFactor = false
+    )
     {
         var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(new AlterPartitionReassignmentsRequest
-        {
-            TimeoutMs = cluster.TimeoutMs,
-            AllowReplicationFactorChange = !(keepsFactor && controller.Negotiate(ApiKey.AlterPartitionReassignments) >= 1),
-            Topics = [.. targets.GroupBy(target => target.Partition.Topic, StringComparer.Ordinal).Select(topic => new AlterPartitionReassignmentsRequest.ReassignableTopic
+        using var response = await controller.SendAsync(
+            new AlterPartitionReassignmentsRequest
             {
-                Name = topic.Key,
-                Partitions = [.. topic.Select(target => new AlterPartitionReassignmentsRequest.ReassignablePartition
-                {
-                    PartitionIndex = target.Partition.Partition,
-                    Replicas = target.Replicas is null ? null : [.. target.Replicas],
-                })],
-            })],
-        });
+                TimeoutMs = cluster.TimeoutMs,
+                AllowReplicationFactorChange = !(keepsFactor && controller.Negotiate(ApiKey.AlterPartitionReassignments) >= 1),
+                Topics =
+                [
+                    .. targets
+                        .GroupBy(target => target.Partition.Topic, StringComparer.Ordinal)
+                        .Select(topic => new AlterPartitionReassignmentsRequest.ReassignableTopic
+                        {
+                            Name = topic.Key,
+                            Partitions =
+                            [
+                                .. topic.Select(target => new AlterPartitionReassignmentsRequest.ReassignablePartition
+                                {
+                                    PartitionIndex = target.Partition.Partition,
+                                    Replicas = target.Replicas is null ? null : [.. target.Replicas],
+                                }),
+                            ],
+                        }),
+                ],
+            }
+        );
         response.Body.ErrorCode.ThrowIfError("The move", response.Body.ErrorMessage);
         var failed = new SortedDictionary<TopicPartition, (ErrorCode Error, string Reason)>();
         foreach (var topic in response.Body.Responses)
         {
-            foreach (var partition in topic.Partitions.Where(partition => partition.ErrorCode is not (ErrorCode.None or ErrorCode.NoReassignmentInProgress)))
-                failed[new TopicPartition(topic.Name, partition.PartitionIndex)] = (partition.ErrorCode, partition.ErrorCode.Describe(partition.ErrorMessage));
+            foreach (
+                var partition in topic.Partitions.Where(partition =>
+                    partition.ErrorCode is not (ErrorCode.None or ErrorCode.NoReassignmentInProgress)
+                )
+            )
+                failed[new TopicPartition(topic.Name, partition.PartitionIndex)] = (
+                    partition.ErrorCode,
+                    partition.ErrorCode.Describe(partition.ErrorMessage)
+                );
         }
 
         return failed;
@@ -45,29 +66,64 @@ internal static class Reassignments
     public static async Task<IReadOnlyList<MoveUnderWay>> ListReassignmentsAsync(this Cluster cluster)
     {
         var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(new ListPartitionReassignmentsRequest { TimeoutMs = cluster.TimeoutMs, Topics = null });
+        using var response = await controller.SendAsync(
+            new ListPartitionReassignmentsRequest { TimeoutMs = cluster.TimeoutMs, Topics = null }
+        );
         response.Body.ErrorCode.ThrowIfError("The moves", response.Body.ErrorMessage);
-        return [.. response.Body.Topics
-            .SelectMany(topic => topic.Partitions.Select(partition => new MoveUnderWay(
-                new TopicPartition(topic.Name, partition.PartitionIndex), partition.Replicas, partition.AddingReplicas, partition.RemovingReplicas)))
-            .OrderBy(move => move.Partition)];
+        return
+        [
+            .. response
+                .Body.Topics.SelectMany(topic =>
+                    topic.Partitions.Select(partition => new MoveUnderWay(
+                        new TopicPartition(topic.Name, partition.PartitionIndex),
+                        partition.Replicas,
+                        partition.AddingReplicas,
+                        partition.RemovingReplicas
+                    ))
+                )
+                .OrderBy(move => move.Partition),
+        ];
     }
 
-    /// <summary>Elects the preferred leaders of these partitions, or of all. With <paramref name="isUnclean"/> any replica may lead, and records may be lost.</summary>
-    public static async Task<ElectLeadersResponse> ElectLeadersAsync(this Cluster cluster, IEnumerable<TopicPartition>? partitions, bool isUnclean = false)
+    /// <summary>
+    /// Elects the preferred leaders of these partitions, or of all. With <paramref name="isUnclean"/> any replica may lead, and records may
+    /// be lost.
+    /// </summary>
+    public static async Task<ElectLeadersResponse> ElectLeadersAsync(
+        this Cluster cluster,
+        IEnumerable<TopicPartition>? partitions,
+        bool isUnclean = false
+    )
     {
         var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(new ElectLeadersRequest
-        {
-            ElectionType = isUnclean ? UncleanElection : PreferredElection,
-            TimeoutMs = cluster.TimeoutMs,
-            TopicPartitions = partitions is null ? null : [.. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal).Select(topic =>
-                new ElectLeadersRequest.ElectableTopic { Topic = topic.Key, Partitions = [.. topic.Select(partition => partition.Partition)] })],
-        });
+        using var response = await controller.SendAsync(
+            new ElectLeadersRequest
+            {
+                ElectionType = isUnclean ? UncleanElection : PreferredElection,
+                TimeoutMs = cluster.TimeoutMs,
+                TopicPartitions = partitions is null
+                    ? null
+                    :
+                    [
+                        .. partitions
+                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new ElectLeadersRequest.ElectableTopic
+                            {
+                                Topic = topic.Key,
+                                Partitions = [.. topic.Select(partition => partition.Partition)],
+                            }),
+                    ],
+            }
+        );
         response.Body.ErrorCode.ThrowIfError("The election");
         return response.Body;
     }
 }
 
 /// <summary>A partition with old and new replicas until the new ones are in sync.</summary>
-internal sealed record MoveUnderWay(TopicPartition Partition, IReadOnlyList<int> Replicas, IReadOnlyList<int> Adding, IReadOnlyList<int> Removing);
+internal sealed record MoveUnderWay(
+    TopicPartition Partition,
+    IReadOnlyList<int> Replicas,
+    IReadOnlyList<int> Adding,
+    IReadOnlyList<int> Removing
+);

@@ -53,7 +53,11 @@ internal sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
     private readonly SortedDictionary<TopicPartition, long> _readTo = [];
 
     private List<TopicPartition> Open() =>
-        [.. Positions.Where(position => !Ends.TryGetValue(position.Key, out var end) || position.Value < end).Select(position => position.Key)];
+        [
+            .. Positions
+                .Where(position => !Ends.TryGetValue(position.Key, out var end) || position.Value < end)
+                .Select(position => position.Key),
+        ];
 
     /// <summary>Sends one fetch to each leader, or to the replica of the settings.</summary>
     private async Task FetchAsync(List<ConsumedRecord> records, CancellationToken cancellation)
@@ -63,10 +67,17 @@ internal sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         else if (await CallAsync(await cluster.ConnectAsync(replica), Open()) is [var (partition, error), ..])
             throw new LogctlException($"{partition} on broker {replica}: {error.Describe()}.");
 
-        async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> CallAsync(BrokerConnection broker, IReadOnlyList<TopicPartition> partitions)
+        async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> CallAsync(
+            BrokerConnection broker,
+            IReadOnlyList<TopicPartition> partitions
+        )
         {
             cancellation.ThrowIfCancellationRequested();
-            var waiting = broker.SendAsync(Request(partitions), VersionMax, cluster.Timeout + TimeSpan.FromMilliseconds(settings.MaxWaitMs));
+            var waiting = broker.SendAsync(
+                Request(partitions),
+                VersionMax,
+                cluster.Timeout + TimeSpan.FromMilliseconds(settings.MaxWaitMs)
+            );
             using var response = await waiting.WaitAsync(cancellation);
             return Collect(response, records);
         }
@@ -86,11 +97,18 @@ internal sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
                     if (partition.ErrorCode.IsRetriable() && partition.ErrorCode != ErrorCode.CorruptMessage)
                         retries.Add((id, partition.ErrorCode));
                     else if (partition.ErrorCode == ErrorCode.OffsetOutOfRange)
-                        throw new LogctlException($"{id} does not have offset {Positions[id]}: its log is from {partition.LogStartOffset} to {partition.HighWatermark} (OFFSET_OUT_OF_RANGE).");
+                        throw new LogctlException(
+                            $"{id} does not have offset {Positions[id]}: "
+                                + $"its log is from {partition.LogStartOffset} to {partition.HighWatermark} (OFFSET_OUT_OF_RANGE)."
+                        );
                     else if (partition.ErrorCode == ErrorCode.CorruptMessage)
-                        _damage ??= partition.OffsetAfterDamage > Positions[id]
-                            ? Damaged(id, Positions[id], "its checksum or its header is wrong", partition.OffsetAfterDamage)
-                            : new LogctlException($"{id}: the log of its leader is damaged at offset {Positions[id]}. To read what follows, use a higher --from.");
+                        _damage ??=
+                            partition.OffsetAfterDamage > Positions[id]
+                                ? Damaged(id, Positions[id], "its checksum or its header is wrong", partition.OffsetAfterDamage)
+                                : new LogctlException(
+                                    $"{id}: the log of its leader is damaged at offset {Positions[id]}. "
+                                        + "To read what follows, use a higher --from."
+                                );
                     else
                         CollectPartition(id, partition, records);
                 }
@@ -133,7 +151,10 @@ internal sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         }
 
         if (batches.Status is BatchReadStatus.Corrupt or BatchReadStatus.UnsupportedMagic)
-            _damage ??= new LogctlException($"{id}: there is no record batch at offset {_readTo.GetValueOrDefault(id, Positions[id])}. To read what follows, use a higher --from.");
+            _damage ??= new LogctlException(
+                $"{id}: there is no record batch at offset {_readTo.GetValueOrDefault(id, Positions[id])}. "
+                    + "To read what follows, use a higher --from."
+            );
     }
 
     private static LogctlException Damaged(TopicPartition id, long offset, string fault, long next) =>
@@ -155,26 +176,32 @@ internal sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         return reader.Fault == RecordFault.None;
     }
 
-    private FetchRequest Request(IReadOnlyList<TopicPartition> partitions) => new()
-    {
-        MaxWaitMs = settings.MaxWaitMs,
-        MinBytes = 1,
-        MaxBytes = settings.ResponseBytesMax,
-        IsolationLevel = (sbyte)(settings.IsCommittedOnly ? 1 : 0),
-        Topics =
-        [
-            .. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal).Select(topic => new FetchRequest.FetchTopic
-            {
-                Topic = topic.Key,
-                Partitions = [.. topic.Select(partition => new FetchRequest.FetchPartition
-                {
-                    Partition = partition.Partition,
-                    FetchOffset = Positions[partition],
-                    PartitionMaxBytes = settings.PartitionBytesMax,
-                })],
-            }),
-        ],
-    };
+    private FetchRequest Request(IReadOnlyList<TopicPartition> partitions) =>
+        new()
+        {
+            MaxWaitMs = settings.MaxWaitMs,
+            MinBytes = 1,
+            MaxBytes = settings.ResponseBytesMax,
+            IsolationLevel = (sbyte)(settings.IsCommittedOnly ? 1 : 0),
+            Topics =
+            [
+                .. partitions
+                    .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                    .Select(topic => new FetchRequest.FetchTopic
+                    {
+                        Topic = topic.Key,
+                        Partitions =
+                        [
+                            .. topic.Select(partition => new FetchRequest.FetchPartition
+                            {
+                                Partition = partition.Partition,
+                                FetchOffset = Positions[partition],
+                                PartitionMaxBytes = settings.PartitionBytesMax,
+                            }),
+                        ],
+                    }),
+            ],
+        };
 }
 
 /// <summary>The settings of a fetch.</summary>
@@ -202,7 +229,9 @@ internal sealed record FetchSettings
 /// </summary>
 internal sealed class AbortedTransactions(IEnumerable<FetchResponse.AbortedTransaction>? reported)
 {
-    private readonly Queue<FetchResponse.AbortedTransaction> _upcoming = new((reported ?? []).OrderBy(transaction => transaction.FirstOffset));
+    private readonly Queue<FetchResponse.AbortedTransaction> _upcoming = new(
+        (reported ?? []).OrderBy(transaction => transaction.FirstOffset)
+    );
     private readonly HashSet<long> _open = [];
 
     public bool Hides(in RecordBatchView batch)

@@ -26,7 +26,12 @@ internal sealed class RecordProducer : IDisposable
 
     private RecordProducer(Cluster cluster, TopicInfo topic, ProducerSettings settings, ProducerIdentity? identity)
     {
-        _withLeader = [.. topic.Partitions.Where(partition => partition.Leader != NodeId.None && !settings.Lost.Contains(partition.Partition)).Select(partition => partition.Partition)];
+        _withLeader =
+        [
+            .. topic
+                .Partitions.Where(partition => partition.Leader != NodeId.None && !settings.Lost.Contains(partition.Partition))
+                .Select(partition => partition.Partition),
+        ];
         _cluster = cluster;
         _topic = topic;
         _settings = settings;
@@ -46,8 +51,12 @@ internal sealed class RecordProducer : IDisposable
     /// <summary>Without a partition the key determines it; without a key each batch goes to the next partition that has a leader.</summary>
     public async ValueTask AppendAsync(int? partition, long timestampMs, byte[]? key, byte[]? value, IReadOnlyList<RecordHeader> headers)
     {
-        var chosen = partition ?? (key is not null ? Partitioner.ForKey(key, _topic.Partitions.Count)
-            : _withLeader.Count > 0 ? _withLeader[_sticky % _withLeader.Count] : _sticky % _topic.Partitions.Count);
+        var chosen = partition
+            ?? (
+                key is not null ? Partitioner.ForKey(key, _topic.Partitions.Count)
+                : _withLeader.Count > 0 ? _withLeader[_sticky % _withLeader.Count]
+                : _sticky % _topic.Partitions.Count
+            );
         if (!_partitions.TryGetValue(chosen, out var producer))
             _partitions[chosen] = producer = new PartitionProducer(_cluster, new TopicPartition(_topic.Name, chosen), _settings, _identity);
         if (!producer.IsEmpty && producer.FillingBytes + (key?.Length ?? 0) + (value?.Length ?? 0) > _settings.BatchBytes)
@@ -109,7 +118,16 @@ internal sealed record ProducerIdentity(long Id, short Epoch)
         var delay = new RetryDelay(cluster.Timeout);
         while (true)
         {
-            var request = cluster.CallAnyAsync(any => any.SendAsync(new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = cluster.TimeoutMs, ProducerEpoch = -1 }));
+            var request = cluster.CallAnyAsync(any =>
+                any.SendAsync(
+                    new InitProducerIdRequest
+                    {
+                        TransactionalId = null,
+                        TransactionTimeoutMs = cluster.TimeoutMs,
+                        ProducerEpoch = -1,
+                    }
+                )
+            );
             if (await Task.WhenAny(request, Task.Delay(Patience)) != request)
                 await RequireControllerAsync(cluster);
             using var response = await request;
@@ -125,7 +143,9 @@ internal sealed record ProducerIdentity(long Id, short Epoch)
     private static async Task RequireControllerAsync(Cluster cluster)
     {
         if (!await cluster.WaitForControllerAsync())
-            throw new LogctlException("The controllers have no majority, so a new producer gets no id; --acks 1 needs none. See: logctl health");
+            throw new LogctlException(
+                "The controllers have no majority, so a new producer gets no id; --acks 1 needs none. See: logctl health"
+            );
     }
 }
 

@@ -9,22 +9,36 @@ internal static class TransactionQueries
     private const short DurationFilterVersion = 1;
 
     /// <summary>
-    /// Describes transactions in the order of their ids. Asks every broker, because each knows only its own. Omits those of brokers that do not respond, and notes the gap.
+    /// Describes transactions in the order of their ids. Asks every broker, because each knows only its own. Omits those of brokers that do
+    /// not respond, and notes the gap.
     /// </summary>
     /// <param name="isWanted">Selects transactional ids.</param>
     /// <param name="openFor">Only transactions that have been open for that long; null for all.</param>
-    public static async Task<IReadOnlyList<TransactionInfo>> DescribeTransactionsAsync(this Cluster cluster, Predicate<string>? isWanted = null, TimeSpan? openFor = null)
+    public static async Task<IReadOnlyList<TransactionInfo>> DescribeTransactionsAsync(
+        this Cluster cluster,
+        Predicate<string>? isWanted = null,
+        TimeSpan? openFor = null
+    )
     {
         var brokers = (await cluster.DescribeAsync([])).Brokers.Values;
         var silent = await cluster.FindSilentAsync();
-        var lists = await Task.WhenAll(brokers.Where(broker => !silent.Contains(broker.Id.Value)).Select(async broker =>
-        {
-            var connection = await cluster.ConnectAsync(broker.Id);
-            var ids = await ListAsync(cluster, connection, broker.Id, openFor);
-            return await DescribeAsync(connection, broker.Id, isWanted is null ? ids : ids.FindAll(isWanted));
-        }));
-        return [.. lists.SelectMany(list => list).Where(transaction => openFor is null || transaction.OpenSeconds >= openFor.Value.TotalSeconds)
-            .OrderBy(transaction => transaction.Id, StringComparer.Ordinal)];
+        var lists = await Task.WhenAll(
+            brokers
+                .Where(broker => !silent.Contains(broker.Id.Value))
+                .Select(async broker =>
+                {
+                    var connection = await cluster.ConnectAsync(broker.Id);
+                    var ids = await ListAsync(cluster, connection, broker.Id, openFor);
+                    return await DescribeAsync(connection, broker.Id, isWanted is null ? ids : ids.FindAll(isWanted));
+                })
+        );
+        return
+        [
+            .. lists
+                .SelectMany(list => list)
+                .Where(transaction => openFor is null || transaction.OpenSeconds >= openFor.Value.TotalSeconds)
+                .OrderBy(transaction => transaction.Id, StringComparer.Ordinal),
+        ];
     }
 
     /// <summary>Fails the command when the transactional id does not exist, or has no coordinator that could know it.</summary>
@@ -54,18 +68,39 @@ internal static class TransactionQueries
         }
     }
 
-    private static async Task<IReadOnlyList<TransactionInfo>> DescribeAsync(BrokerConnection connection, NodeId coordinator, List<string> ids)
+    private static async Task<IReadOnlyList<TransactionInfo>> DescribeAsync(
+        BrokerConnection connection,
+        NodeId coordinator,
+        List<string> ids
+    )
     {
         if (ids.Count == 0)
             return [];
         using var response = await connection.SendAsync(new DescribeTransactionsRequest { TransactionalIds = ids });
         // An id that has just expired, or moved to another coordinator, is described as an error.
-        return [.. response.Body.TransactionStates.Where(described => described.ErrorCode == ErrorCode.None).Select(described => From(described, coordinator))];
+        return
+        [
+            .. response
+                .Body.TransactionStates.Where(described => described.ErrorCode == ErrorCode.None)
+                .Select(described => From(described, coordinator)),
+        ];
     }
 
-    private static TransactionInfo From(DescribeTransactionsResponse.DescribedTransaction described, NodeId coordinator) => new(
-        described.TransactionalId, described.TransactionState, described.ProducerId, described.ProducerEpoch, described.TransactionTimeoutMs, described.TransactionStartTimeMs, coordinator,
-        [.. described.Topics.SelectMany(topic => topic.Partitions.Select(partition => new TopicPartition(topic.Topic, partition))).Order()]);
+    private static TransactionInfo From(DescribeTransactionsResponse.DescribedTransaction described, NodeId coordinator) =>
+        new(
+            described.TransactionalId,
+            described.TransactionState,
+            described.ProducerId,
+            described.ProducerEpoch,
+            described.TransactionTimeoutMs,
+            described.TransactionStartTimeMs,
+            coordinator,
+            [
+                .. described
+                    .Topics.SelectMany(topic => topic.Partitions.Select(partition => new TopicPartition(topic.Topic, partition)))
+                    .Order(),
+            ]
+        );
 
     /// <summary>Aborts the open transaction of an id, as its next producer would. The present one is fenced.</summary>
     public static async Task AbortAsync(this Cluster cluster, TransactionInfo transaction)
@@ -75,13 +110,15 @@ internal static class TransactionQueries
         {
             var (error, _) = await cluster.OnCoordinatorAsync<object>(CoordinatorKind.Transaction, transaction.Id, async coordinator =>
             {
-                using var response = await coordinator.SendAsync(new InitProducerIdRequest
-                {
-                    TransactionalId = transaction.Id,
-                    TransactionTimeoutMs = transaction.TimeoutMs,
-                    ProducerId = -1,
-                    ProducerEpoch = -1,
-                });
+                using var response = await coordinator.SendAsync(
+                    new InitProducerIdRequest
+                    {
+                        TransactionalId = transaction.Id,
+                        TransactionTimeoutMs = transaction.TimeoutMs,
+                        ProducerId = -1,
+                        ProducerEpoch = -1,
+                    }
+                );
                 return (response.Body.ErrorCode, null);
             });
             // The coordinator has begun to abort it, and some partitions have no marker yet.
@@ -93,21 +130,33 @@ internal static class TransactionQueries
     }
 
     /// <summary>
-    /// The number of records in each partition that read_committed consumers cannot read yet: those from the last stable offset on. They include records outside of the
-    /// transaction. Omits internal topics, which have no such consumers.
+    /// The number of records in each partition that read_committed consumers cannot read yet: those from the last stable offset on. They
+    /// include records outside of the transaction. Omits internal topics, which have no such consumers.
     /// </summary>
-    public static async Task<SortedDictionary<TopicPartition, WaitingRecords>> FindWaitingAsync(this Cluster cluster, IEnumerable<TopicPartition> partitions)
+    public static async Task<SortedDictionary<TopicPartition, WaitingRecords>> FindWaitingAsync(
+        this Cluster cluster,
+        IEnumerable<TopicPartition> partitions
+    )
     {
         var wanted = partitions.ToHashSet();
         var metadata = await cluster.DescribeAsync(wanted.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal));
-        var places = metadata.Topics.Values.Where(topic => !topic.IsInternal).SelectMany(topic => topic.Places).Where(place => wanted.Contains(place.Id)).ToList();
+        var places = metadata
+            .Topics.Values.Where(topic => !topic.IsInternal)
+            .SelectMany(topic => topic.Places)
+            .Where(place => wanted.Contains(place.Id))
+            .ToList();
         var stable = await cluster.FindKnownOffsetsAsync(places, OffsetQueries.Latest, isCommittedOnly: true);
         var ends = await cluster.FindKnownOffsetsAsync(places.Where(place => stable.ContainsKey(place.Id)), OffsetQueries.Latest);
-        return new(ends.ToDictionary(end => end.Key, end => new WaitingRecords(stable[end.Key].Offset, end.Value.Offset - stable[end.Key].Offset)));
+        return new(
+            ends.ToDictionary(end => end.Key, end => new WaitingRecords(stable[end.Key].Offset, end.Value.Offset - stable[end.Key].Offset))
+        );
     }
 
     /// <summary>The groups that have read a partition up to its last stable offset, and wait there for the next records.</summary>
-    public static async Task<SortedDictionary<TopicPartition, List<string>>> FindWaitingGroupsAsync(this Cluster cluster, IReadOnlyDictionary<TopicPartition, WaitingRecords> waiting)
+    public static async Task<SortedDictionary<TopicPartition, List<string>>> FindWaitingGroupsAsync(
+        this Cluster cluster,
+        IReadOnlyDictionary<TopicPartition, WaitingRecords> waiting
+    )
     {
         var found = new SortedDictionary<TopicPartition, List<string>>();
         if (waiting.Values.All(records => records.Count == 0))
@@ -132,7 +181,15 @@ internal static class TransactionQueries
 /// <param name="StartedMs">-1 before the first transaction.</param>
 /// <param name="Partitions">While the transaction ends, only partitions without a marker.</param>
 internal sealed record TransactionInfo(
-    string Id, string State, long ProducerId, short ProducerEpoch, int TimeoutMs, long StartedMs, NodeId Coordinator, IReadOnlyList<TopicPartition> Partitions)
+    string Id,
+    string State,
+    long ProducerId,
+    short ProducerEpoch,
+    int TimeoutMs,
+    long StartedMs,
+    NodeId Coordinator,
+    IReadOnlyList<TopicPartition> Partitions
+)
 {
     public const string Ongoing = "Ongoing";
 

@@ -16,7 +16,11 @@ internal sealed record WrongAdvertisedAddress(int Broker, string Sentence)
         if (connection.Address == broker.Address || !await IsAsync(connection, broker))
             return null;
         var fault = await ResolvesAsync(broker.Address.Host) ? "does not respond" : "does not resolve";
-        return new(broker.Id.Value, $"Broker {broker.Id} responds at {connection.Address}, but sends clients to {broker.Address}, which {fault}. Check advertised.listeners.");
+        return new(
+            broker.Id.Value,
+            $"Broker {broker.Id} responds at {connection.Address}, but sends clients to {broker.Address}, which {fault}. "
+                + "Check advertised.listeners."
+        );
     }
 
     /// <summary>A broker describes only its own configuration.</summary>
@@ -24,10 +28,20 @@ internal sealed record WrongAdvertisedAddress(int Broker, string Sentence)
     {
         try
         {
-            using var response = await connection.SendAsync(new DescribeConfigsRequest
-            {
-                Resources = [new() { ResourceType = BrokerResource, ResourceName = broker.Id.ToString(), ConfigurationKeys = ["node.id"] }],
-            });
+            using var response = await connection.SendAsync(
+                new DescribeConfigsRequest
+                {
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = BrokerResource,
+                            ResourceName = broker.Id.ToString(),
+                            ConfigurationKeys = ["node.id"],
+                        },
+                    ],
+                }
+            );
             return response.Body.Results[0].ErrorCode == ErrorCode.None;
         }
         catch (IOException)

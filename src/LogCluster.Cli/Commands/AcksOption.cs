@@ -49,7 +49,9 @@ internal static class CodecOption
             {
                 var at = Array.IndexOf(Names.Split('|'), result.Tokens[0].Value);
                 if (at < 0)
-                    result.AddError($"--codec {result.Tokens[0].Value}: valid codecs are {Names.Replace("|", ", ", StringComparison.Ordinal)}.");
+                    result.AddError(
+                        $"--codec {result.Tokens[0].Value}: valid codecs are {Names.Replace("|", ", ", StringComparison.Ordinal)}."
+                    );
                 return (CompressionCodec)Math.Max(at, 0);
             },
         };

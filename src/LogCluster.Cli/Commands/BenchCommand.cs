@@ -9,7 +9,12 @@ namespace LogCluster.Cli.Commands;
 internal static class BenchCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("bench", "Measures how fast the cluster writes and reads records.", "logctl bench produce orders --records 1000000", "logctl bench consume orders")
+        new(
+            "bench",
+            "Measures how fast the cluster writes and reads records.",
+            "logctl bench produce orders --records 1000000",
+            "logctl bench consume orders"
+        )
         {
             BenchProduceCommand.Create(common),
             BenchConsumeCommand.Create(common),
@@ -26,13 +31,31 @@ internal static class BenchProduceCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The topic to write to, which must exist." };
-        var records = new Option<long>("--records", "-n") { Description = "Number of records.", HelpName = "N", DefaultValueFactory = _ => 100_000 };
-        var size = new Option<int>("--size") { Description = "Bytes of each value.", HelpName = "BYTES", DefaultValueFactory = _ => 1_000 };
+        var records = new Option<long>("--records", "-n")
+        {
+            Description = "Number of records.",
+            HelpName = "N",
+            DefaultValueFactory = _ => 100_000,
+        };
+        var size = new Option<int>("--size")
+        {
+            Description = "Bytes of each value.",
+            HelpName = "BYTES",
+            DefaultValueFactory = _ => 1_000,
+        };
         var codec = CodecOption.Create();
         var acks = AcksOption.Create();
-        return new LogctlCommand("produce", "Writes random records and shows the rate.", "logctl bench produce load --records 1000000 --size 100 --codec lz4")
+        return new LogctlCommand(
+            "produce",
+            "Writes random records and shows the rate.",
+            "logctl bench produce load --records 1000000 --size 100 --codec lz4"
+        )
         {
-            topic, records, size, codec, acks,
+            topic,
+            records,
+            size,
+            codec,
+            acks,
         }.WithChange(common, async context =>
         {
             if (context.Get(records) < 1 || context.Get(size) is < 0 or > ValueBytesMax)
@@ -68,30 +91,33 @@ internal static class BenchConsumeCommand
     {
         var topic = new Argument<string>("topic") { Description = "The topic to read." };
         var records = new Option<long?>("--records", "-n") { Description = "The most records to read.", HelpName = "N" };
-        return new LogctlCommand("consume", "Reads records and shows the rate.", "logctl bench consume load --records 1000000") { topic, records }
-            .WithAction(common, async context =>
+        return new LogctlCommand("consume", "Reads records and shows the rate.", "logctl bench consume load --records 1000000")
+        {
+            topic,
+            records,
+        }.WithAction(common, async context =>
+        {
+            var source = (await context.Cluster.DescribeAsync([context.Get(topic)])).Require(context.Get(topic));
+            TopicPartition[] partitions = [.. source.Partitions.Select(partition => new TopicPartition(source.Name, partition.Partition))];
+            var fetcher = new RecordFetcher(context.Cluster, new FetchSettings());
+            foreach (var (partition, end) in await new OffsetPosition.Latest().ResolveAsync(context.Cluster, partitions))
+                fetcher.Ends[partition] = end;
+            foreach (var (partition, start) in await new OffsetPosition.Earliest().ResolveAsync(context.Cluster, partitions))
+                fetcher.Positions[partition] = start;
+            var figures = new BenchFigures();
+            using (var progress = Progress.Start("records read", context.Get(records)))
             {
-                var source = (await context.Cluster.DescribeAsync([context.Get(topic)])).Require(context.Get(topic));
-                TopicPartition[] partitions = [.. source.Partitions.Select(partition => new TopicPartition(source.Name, partition.Partition))];
-                var fetcher = new RecordFetcher(context.Cluster, new FetchSettings());
-                foreach (var (partition, end) in await new OffsetPosition.Latest().ResolveAsync(context.Cluster, partitions))
-                    fetcher.Ends[partition] = end;
-                foreach (var (partition, start) in await new OffsetPosition.Earliest().ResolveAsync(context.Cluster, partitions))
-                    fetcher.Positions[partition] = start;
-                var figures = new BenchFigures();
-                using (var progress = Progress.Start("records read", context.Get(records)))
+                await foreach (var record in fetcher.ReadAsync(context.Cancellation))
                 {
-                    await foreach (var record in fetcher.ReadAsync(context.Cancellation))
-                    {
-                        figures.Add((record.Key?.Length ?? 0) + (record.Value?.Length ?? 0));
-                        progress.Add(1);
-                        if (figures.Records == context.Get(records))
-                            break;
-                    }
+                    figures.Add((record.Key?.Length ?? 0) + (record.Value?.Length ?? 0));
+                    progress.Add(1);
+                    if (figures.Records == context.Get(records))
+                        break;
                 }
+            }
 
-                figures.Show(context);
-            });
+            figures.Show(context);
+        });
     }
 }
 

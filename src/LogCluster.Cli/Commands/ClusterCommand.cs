@@ -10,8 +10,13 @@ namespace LogCluster.Cli.Commands;
 internal static class ClusterCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("cluster", "Describes the cluster and its disks, prepares nodes to leave, and ends an upgrade.",
-            "logctl cluster describe", "logctl cluster logdirs", "logctl cluster drain 4 --execute")
+        new(
+            "cluster",
+            "Describes the cluster and its disks, prepares nodes to leave, and ends an upgrade.",
+            "logctl cluster describe",
+            "logctl cluster logdirs",
+            "logctl cluster drain 4 --execute"
+        )
         {
             ClusterDescribeCommand.Create(common),
             ClusterLogdirsCommand.Create(common),
@@ -37,16 +42,23 @@ internal static class ClusterDescribeCommand
         var apis = new Option<bool>("--apis") { Description = "Shows the API versions of each broker instead." };
         var watch = WatchOption.Create();
         return new LogctlCommand(
-            "describe", "Describes the cluster, its brokers, and what they support.",
-            "logctl cluster describe", "logctl cluster describe --features", "logctl cluster describe --apis -o csv")
+            "describe",
+            "Describes the cluster, its brokers, and what they support.",
+            "logctl cluster describe",
+            "logctl cluster describe --features",
+            "logctl cluster describe --apis -o csv"
+        )
         {
-            features, apis, watch,
+            features,
+            apis,
+            watch,
         }.WithAction(common, context =>
         {
             if (context.Get(features) && context.Get(apis))
                 throw new WrongCommandLineException("Use --features or --apis, not both.");
-            return WatchOption.RunAsync(context, watch, () =>
-                context.Get(features) ? ShowFeaturesAsync(context) : context.Get(apis) ? ShowApisAsync(context) : ShowBrokersAsync(context));
+            return WatchOption.RunAsync(context, watch, () => context.Get(features) ? ShowFeaturesAsync(context)
+                : context.Get(apis) ? ShowApisAsync(context)
+                : ShowBrokersAsync(context));
         });
     }
 
@@ -56,34 +68,80 @@ internal static class ClusterDescribeCommand
         var metadata = await context.Cluster.DescribeAsync(null);
         var partitions = metadata.Topics.Values.SelectMany(topic => topic.Partitions).ToList();
         var quorum = await context.Cluster.TryDescribeQuorumAsync();
-        using var rows = context.Rows("clusterId", "broker", "host", "port", "rack", "roles", "controller", "fenced", "responds", "lastFetchSeconds|last fetch", "leads", "replicas");
+        using var rows = context.Rows(
+            "clusterId",
+            "broker",
+            "host",
+            "port",
+            "rack",
+            "roles",
+            "controller",
+            "fenced",
+            "responds",
+            "lastFetchSeconds|last fetch",
+            "leads",
+            "replicas"
+        );
         foreach (var (broker, isFenced, responds) in brokers)
         {
             var id = broker.Id.Value;
             rows.Write(
-                metadata.ClusterId, id, broker.Address.Host, broker.Address.Port, broker.Rack,
-                quorum is null ? null : quorum.IsVoter(id) ? Both : BrokerOnly,
+                metadata.ClusterId,
+                id,
+                broker.Address.Host,
+                broker.Address.Port,
+                broker.Rack,
+                quorum is null ? null
+                    : quorum.IsVoter(id) ? Both
+                    : BrokerOnly,
                 // A broker names itself, because it forwards the requests for the controller. The quorum knows the active one.
-                quorum is null ? null : id == quorum.Partition.LeaderId,
-                Shown.BadIf(isFenced, isFenced), Shown.BadIf(!responds, responds), LastFetch(quorum, id),
+                quorum is null
+                    ? null
+                    : id == quorum.Partition.LeaderId,
+                Shown.BadIf(isFenced, isFenced),
+                Shown.BadIf(!responds, responds),
+                LastFetch(quorum, id),
                 partitions.Count(partition => partition.Leader == broker.Id),
-                partitions.Count(partition => partition.Replicas.Contains(id)));
+                partitions.Count(partition => partition.Replicas.Contains(id))
+            );
         }
 
-        foreach (var (voter, _) in quorum?.Replicas.Where(replica => replica.IsVoter && brokers.All(broker => broker.Info.Id.Value != replica.Replica.ReplicaId)) ?? [])
+        foreach (
+            var (voter, _) in quorum?.Replicas.Where(replica =>
+                replica.IsVoter && brokers.All(broker => broker.Info.Id.Value != replica.Replica.ReplicaId)
+            )
+                ?? []
+        )
         {
             var listener = quorum!.ListenersOf(voter.ReplicaId) is [var first, ..] ? first : null;
             rows.Write(
-                metadata.ClusterId, voter.ReplicaId, listener?.Host, listener is null ? null : (int)listener.Port, null, ControllerOnly,
-                voter.ReplicaId == quorum.Partition.LeaderId, false, null, LastFetch(quorum, voter.ReplicaId), 0, 0);
+                metadata.ClusterId,
+                voter.ReplicaId,
+                listener?.Host,
+                listener is null ? null : (int)listener.Port,
+                null,
+                ControllerOnly,
+                voter.ReplicaId == quorum.Partition.LeaderId,
+                false,
+                null,
+                LastFetch(quorum, voter.ReplicaId),
+                0,
+                0
+            );
         }
     }
 
-    /// <summary>How long ago a node fetched the metadata log. That shows whether a controller is alive, which has no address for clients.</summary>
+    /// <summary>
+    /// How long ago a node fetched the metadata log. That shows whether a controller is alive, which has no address for clients.
+    /// </summary>
     private static Shown LastFetch(QuorumInfo? quorum, int node)
     {
         var seconds = quorum?.SecondsSinceFetch(node);
-        return new Shown(seconds, seconds is null ? null : $"{Shown.Duration(seconds.Value)} ago", seconds > NodeChecks.SilenceSecondsMax ? Tone.Bad : Tone.Plain);
+        return new Shown(
+            seconds,
+            seconds is null ? null : $"{Shown.Duration(seconds.Value)} ago",
+            seconds > NodeChecks.SilenceSecondsMax ? Tone.Bad : Tone.Plain
+        );
     }
 
     private static async Task ShowFeaturesAsync(CommandContext context)
@@ -108,7 +166,10 @@ internal static class ClusterDescribeCommand
             foreach (var api in connection.Versions.ApiKeys.OrderBy(api => api.ApiKey))
             {
                 var ours = ApiVersions.Find(api.ApiKey);
-                var used = ours is null ? null : connection.Supports(ours.Key) ? connection.Negotiate(ours.Key) : (int?)null;
+                var used =
+                    ours is null ? null
+                    : connection.Supports(ours.Key) ? connection.Negotiate(ours.Key)
+                    : (int?)null;
                 rows.Write(broker.Id.Value, (int)api.ApiKey, ours?.Name ?? "unknown", (int)api.MinVersion, (int)api.MaxVersion, used);
             }
         }

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Cli.Commands;
 
 /// <summary>
-/// <c>logctl cluster finalize</c>: the last step of an upgrade. Until then every node writes what the former version understands, so the upgrade can be rolled
-/// back (KIP-584).
+/// <c>logctl cluster finalize</c>: the last step of an upgrade. Until then every node writes what the former version understands, so the
+/// upgrade can be rolled back (KIP-584).
 /// </summary>
 internal static class ClusterFinalizeCommand
 {
@@ -17,8 +17,11 @@ internal static class ClusterFinalizeCommand
     {
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
-            "finalize", "Raises the feature levels to what all nodes support. Afterwards an upgrade cannot be rolled back.",
-            "logctl cluster finalize", "logctl cluster finalize --execute")
+            "finalize",
+            "Raises the feature levels to what all nodes support. Afterwards an upgrade cannot be rolled back.",
+            "logctl cluster finalize",
+            "logctl cluster finalize --execute"
+        )
         {
             execute,
         }.WithChange(common, async context =>
@@ -50,26 +53,40 @@ internal static class ClusterFinalizeCommand
         }
 
         // A feature at level 0 is not among the finalized ones.
-        var levels = nodes[0].FinalizedFeatures.ToDictionary(feature => feature.Name, feature => feature.MaxVersionLevel, StringComparer.Ordinal);
+        var levels = nodes[0]
+            .FinalizedFeatures.ToDictionary(feature => feature.Name, feature => feature.MaxVersionLevel, StringComparer.Ordinal);
         return
         [
-            .. nodes[0].SupportedFeatures.Where(feature => feature.Name != KRaftVersion)
-                .Select(feature => (feature.Name, levels.GetValueOrDefault(feature.Name), Possible: nodes.Min(node => MaxOf(node, feature.Name))))
+            .. nodes[0]
+                .SupportedFeatures.Where(feature => feature.Name != KRaftVersion)
+                .Select(feature =>
+                    (feature.Name, levels.GetValueOrDefault(feature.Name), Possible: nodes.Min(node => MaxOf(node, feature.Name)))
+                )
                 .Where(raise => raise.Possible > raise.Item2)
                 .OrderBy(raise => raise.Name, StringComparer.Ordinal),
         ];
     }
 
-    private static short MaxOf(ApiVersionsResponse node, string feature) => node.SupportedFeatures.Find(supported => supported.Name == feature)?.MaxVersion ?? 0;
+    private static short MaxOf(ApiVersionsResponse node, string feature) =>
+        node.SupportedFeatures.Find(supported => supported.Name == feature)?.MaxVersion ?? 0;
 
     private static async Task RaiseAsync(Cluster cluster, List<(string Feature, short Level, short Possible)> raises)
     {
         var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(new UpdateFeaturesRequest
-        {
-            TimeoutMs = cluster.TimeoutMs,
-            FeatureUpdates = [.. raises.Select(raise => new UpdateFeaturesRequest.FeatureUpdateKey { Feature = raise.Feature, MaxVersionLevel = raise.Possible })],
-        });
+        using var response = await controller.SendAsync(
+            new UpdateFeaturesRequest
+            {
+                TimeoutMs = cluster.TimeoutMs,
+                FeatureUpdates =
+                [
+                    .. raises.Select(raise => new UpdateFeaturesRequest.FeatureUpdateKey
+                    {
+                        Feature = raise.Feature,
+                        MaxVersionLevel = raise.Possible,
+                    }),
+                ],
+            }
+        );
         response.Body.ErrorCode.ThrowIfError("Feature levels", response.Body.ErrorMessage);
     }
 }

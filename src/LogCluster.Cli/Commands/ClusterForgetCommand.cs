@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Cli.Commands;
 
 /// <summary>
-/// <c>logctl cluster forget</c>: removes stopped nodes from the brokers and from the voters. A running controller would register and join again, so the command waits
-/// until the node has stopped. A node that comes back later joins as a new one.
+/// <c>logctl cluster forget</c>: removes stopped nodes from the brokers and from the voters. A running controller would register and join
+/// again, so the command waits until the node has stopped. A node that comes back later joins as a new one.
 /// </summary>
 internal static class ClusterForgetCommand
 {
@@ -17,8 +17,11 @@ internal static class ClusterForgetCommand
     {
         var nodes = new NodeSelection("The ids of the stopped nodes.");
         var command = new LogctlCommand(
-            "forget", "Removes stopped nodes from the cluster. Waits until --timeout for their stop, and refuses if they have partitions.",
-            "logctl cluster forget 4 5", "logctl cluster forget 4- --timeout 300");
+            "forget",
+            "Removes stopped nodes from the cluster. Waits until --timeout for their stop, and refuses if they have partitions.",
+            "logctl cluster forget 4 5",
+            "logctl cluster forget 4- --timeout 300"
+        );
         nodes.AddTo(command);
         return command.WithChange(common, async context =>
         {
@@ -66,7 +69,9 @@ internal static class ClusterForgetCommand
         foreach (var node in nodes)
         {
             if (places.FindAll(place => place.Info.Replicas.Contains(node)) is { Count: > 0 } left)
-                throw new LogctlException($"Node {node} still has replicas, such as {left[0].Id}. Move them first: logctl cluster drain {node} --execute");
+                throw new LogctlException(
+                    $"Node {node} still has replicas, such as {left[0].Id}. Move them first: logctl cluster drain {node} --execute"
+                );
         }
     }
 
@@ -81,7 +86,14 @@ internal static class ClusterForgetCommand
         var voters = (await cluster.DescribeQuorumAsync()).Partition.CurrentVoters.FindAll(voter => voter.ReplicaId == node);
         foreach (var voter in voters)
         {
-            using var removed = await controller.SendAsync(new RemoveRaftVoterRequest { ClusterId = null, VoterId = node, VoterDirectoryId = voter.ReplicaDirectoryId });
+            using var removed = await controller.SendAsync(
+                new RemoveRaftVoterRequest
+                {
+                    ClusterId = null,
+                    VoterId = node,
+                    VoterDirectoryId = voter.ReplicaDirectoryId,
+                }
+            );
             removed.Body.ErrorCode.ThrowIfError($"Controller {node}", removed.Body.ErrorMessage);
         }
 

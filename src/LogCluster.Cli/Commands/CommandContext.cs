@@ -19,16 +19,19 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     public bool HasFormat => parsed.GetResult(common.Output) is { Implicit: false };
 
     /// <summary>Stdout with a buffer, unless another command collects the output.</summary>
-    public TextWriter Output { get; } = ReferenceEquals(parsed.InvocationConfiguration.Output, Console.Out)
-        ? new StreamWriter(Console.OpenStandardOutput(), bufferSize: 1 << 16) { AutoFlush = false }
-        : parsed.InvocationConfiguration.Output;
+    public TextWriter Output { get; } =
+        ReferenceEquals(parsed.InvocationConfiguration.Output, Console.Out)
+            ? new StreamWriter(Console.OpenStandardOutput(), bufferSize: 1 << 16) { AutoFlush = false }
+            : parsed.InvocationConfiguration.Output;
 
     public static TextWriter Errors => Console.Error;
 
-    public Cluster Cluster => _cluster ??= new Cluster(
-        Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), parsed.GetValue(common.Context)),
-        TimeSpan.FromSeconds(parsed.GetValue(common.TimeoutSeconds)),
-        ReferenceEquals(Error, Console.Error) ? Console.Error : null);
+    public Cluster Cluster =>
+        _cluster ??= new Cluster(
+            Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), parsed.GetValue(common.Context)),
+            TimeSpan.FromSeconds(parsed.GetValue(common.TimeoutSeconds)),
+            ReferenceEquals(Error, Console.Error) ? Console.Error : null
+        );
 
     /// <summary>Stderr, unless another command collects it.</summary>
     private TextWriter Error => parsed.InvocationConfiguration.Error;
@@ -38,14 +41,30 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     {
         ParseResult command;
         lock (parsed)
-            command = parsed.RootCommandResult.Command.Parse(["--bootstrap", string.Join(',', Cluster.Addresses), "--timeout", $"{parsed.GetValue(common.TimeoutSeconds)}", .. words]);
-        return command.InvokeAsync(new InvocationConfiguration { Output = output, Error = errors, EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null }, cancellation);
+            command = parsed.RootCommandResult.Command.Parse([
+                "--bootstrap",
+                string.Join(',', Cluster.Addresses),
+                "--timeout",
+                $"{parsed.GetValue(common.TimeoutSeconds)}",
+                .. words,
+            ]);
+        return command.InvokeAsync(
+            new InvocationConfiguration
+            {
+                Output = output,
+                Error = errors,
+                EnableDefaultExceptionHandler = false,
+                ProcessTerminationTimeout = null,
+            },
+            cancellation
+        );
     }
 
     public T? Get<T>(Option<T> option) => parsed.GetValue(option);
 
     /// <summary>The default of the type for an optional argument that was not typed.</summary>
-    public T Get<T>(Argument<T> argument) => argument.Arity.MinimumNumberOfValues == 0 ? parsed.GetValue(argument)! : parsed.GetRequiredValue(argument);
+    public T Get<T>(Argument<T> argument) =>
+        argument.Arity.MinimumNumberOfValues == 0 ? parsed.GetValue(argument)! : parsed.GetRequiredValue(argument);
 
     public bool IsGiven(Option option) => parsed.GetResult(option) is { Implicit: false };
 
@@ -69,7 +88,8 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     {
         var known = (await Cluster.DescribeAsync(null)).Topics.Values.Where(other => !other.IsInternal).Select(other => other.Name);
         return NearestWord.Suggest(topic, known) is { Length: > 0 } suggestion ? suggestion
-            : parsed.CommandResult.Command.Name == "produce" ? $" To create it: logctl topics create {topic}" : "";
+            : parsed.CommandResult.Command.Name == "produce" ? $" To create it: logctl topics create {topic}"
+            : "";
     }
 
     public RowWriter Rows(params string[] columns) => RowWriter.Create(Format, Output, columns);
@@ -99,50 +119,53 @@ internal sealed class LogctlCommand(string name, string description, params stri
 
     /// <summary>Runs <paramref name="action"/>, whose result is the exit code. It is 1 if the output is incomplete.</summary>
     public LogctlCommand WithAction(CommonOptions common, Func<CommandContext, Task<int>> action) => With(common, async context =>
-    {
-        var exitCode = await action(context);
-        return context.ReportGaps() && exitCode == ExitCode.Done ? ExitCode.Failed : exitCode;
-    });
+        {
+            var exitCode = await action(context);
+            return context.ReportGaps() && exitCode == ExitCode.Done ? ExitCode.Failed : exitCode;
+        });
 
     /// <summary>Runs <paramref name="action"/>. The exit code is 0 unless it fails or its output is incomplete.</summary>
     public LogctlCommand WithAction(CommonOptions common, Func<CommandContext, Task> action) => WithAction(common, Completing(action));
 
     /// <summary>
-    /// Runs an <paramref name="action"/> that changes the cluster, whose result is the exit code. A change is complete or fails, so a broker that does not respond is only
-    /// worth a note: after exit code 1 a script would make the change again.
+    /// Runs an <paramref name="action"/> that changes the cluster, whose result is the exit code. A change is complete or fails, so a
+    /// broker that does not respond is only worth a note: after exit code 1 a script would make the change again.
     /// </summary>
     public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task<int>> action) => With(common, async context =>
-    {
-        var exitCode = await action(context);
-        context.NoteGaps();
-        return exitCode;
-    });
+        {
+            var exitCode = await action(context);
+            context.NoteGaps();
+            return exitCode;
+        });
 
     /// <summary>Runs an <paramref name="action"/> that changes the cluster. The exit code is 0 unless it fails.</summary>
     public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task> action) => WithChange(common, Completing(action));
 
     private LogctlCommand With(CommonOptions common, Func<CommandContext, Task<int>> action)
     {
-        SetAction(async (parsed, cancellation) =>
-        {
-            using var context = new CommandContext(parsed, common, cancellation);
-            try
+        SetAction(
+            async (parsed, cancellation) =>
             {
-                return await action(context);
+                using var context = new CommandContext(parsed, common, cancellation);
+                try
+                {
+                    return await action(context);
+                }
+                catch (UnusableTopicException e)
+                {
+                    throw new LogctlException($"{e.Message}{await context.SuggestTopicAsync(e.Topic)}");
+                }
             }
-            catch (UnusableTopicException e)
-            {
-                throw new LogctlException($"{e.Message}{await context.SuggestTopicAsync(e.Topic)}");
-            }
-        });
+        );
         return this;
     }
 
-    private static Func<CommandContext, Task<int>> Completing(Func<CommandContext, Task> action) => async context =>
-    {
-        await action(context);
-        return ExitCode.Done;
-    };
+    private static Func<CommandContext, Task<int>> Completing(Func<CommandContext, Task> action) =>
+        async context =>
+        {
+            await action(context);
+            return ExitCode.Done;
+        };
 }
 
 /// <summary>The usual help, followed by the examples of the command and the exit codes.</summary>

@@ -11,34 +11,41 @@ internal sealed class CommonOptions
     public const string BootstrapVariable = "LOGCLUSTER_BOOTSTRAP";
     public const string ContextVariable = "LOGCLUSTER_CONTEXT";
 
-    public Option<string?> Bootstrap { get; } = new("--bootstrap", "-b")
-    {
-        Description = $"Brokers to connect to first: HOST:PORT[,HOST:PORT...]. Default: {BootstrapVariable}, then the context, then localhost:9092.",
-        HelpName = "HOST:PORT,...",
-        Recursive = true,
-    };
+    public Option<string?> Bootstrap { get; } =
+        new("--bootstrap", "-b")
+        {
+            Description =
+                "Brokers to connect to first: HOST:PORT[,HOST:PORT...]. Default: "
+                + $"{BootstrapVariable}, then the context, then localhost:9092.",
+            HelpName = "HOST:PORT,...",
+            Recursive = true,
+        };
 
-    public Option<string?> Context { get; } = new("--context")
-    {
-        Description = $"A context of logctl context list, or a file with other contexts. Default: {ContextVariable}, then the current one.",
-        HelpName = "NAME|FILE",
-        Recursive = true,
-    };
+    public Option<string?> Context { get; } =
+        new("--context")
+        {
+            Description =
+                $"A context of logctl context list, or a file with other contexts. Default: {ContextVariable}, then the current one.",
+            HelpName = "NAME|FILE",
+            Recursive = true,
+        };
 
-    public Option<int> TimeoutSeconds { get; } = new("--timeout")
-    {
-        Description = "How many seconds to wait for the cluster.",
-        HelpName = "SECONDS",
-        DefaultValueFactory = _ => 30,
-        Recursive = true,
-    };
+    public Option<int> TimeoutSeconds { get; } =
+        new("--timeout")
+        {
+            Description = "How many seconds to wait for the cluster.",
+            HelpName = "SECONDS",
+            DefaultValueFactory = _ => 30,
+            Recursive = true,
+        };
 
-    public Option<OutputFormat> Output { get; } = new("--output", "-o")
-    {
-        Description = "The format of the results.",
-        Recursive = true,
-        CustomParser = OutputFormats.Parse,
-    };
+    public Option<OutputFormat> Output { get; } =
+        new("--output", "-o")
+        {
+            Description = "The format of the results.",
+            Recursive = true,
+            CustomParser = OutputFormats.Parse,
+        };
 
     public CommonOptions()
     {
@@ -53,7 +60,9 @@ internal sealed class CommonOptions
 
     /// <summary>The file that <c>logctl context</c> reads and writes.</summary>
     public string ContextPath(CommandContext context) =>
-        (context.Get(Context) ?? Environment.GetEnvironmentVariable(ContextVariable)) is { Length: > 0 } named && ContextFile.IsFile(named) ? named : ContextFile.DefaultPath;
+        (context.Get(Context) ?? Environment.GetEnvironmentVariable(ContextVariable)) is { Length: > 0 } named && ContextFile.IsFile(named)
+            ? named
+            : ContextFile.DefaultPath;
 
     public void AddTo(Command root)
     {
@@ -64,7 +73,9 @@ internal sealed class CommonOptions
     }
 }
 
-/// <summary>Finds the address of the cluster: in an option, in the environment, or in the current context. The default is this machine.</summary>
+/// <summary>
+/// Finds the address of the cluster: in an option, in the environment, or in the current context. The default is this machine.
+/// </summary>
 internal static class Bootstrap
 {
     public const int DefaultPort = 9092;
@@ -81,7 +92,10 @@ internal static class Bootstrap
         if (File.Exists(path))
             return Parse(ContextFile.Read(path).AddressesOf(isFile || named is "" ? null : named), path, isCommandLine: false);
         if (contextFlag is not null)
-            throw new WrongCommandLineException($"--context {contextFlag}: {(isFile ? "no such file" : $"there are no contexts yet. Add one: logctl context set {contextFlag} HOST:PORT")}.");
+            throw new WrongCommandLineException(
+                $"--context {contextFlag}: "
+                    + $"{(isFile ? "no such file" : $"there are no contexts yet. Add one: logctl context set {contextFlag} HOST:PORT")}."
+            );
         return [new PeerAddress("localhost", DefaultPort)];
     }
 
@@ -106,7 +120,10 @@ internal static class Bootstrap
     {
         var colon = entry.EndsWith(']') ? -1 : entry.LastIndexOf(':');
         var port = DefaultPort;
-        if (colon >= 0 && (!int.TryParse(entry.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port) || port is < 1 or > 65535))
+        if (
+            colon >= 0
+            && (!int.TryParse(entry.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port) || port is < 1 or > 65535)
+        )
             return null;
         var host = (colon >= 0 ? entry[..colon] : entry).Trim('[', ']');
         return host.Length > 0 && !host.Contains('/', StringComparison.Ordinal) ? new PeerAddress(host, port) : null;

@@ -34,15 +34,21 @@ internal static class CompletionCommand
     {
         var shell = new Argument<string>("shell") { Description = "bash or zsh." };
         shell.CompletionSources.Add("bash", "zsh");
-        return new LogctlCommand("completion", "Prints a script that lets the shell complete commands and options.",
-            "logctl completion bash > ~/.local/share/bash-completion/completions/logctl", "source <(logctl completion zsh)")
+        return new LogctlCommand(
+            "completion",
+            "Prints a script that lets the shell complete commands and options.",
+            "logctl completion bash > ~/.local/share/bash-completion/completions/logctl",
+            "source <(logctl completion zsh)"
+        )
         {
             shell,
-        }.WithAction(common, context => context.Output.WriteAsync(context.Get(shell) switch
-        {
-            "bash" => Bash,
-            "zsh" => Zsh,
-            var other => throw new WrongCommandLineException($"There is no script for {other}: use bash or zsh."),
-        }));
+        }.WithAction(common, context => context.Output.WriteAsync(
+                context.Get(shell) switch
+                {
+                    "bash" => Bash,
+                    "zsh" => Zsh,
+                    var other => throw new WrongCommandLineException($"There is no script for {other}: use bash or zsh."),
+                }
+            ));
     }
 }

@@ -15,12 +15,14 @@ internal static class ConsumeCommand
     {
         var options = new ConsumeOptions();
         var command = new LogctlCommand(
-            "consume", "Prints records.",
+            "consume",
+            "Prints records.",
             "logctl consume orders",
             "logctl consume orders --from 2h --to 1h --output jsonl",
             "logctl consume orders --partition 0 --from -10 --follow --keys",
             "logctl consume orders -f '%p %o %k %v\\n'",
-            "logctl consume orders --group billing --count 100");
+            "logctl consume orders --group billing --count 100"
+        );
         options.AddTo(command);
         command.Hint = "To wait for new records: --follow";
         return command.WithAction(common, context => RunAsync(context, options));
@@ -32,8 +34,13 @@ internal static class ConsumeCommand
             throw new WrongCommandLineException("--follow has no end: omit --to.");
         if (context.Get(options.Count) is < 1)
             throw new WrongCommandLineException("--count must be at least 1.");
-        if (context.Get(options.Group) is not null && (context.Get(options.Partitions) is { Length: > 0 } || context.Get(options.To) is not null))
-            throw new WrongCommandLineException("With --group the group assigns the partitions and reads to their ends: omit --partition and --to.");
+        if (
+            context.Get(options.Group) is not null
+            && (context.Get(options.Partitions) is { Length: > 0 } || context.Get(options.To) is not null)
+        )
+            throw new WrongCommandLineException(
+                "With --group the group assigns the partitions and reads to their ends: omit --partition and --to."
+            );
         var from = OffsetPosition.Parse("--from", context.Get(options.From) ?? "earliest");
         var to = OffsetPosition.Parse("--to", context.Get(options.To) ?? "latest");
         var committedOnly = context.Get(options.Committed);
@@ -112,7 +119,10 @@ internal static class ConsumeCommand
         var partitions = await TopicSelection.ResolveAsync(context.Cluster, TopicSelection.Parse(context.Get(options.Topics)));
         foreach (var topic in partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal))
         {
-            if (wanted.FirstOrDefault(partition => !partitions.Contains(new TopicPartition(topic.Key, partition)), -1) is var missing && missing != -1)
+            if (
+                wanted.FirstOrDefault(partition => !partitions.Contains(new TopicPartition(topic.Key, partition)), -1) is var missing
+                && missing != -1
+            )
                 throw new LogctlException($"Topic {topic.Key} has no partition {missing}; it has {topic.Count()}.");
         }
 
@@ -127,31 +137,54 @@ internal sealed class ConsumeOptions
 
     public Argument<string[]> Topics { get; } = new("topic") { Description = "The topics to read.", Arity = ArgumentArity.OneOrMore };
 
-    public Option<int[]> Partitions { get; } = new("--partition", "-p") { Description = "Only this partition; repeatable.", HelpName = "N", DefaultValueFactory = _ => [] };
+    public Option<int[]> Partitions { get; } =
+        new("--partition", "-p")
+        {
+            Description = "Only this partition; repeatable.",
+            HelpName = "N",
+            DefaultValueFactory = _ => [],
+        };
 
-    public Option<string?> From { get; } = new("--from") { Description = $"Where to start: {OffsetPosition.Help}. Default: earliest, or the committed offset of the --group.", HelpName = "WHERE" };
+    public Option<string?> From { get; } =
+        new("--from")
+        {
+            Description = $"Where to start: {OffsetPosition.Help}. Default: earliest, or the committed offset of the --group.",
+            HelpName = "WHERE",
+        };
 
-    public Option<string?> To { get; } = new("--to") { Description = "Where to stop, exclusive, in the same form as --from. Default: the current end of the log.", HelpName = "WHERE" };
+    public Option<string?> To { get; } =
+        new("--to")
+        {
+            Description = "Where to stop, exclusive, in the same form as --from. Default: the current end of the log.",
+            HelpName = "WHERE",
+        };
 
     public Option<long?> Count { get; } = new("--count", "-n") { Description = "Stops after N records.", HelpName = "N" };
 
     public Option<bool> Follow { get; } = new("--follow") { Description = "Waits for new records until Ctrl-C." };
 
-    public Option<string?> Group { get; } = new("--group", "-g") { Description = "Reads as a member of this group and commits the offsets of printed records.", HelpName = "NAME" };
+    public Option<string?> Group { get; } =
+        new("--group", "-g")
+        {
+            Description = "Reads as a member of this group and commits the offsets of printed records.",
+            HelpName = "NAME",
+        };
 
     public Option<bool> Committed { get; } = new("--committed") { Description = "Omits records of aborted and open transactions." };
 
     public Option<bool> Keys { get; } = new("--keys") { Description = "In text, prints the key and a tab before the value." };
 
-    public Option<bool> Strings { get; } = new("--strings") { Description = "In JSON, prints all keys and values as text, with replacement characters for other bytes." };
+    public Option<bool> Strings { get; } =
+        new("--strings") { Description = "In JSON, prints all keys and values as text, with replacement characters for other bytes." };
 
     public Option<bool> Base64 { get; } = new("--base64") { Description = "In JSON, prints every key and value in base64, also text." };
 
-    public Option<string?> Format { get; } = new("--format", "-f")
-    {
-        Description = $"The format of the records, like --output, or a template: {RecordTemplate.Help}.",
-        HelpName = $"{FormatNames}|TEMPLATE",
-    };
+    public Option<string?> Format { get; } =
+        new("--format", "-f")
+        {
+            Description = $"The format of the records, like --output, or a template: {RecordTemplate.Help}.",
+            HelpName = $"{FormatNames}|TEMPLATE",
+        };
 
     public void AddTo(Command command)
     {
@@ -172,19 +205,27 @@ internal sealed class ConsumeOptions
 
     public RecordPrinter CreatePrinter(CommandContext context)
     {
-        var bytes = context.Get(Strings) ? BytesInJson.Text : context.Get(Base64) ? BytesInJson.Base64 : BytesInJson.TextIfPossible;
+        var bytes =
+            context.Get(Strings) ? BytesInJson.Text
+            : context.Get(Base64) ? BytesInJson.Base64
+            : BytesInJson.TextIfPossible;
         return new RecordPrinter(FormatOf(context), TemplateOf(context), context.Output, context.Get(Keys), bytes);
     }
 
-    private RecordTemplate? TemplateOf(CommandContext context) => RecordTemplate.IsTemplate(context.Get(Format)) ? RecordTemplate.Parse(context.Get(Format)!) : null;
+    private RecordTemplate? TemplateOf(CommandContext context) =>
+        RecordTemplate.IsTemplate(context.Get(Format)) ? RecordTemplate.Parse(context.Get(Format)!) : null;
 
     private RecordFormat FormatOf(CommandContext context)
     {
         if (context.Get(Format) is { } format)
         {
             var at = RecordTemplate.IsTemplate(format) ? 0 : Array.IndexOf(FormatNames.Split('|'), format);
-            return at >= 0 ? (RecordFormat)at
-                : throw new WrongCommandLineException($"--format {format}: valid formats are {FormatNames.Replace("|", ", ", StringComparison.Ordinal)}, or a template such as '%k %v\\n'.");
+            return at >= 0
+                ? (RecordFormat)at
+                : throw new WrongCommandLineException(
+                    $"--format {format}: valid formats are {FormatNames.Replace("|", ", ", StringComparison.Ordinal)}, "
+                        + "or a template such as '%k %v\\n'."
+                );
         }
 
         if (!context.HasFormat)

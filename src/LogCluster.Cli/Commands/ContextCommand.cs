@@ -10,7 +10,13 @@ internal static class ContextCommand
     {
         var name = new Argument<string>("name") { Description = "Name of the context." };
         var addresses = new Argument<string>("brokers") { Description = "Brokers to connect to first: HOST:PORT[,HOST:PORT...]." };
-        return new LogctlCommand("context", "Names clusters and chooses one of them.", "logctl context set prod kafka1:9092,kafka2:9092", "logctl context use prod", "logctl topics list --context prod")
+        return new LogctlCommand(
+            "context",
+            "Names clusters and chooses one of them.",
+            "logctl context set prod kafka1:9092,kafka2:9092",
+            "logctl context use prod",
+            "logctl topics list --context prod"
+        )
         {
             new LogctlCommand("list", "Lists the contexts.", "logctl context list").WithAction(common, context =>
             {
@@ -20,18 +26,27 @@ internal static class ContextCommand
                     rows.Write(known, bootstrap, new Shown(known == file.Current, Tone: known == file.Current ? Tone.Good : Tone.Plain));
                 return Task.CompletedTask;
             }),
-            new LogctlCommand("use", "Chooses the context for the next commands.", "logctl context use prod") { name }.WithAction(common, context =>
+            new LogctlCommand("use", "Chooses the context for the next commands.", "logctl context use prod") { name }.WithAction(
+                common,
+                context =>
+                {
+                    var file = ContextFile.Read(common.ContextPath(context));
+                    file.AddressesOf(context.Get(name));
+                    file.Current = context.Get(name);
+                    file.Write();
+                    return Task.CompletedTask;
+                }
+            ),
+            new LogctlCommand("set", "Adds or changes a context. The first one is used at once.", "logctl context set local localhost:9092")
             {
-                var file = ContextFile.Read(common.ContextPath(context));
-                file.AddressesOf(context.Get(name));
-                file.Current = context.Get(name);
-                file.Write();
-                return Task.CompletedTask;
-            }),
-            new LogctlCommand("set", "Adds or changes a context. The first one is used at once.", "logctl context set local localhost:9092") { name, addresses }.WithAction(common, context =>
+                name,
+                addresses,
+            }.WithAction(common, context =>
             {
                 if (context.Get(name).AsSpan().IndexOfAny("/=# ") >= 0)
-                    throw new WrongCommandLineException($"{context.Get(name)} is not a name for a context: omit spaces and the characters / = #.");
+                    throw new WrongCommandLineException(
+                        $"{context.Get(name)} is not a name for a context: omit spaces and the characters / = #."
+                    );
                 Bootstrap.Parse(context.Get(addresses), "The context", isCommandLine: true);
                 var file = ContextFile.Read(common.ContextPath(context));
                 file.Contexts[context.Get(name)] = context.Get(addresses);
@@ -39,7 +54,10 @@ internal static class ContextCommand
                 file.Write();
                 return Task.CompletedTask;
             }),
-            new LogctlCommand("delete", "Deletes a context. The cluster itself stays as it is.", "logctl context delete local") { name }.WithAction(common, context =>
+            new LogctlCommand("delete", "Deletes a context. The cluster itself stays as it is.", "logctl context delete local")
+            {
+                name,
+            }.WithAction(common, context =>
             {
                 var file = ContextFile.Read(common.ContextPath(context));
                 file.AddressesOf(context.Get(name));

@@ -41,7 +41,11 @@ internal sealed class ContextFile(string path)
     public static ContextFile Read(string path)
     {
         var file = new ContextFile(path);
-        foreach (var line in File.Exists(path) ? File.ReadLines(path).Select(line => line.Trim()).Where(line => line.Length > 0 && line[0] != '#') : [])
+        foreach (
+            var line in File.Exists(path)
+                ? File.ReadLines(path).Select(line => line.Trim()).Where(line => line.Length > 0 && line[0] != '#')
+                : []
+        )
         {
             var equals = line.IndexOf('=', StringComparison.Ordinal);
             var (key, value) = equals < 0 ? (line, "") : (line[..equals].Trim(), line[(equals + 1)..].Trim());
@@ -52,7 +56,10 @@ internal sealed class ContextFile(string path)
             else if (key.StartsWith(Prefix, StringComparison.Ordinal))
                 file.Contexts[key[Prefix.Length..]] = value;
             else
-                throw new LogctlException($"{path}: unknown line \"{line}\"; a context file has lines context.NAME=HOST:PORT,... and current=NAME, or one line bootstrap=HOST:PORT,...");
+                throw new LogctlException(
+                    $"{path}: unknown line \"{line}\"; a context file has lines context.NAME=HOST:PORT,... "
+                        + "and current=NAME, or one line bootstrap=HOST:PORT,..."
+                );
         }
 
         return file;
@@ -63,7 +70,8 @@ internal sealed class ContextFile(string path)
     {
         if ((name ?? Current) is not { } wanted)
             return _unnamed ?? throw new LogctlException("No context is chosen. Choose one: logctl context use NAME");
-        return Contexts.GetValueOrDefault(wanted) ?? throw new WrongCommandLineException($"There is no context {wanted} in {path}.{NearestWord.Suggest(wanted, Contexts.Keys)}");
+        return Contexts.GetValueOrDefault(wanted)
+            ?? throw new WrongCommandLineException($"There is no context {wanted} in {path}.{NearestWord.Suggest(wanted, Contexts.Keys)}");
     }
 
     public void Write()

@@ -4,7 +4,10 @@ using System.Text;
 
 namespace LogCluster.Cli.Commands;
 
-/// <summary>The files of a bundle, and a list of what is missing. They stay in memory until all are there, so an interrupted command leaves no half archive. Thread-safe.</summary>
+/// <summary>
+/// The files of a bundle, and a list of what is missing. They stay in memory until all are there, so an interrupted command leaves no half
+/// archive. Thread-safe.
+/// </summary>
 internal sealed class DebugBundle
 {
     public const string MissingFile = "missing.txt";

@@ -4,8 +4,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands;
 
 /// <summary>
-/// Collects the output of other commands, and the configuration, health and metrics of each broker and controller, several at a time. A part that fails goes to the
-/// list of what is missing, and the rest is still collected.
+/// Collects the output of other commands, and the configuration, health and metrics of each broker and controller, several at a time. A
+/// part that fails goes to the list of what is missing, and the rest is still collected.
 /// </summary>
 internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
 {
@@ -42,14 +42,20 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
         foreach (var broker in silent)
             bundle.AddMissing($"node {broker.Id}", $"does not respond on {broker.Address}");
         CommandContext.Errors.WriteLine(
-            $"Collecting from {brokers.Count - silent.Count} of {brokers.Count} brokers{(ClusterGaps.Silence(silent.ConvertAll(broker => broker.Id.Value)) is { } silence ? $": {silence}" : "")}");
+            $"Collecting from {brokers.Count - silent.Count} of {brokers.Count} "
+                + $"brokers{(ClusterGaps.Silence(silent.ConvertAll(broker => broker.Id.Value)) is { } silence ? $": {silence}" : "")}"
+        );
         var responding = brokers.Where(broker => broker.Responds).Select(broker => broker.Info).ToList();
-        var controllers = (await context.Cluster.FindControllersAsync().WaitAsync(context.Cancellation)).Where(controller => brokers.All(broker => broker.Info.Id.Value != controller.Id));
+        var controllers = (await context.Cluster.FindControllersAsync().WaitAsync(context.Cancellation)).Where(controller =>
+            brokers.All(broker => broker.Info.Id.Value != controller.Id)
+        );
         List<(string File, string Command)> commands =
         [
             .. Parts,
             .. responding.Select(broker => ($"nodes/{broker.Id}/configuration.json", $"config describe broker/{broker.Id} --all")),
-            .. (await context.Cluster.DescribeAsync(null)).Topics.Keys.Select(topic => ($"topics/{topic}.json", $"config describe topic/{topic}")),
+            .. (await context.Cluster.DescribeAsync(null)).Topics.Keys.Select(topic =>
+                ($"topics/{topic}.json", $"config describe topic/{topic}")
+            ),
         ];
         List<Func<Task>> parts =
         [
@@ -58,11 +64,15 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
             .. controllers.Select<ControllerStatus, Func<Task>>(controller => () => AddControllerAsync(controller)),
         ];
         using var progress = Progress.Start("parts collected", parts.Count);
-        var collecting = Parallel.ForEachAsync(parts, new ParallelOptions { MaxDegreeOfParallelism = AtOnceMax, CancellationToken = context.Cancellation }, async (part, _) =>
-        {
-            await part();
-            progress.Add(1);
-        });
+        var collecting = Parallel.ForEachAsync(
+            parts,
+            new ParallelOptions { MaxDegreeOfParallelism = AtOnceMax, CancellationToken = context.Cancellation },
+            async (part, _) =>
+            {
+                await part();
+                progress.Add(1);
+            }
+        );
         // Does not wait for the parts when the user interrupts the command.
         await collecting.WaitAsync(context.Cancellation);
     }

@@ -7,26 +7,45 @@ namespace LogCluster.Cli.Commands;
 /// <summary><c>logctl debug</c></summary>
 internal static class DebugCommand
 {
-    public static LogctlCommand Create(CommonOptions common) => new("debug", "Collects what others need to understand a problem.", "logctl debug bundle") { DebugBundleCommand.Create(common) };
+    public static LogctlCommand Create(CommonOptions common) =>
+        new("debug", "Collects what others need to understand a problem.", "logctl debug bundle") { DebugBundleCommand.Create(common) };
 }
 
-/// <summary><c>logctl debug bundle</c>: one archive with all that the cluster says about itself, and a list of what it could not say.</summary>
+/// <summary>
+/// <c>logctl debug bundle</c>: one archive with all that the cluster says about itself, and a list of what it could not say.
+/// </summary>
 internal static class DebugBundleCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var file = new Argument<string?>("file") { Description = "The archive. Default: logcluster-debug-TIME.tar.gz in this directory.", Arity = ArgumentArity.ZeroOrOne };
+        var file = new Argument<string?>("file")
+        {
+            Description = "The archive. Default: logcluster-debug-TIME.tar.gz in this directory.",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
         return new LogctlCommand(
-            "bundle", "Writes configuration, metadata, health and metrics of all nodes that respond to one archive. Passwords and records are not in it.",
-            "logctl debug bundle", "logctl debug bundle incident-42.tar.gz") { file }
-            .WithAction(common, async context =>
-            {
-                var path = context.Get(file) ?? $"logcluster-debug-{DateTimeOffset.UtcNow.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture)}.tar.gz";
-                var missing = await WriteAsync(context, path);
-                // The archive names the gaps; they are no failure of this command.
-                context.Cluster.Gaps.Take();
-                CommandContext.Errors.WriteLine(missing == 0 ? $"Wrote {path}." : $"Wrote {path}. Its {DebugBundle.MissingFile} names {missing} part{(missing == 1 ? "" : "s")} that could not be collected.");
-            });
+            "bundle",
+            "Writes configuration, metadata, health and metrics of all nodes that respond to one archive. "
+                + "Passwords and records are not in it.",
+            "logctl debug bundle",
+            "logctl debug bundle incident-42.tar.gz"
+        )
+        {
+            file,
+        }.WithAction(common, async context =>
+        {
+            var path = context.Get(file)
+                ?? $"logcluster-debug-{DateTimeOffset.UtcNow.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture)}.tar.gz";
+            var missing = await WriteAsync(context, path);
+            // The archive names the gaps; they are no failure of this command.
+            context.Cluster.Gaps.Take();
+            CommandContext.Errors.WriteLine(
+                missing == 0
+                    ? $"Wrote {path}."
+                    : $"Wrote {path}. Its {DebugBundle.MissingFile} names {missing} part{(missing == 1 ? "" : "s")} that could not "
+                        + "be collected."
+            );
+        });
     }
 
     /// <summary>Returns the number of things that are missing. A command that fails or is interrupted leaves no file.</summary>

@@ -8,20 +8,30 @@ namespace LogCluster.Cli.Commands;
 /// <summary><c>logctl partitions move --log-dir</c>: moves replicas of one broker to another of its log directories (KIP-113).</summary>
 internal static class DirectoryMove
 {
-    public static Option<string?> CreateOption() => new("--log-dir")
-    {
-        Description = "Moves the replicas of one broker to another of its log directories. Until they are there, cluster logdirs shows them in both.",
-        HelpName = "ID:PATH",
-    };
+    public static Option<string?> CreateOption() =>
+        new("--log-dir")
+        {
+            Description =
+                "Moves the replicas of one broker to another of its log directories. "
+                + "Until they are there, cluster logdirs shows them in both.",
+            HelpName = "ID:PATH",
+        };
 
-    public static async Task<int> RunAsync(CommandContext context, string place, Option<bool> execute, IReadOnlyCollection<TopicPartition> partitions)
+    public static async Task<int> RunAsync(
+        CommandContext context,
+        string place,
+        Option<bool> execute,
+        IReadOnlyCollection<TopicPartition> partitions
+    )
     {
         var (broker, path) = Parse(place);
         var directories = (await context.Cluster.DescribeLogDirectoriesAsync()).Where(directory => directory.Broker == broker).ToList();
         if (directories.Count == 0)
             throw new LogctlException($"Broker {broker} does not respond, or is not part of the cluster.");
         if (directories.TrueForAll(directory => directory.Path != path))
-            throw new LogctlException($"Broker {broker} has no log directory {path}. It has {string.Join(", ", directories.Select(directory => directory.Path))}.");
+            throw new LogctlException(
+                $"Broker {broker} has no log directory {path}. It has {string.Join(", ", directories.Select(directory => directory.Path))}."
+            );
         var present = directories.SelectMany(directory => directory.Logs).Select(log => log.Partition).ToHashSet();
         var replicas = partitions.Where(present.Contains).ToList();
         if (replicas.Count == 0)
@@ -37,8 +47,13 @@ internal static class DirectoryMove
                     exitCode = ExitCode.Failed;
                 var current = directories.Find(directory => directory.Logs.Any(log => log.Partition == partition && !log.IsFuture))?.Path;
                 rows.Write(
-                    partition.Topic, partition.Partition, broker.Value, current, path,
-                    error == ErrorCode.None ? ExecuteOption.Action(context, execute, "move") : new Shown(error.Describe(), Tone: Tone.Bad));
+                    partition.Topic,
+                    partition.Partition,
+                    broker.Value,
+                    current,
+                    path,
+                    error == ErrorCode.None ? ExecuteOption.Action(context, execute, "move") : new Shown(error.Describe(), Tone: Tone.Bad)
+                );
             }
         }
 
@@ -47,7 +62,8 @@ internal static class DirectoryMove
     }
 
     private static (NodeId Broker, string Path) Parse(string place) =>
-        place.Split(':', 2) is [var id, { Length: > 0 } path] && int.TryParse(id, NumberStyles.None, CultureInfo.InvariantCulture, out var broker)
+        place.Split(':', 2) is [var id, { Length: > 0 } path]
+        && int.TryParse(id, NumberStyles.None, CultureInfo.InvariantCulture, out var broker)
             ? (new NodeId(broker), Path.TrimEndingDirectorySeparator(path))
             : throw new WrongCommandLineException($"--log-dir {place}: use a broker id and a directory, such as 2:/disk2/logcluster.");
 }

@@ -19,7 +19,17 @@ internal static class GroupsCommand
 /// <summary><c>logctl groups list</c>: the groups of all brokers.</summary>
 internal static class GroupsListCommand
 {
-    private static readonly string[] States = ["Stable", "Empty", "PreparingRebalance", "CompletingRebalance", "Dead", "Assigning", "Reconciling", "NotReady"];
+    private static readonly string[] States =
+    [
+        "Stable",
+        "Empty",
+        "PreparingRebalance",
+        "CompletingRebalance",
+        "Dead",
+        "Assigning",
+        "Reconciling",
+        "NotReady",
+    ];
     private static readonly string[] Types = ["classic", "consumer", "share", "streams"];
 
     public static LogctlCommand Create(CommonOptions common)
@@ -27,13 +37,28 @@ internal static class GroupsListCommand
         var states = Filter("--state", "Only groups in this state, such as Stable or Empty; repeatable.", "STATE", States);
         var types = Filter("--type", "Only groups of this type, such as classic or consumer; repeatable.", "TYPE", Types);
         var watch = WatchOption.Create();
-        return new LogctlCommand("list", "Lists groups.", "logctl groups list", "logctl groups list --state Stable --state PreparingRebalance") { states, types, watch }
-            .WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
+        return new LogctlCommand(
+            "list",
+            "Lists groups.",
+            "logctl groups list",
+            "logctl groups list --state Stable --state PreparingRebalance"
+        )
+        {
+            states,
+            types,
+            watch,
+        }.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
             {
                 var (wantedStates, wantedTypes) = (Wanted(states, context.Get(states), States), Wanted(types, context.Get(types), Types));
                 var groups = await context.Cluster.ListGroupsAsync();
                 using var rows = context.List(
-                    wantedStates.Length + wantedTypes.Length == 0 ? "No groups." : "No such groups.", "group", "state", "type", "protocolType", "coordinator");
+                    wantedStates.Length + wantedTypes.Length == 0 ? "No groups." : "No such groups.",
+                    "group",
+                    "state",
+                    "type",
+                    "protocolType",
+                    "coordinator"
+                );
                 foreach (var group in groups.Where(group => IsWanted(wantedStates, group.State) && IsWanted(wantedTypes, group.Type)))
                     rows.Write(group.Group, group.State, group.Type, group.ProtocolType, group.Coordinator.Value);
             }));
@@ -42,20 +67,30 @@ internal static class GroupsListCommand
     private static Option<string[]> Filter(string name, string description, string helpName, string[] known)
     {
         // Without a value it selects all, as in kafka-consumer-groups.
-        var option = new Option<string[]>(name) { Description = description, HelpName = helpName, DefaultValueFactory = _ => [], Arity = ArgumentArity.ZeroOrMore };
+        var option = new Option<string[]>(name)
+        {
+            Description = description,
+            HelpName = helpName,
+            DefaultValueFactory = _ => [],
+            Arity = ArgumentArity.ZeroOrMore,
+        };
         option.CompletionSources.Add(known);
         return option;
     }
 
     private static string[] Wanted(Option option, string[]? typed, string[] known)
     {
-        string[] wanted = [.. (typed ?? []).SelectMany(text => text.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))];
+        string[] wanted =
+        [
+            .. (typed ?? []).SelectMany(text => text.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)),
+        ];
         return Array.Find(wanted, name => !known.Contains(name, StringComparer.OrdinalIgnoreCase)) is { } unknown
             ? throw new WrongCommandLineException($"{option.Name} {unknown}: use {string.Join(", ", known[..^1])} or {known[^1]}.")
             : wanted;
     }
 
-    private static bool IsWanted(string[] wanted, string value) => wanted.Length == 0 || wanted.Contains(value, StringComparer.OrdinalIgnoreCase);
+    private static bool IsWanted(string[] wanted, string value) =>
+        wanted.Length == 0 || wanted.Contains(value, StringComparer.OrdinalIgnoreCase);
 }
 
 /// <summary>
@@ -66,23 +101,34 @@ internal static class GroupsDescribeCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var names = new Argument<string[]>("group") { Description = "Names of the groups. Default: all groups.", Arity = ArgumentArity.ZeroOrMore, DefaultValueFactory = _ => [] };
+        var names = new Argument<string[]>("group")
+        {
+            Description = "Names of the groups. Default: all groups.",
+            Arity = ArgumentArity.ZeroOrMore,
+            DefaultValueFactory = _ => [],
+        };
         var members = new Option<bool>("--members") { Description = "One row for each member, without the lag." };
         var watch = WatchOption.Create();
         return new LogctlCommand(
-            "describe", "Describes groups: which member reads which partition, and how far behind.", "logctl groups describe billing", "logctl groups describe billing --members -o json")
+            "describe",
+            "Describes groups: which member reads which partition, and how far behind.",
+            "logctl groups describe billing",
+            "logctl groups describe billing --members -o json"
+        )
         {
-            names, members, watch,
+            names,
+            members,
+            watch,
         }.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
-        {
-            var groups = new List<GroupDescription>();
-            foreach (var name in await context.Cluster.NamedOrAllGroupsAsync(context.Get(names)))
-                groups.Add(await context.Cluster.ShowGroupAsync(name, context.Cancellation));
-            if (context.Get(members))
-                ShowMembers(context, groups);
-            else
-                await ShowPartitionsAsync(context, groups);
-        }));
+            {
+                var groups = new List<GroupDescription>();
+                foreach (var name in await context.Cluster.NamedOrAllGroupsAsync(context.Get(names)))
+                    groups.Add(await context.Cluster.ShowGroupAsync(name, context.Cancellation));
+                if (context.Get(members))
+                    ShowMembers(context, groups);
+                else
+                    await ShowPartitionsAsync(context, groups);
+            }));
     }
 
     private static async Task ShowPartitionsAsync(CommandContext context, List<GroupDescription> groups)
@@ -90,15 +136,38 @@ internal static class GroupsDescribeCommand
         var lags = new List<IReadOnlyList<PartitionLag>>();
         foreach (var group in groups)
             lags.Add(await context.Cluster.LagAsync(group, context.Cancellation));
-        using var rows = context.List("No groups.", "group", "state", "topic", "partition", "committed", "end", "lag", "lagSeconds|behind", "member", "client", "host");
+        using var rows = context.List(
+            "No groups.",
+            "group",
+            "state",
+            "topic",
+            "partition",
+            "committed",
+            "end",
+            "lag",
+            "lagSeconds|behind",
+            "member",
+            "client",
+            "host"
+        );
         foreach (var (group, partitions) in groups.Zip(lags))
         {
             foreach (var lag in partitions)
             {
                 var member = group.Members.FirstOrDefault(member => member.Partitions?.Contains(lag.Partition) == true);
                 rows.Write(
-                    group.Group, Tinted(group), lag.Partition.Topic, lag.Partition.Partition, lag.Committed, lag.EndOffset, lag.Records, PartitionLag.ShowSeconds(lag.LagSeconds),
-                    member?.MemberId, member?.ClientId, member?.Host);
+                    group.Group,
+                    Tinted(group),
+                    lag.Partition.Topic,
+                    lag.Partition.Partition,
+                    lag.Committed,
+                    lag.EndOffset,
+                    lag.Records,
+                    PartitionLag.ShowSeconds(lag.LagSeconds),
+                    member?.MemberId,
+                    member?.ClientId,
+                    member?.Host
+                );
             }
 
             foreach (var idle in group.Members.Where(member => member.Partitions is null or []))
@@ -118,19 +187,30 @@ internal static class GroupsDescribeCommand
             foreach (var member in group.Members)
             {
                 rows.Write(
-                    group.Group, Tinted(group), group.Protocol, member.MemberId, member.InstanceId, member.ClientId, member.Host,
-                    member.Partitions?.Select(partition => partition.ToString()).ToList());
+                    group.Group,
+                    Tinted(group),
+                    group.Protocol,
+                    member.MemberId,
+                    member.InstanceId,
+                    member.ClientId,
+                    member.Host,
+                    member.Partitions?.Select(partition => partition.ToString()).ToList()
+                );
             }
         }
     }
 
-    private static Shown Tinted(GroupDescription group) => new(group.State, Tone: group.State switch
-    {
-        "Stable" => Tone.Good,
-        "Empty" => Tone.Plain,
-        "NoCoordinator" => Tone.Bad,
-        _ => Tone.Warning,
-    });
+    private static Shown Tinted(GroupDescription group) =>
+        new(
+            group.State,
+            Tone: group.State switch
+            {
+                "Stable" => Tone.Good,
+                "Empty" => Tone.Plain,
+                "NoCoordinator" => Tone.Bad,
+                _ => Tone.Warning,
+            }
+        );
 }
 
 /// <summary>
@@ -142,25 +222,33 @@ internal static class GroupsDeleteCommand
     {
         var names = new Argument<string[]>("group") { Description = "Names of the groups.", Arity = ArgumentArity.OneOrMore };
         var execute = ExecuteOption.Create();
-        return new LogctlCommand("delete", "Deletes groups and their committed offsets.", "logctl groups delete billing", "logctl groups delete billing --execute") { names, execute }
-            .WithChange(common, async context =>
+        return new LogctlCommand(
+            "delete",
+            "Deletes groups and their committed offsets.",
+            "logctl groups delete billing",
+            "logctl groups delete billing --execute"
+        )
+        {
+            names,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var groups = new List<GroupDescription>();
+            foreach (var name in context.Get(names))
+                groups.Add(await context.Cluster.DescribeGroupAsync(name));
+            groups.ForEach(group => group.RequireInactive());
+            using (var rows = context.Rows("group", "committedPartitions", "action"))
             {
-                var groups = new List<GroupDescription>();
-                foreach (var name in context.Get(names))
-                    groups.Add(await context.Cluster.DescribeGroupAsync(name));
-                groups.ForEach(group => group.RequireInactive());
-                using (var rows = context.Rows("group", "committedPartitions", "action"))
+                foreach (var group in groups)
                 {
-                    foreach (var group in groups)
-                    {
-                        var offsets = await context.Cluster.FetchOffsetsAsync(group.Group);
-                        rows.Write(group.Group, offsets.Count, ExecuteOption.Action(context, execute, "delete"));
-                        if (context.Get(execute))
-                            await context.Cluster.DeleteGroupAsync(group.Group);
-                    }
+                    var offsets = await context.Cluster.FetchOffsetsAsync(group.Group);
+                    rows.Write(group.Group, offsets.Count, ExecuteOption.Action(context, execute, "delete"));
+                    if (context.Get(execute))
+                        await context.Cluster.DeleteGroupAsync(group.Group);
                 }
+            }
 
-                ExecuteOption.Remind(context, execute);
-            });
+            ExecuteOption.Remind(context, execute);
+        });
     }
 }

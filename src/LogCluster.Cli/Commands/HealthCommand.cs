@@ -14,15 +14,36 @@ internal static class HealthCommand
 
     public static LogctlCommand Create(CommonOptions common)
     {
-        var wait = new Option<string?>("--wait") { Description = "Waits until all is well, at most this long (90s, 5m).", HelpName = "DURATION" };
-        var disk = new Option<double>("--disk-full") { Description = "From which percentage on a disk counts as full.", HelpName = "PERCENT", DefaultValueFactory = _ => DiskPercentMax };
-        var stop = new Option<int?>("--before-stop") { Description = "Checks only whether this node may stop: partitions and controllers go on without it.", HelpName = "NODE" };
+        var wait = new Option<string?>("--wait")
+        {
+            Description = "Waits until all is well, at most this long (90s, 5m).",
+            HelpName = "DURATION",
+        };
+        var disk = new Option<double>("--disk-full")
+        {
+            Description = "From which percentage on a disk counts as full.",
+            HelpName = "PERCENT",
+            DefaultValueFactory = _ => DiskPercentMax,
+        };
+        var stop = new Option<int?>("--before-stop")
+        {
+            Description = "Checks only whether this node may stop: partitions and controllers go on without it.",
+            HelpName = "NODE",
+        };
         var watch = WatchOption.Create();
         return new LogctlCommand(
-            "health", "Checks controllers, brokers, partitions, disks and groups. The exit code is 1 if something is wrong.",
-            "logctl health", "logctl health --wait 2m && deploy", "logctl health --watch 5", "logctl health --before-stop 2 --wait 60s")
+            "health",
+            "Checks controllers, brokers, partitions, disks and groups. The exit code is 1 if something is wrong.",
+            "logctl health",
+            "logctl health --wait 2m && deploy",
+            "logctl health --watch 5",
+            "logctl health --before-stop 2 --wait 60s"
+        )
         {
-            wait, disk, stop, watch,
+            wait,
+            disk,
+            stop,
+            watch,
         }.WithAction(common, async context =>
         {
             Func<Task<IReadOnlyList<HealthCheck>>> run = () => RunAsync(context, context.Get(stop), context.Get(disk));
@@ -44,7 +65,11 @@ internal static class HealthCommand
         return checks;
     }
 
-    private static async Task<IReadOnlyList<HealthCheck>> WaitAsync(CommandContext context, TimeSpan patience, Func<Task<IReadOnlyList<HealthCheck>>> run)
+    private static async Task<IReadOnlyList<HealthCheck>> WaitAsync(
+        CommandContext context,
+        TimeSpan patience,
+        Func<Task<IReadOnlyList<HealthCheck>>> run
+    )
     {
         var started = Stopwatch.GetTimestamp();
         while (true)
@@ -64,8 +89,24 @@ internal static class HealthCommand
             {
                 IReadOnlyList<string> details = check.IsHealthy ? [check.Summary] : check.Problems;
                 // In a table each problem has a line of its own.
-                foreach (var (line, isFirst) in context.Format == OutputFormat.Table ? details.Select((detail, at) => ((object)detail, at == 0)) : [(details, true)])
-                    rows.Write(isFirst ? check.Area : "", new Shown(check.IsHealthy, isFirst ? check.IsHealthy ? "ok" : "PROBLEM" : "", check.IsHealthy ? Tone.Good : Tone.Bad), line);
+                foreach (
+                    var (line, isFirst) in context.Format == OutputFormat.Table
+                        ? details.Select((detail, at) => ((object)detail, at == 0))
+                        : [(details, true)]
+                )
+                    rows.Write(
+                        isFirst ? check.Area : "",
+                        new Shown(
+                            check.IsHealthy,
+                            isFirst
+                                ? check.IsHealthy
+                                    ? "ok"
+                                    : "PROBLEM"
+                                : "",
+                            check.IsHealthy ? Tone.Good : Tone.Bad
+                        ),
+                        line
+                    );
             }
         }
 

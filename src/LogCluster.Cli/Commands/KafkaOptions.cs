@@ -80,17 +80,24 @@ internal static class KafkaOptions
 
     /// <summary>Actions of Kafka's scripts that another command has here.</summary>
     private static readonly (string Command, string Theirs, string[] Ours)[] Actions =
-        [("groups", "--reset-offsets", ["offsets", "reset"]), ("groups", "--delete-offsets", ["offsets", "delete"])];
+    [
+        ("groups", "--reset-offsets", ["offsets", "reset"]),
+        ("groups", "--delete-offsets", ["offsets", "delete"]),
+    ];
 
     /// <summary>The words that select the same action here; null for an unknown action.</summary>
-    public static string[]? FindAction(Command command, string word) => Array.Find(Actions, action => action.Command == command.Name && action.Theirs == word).Ours;
+    public static string[]? FindAction(Command command, string word) =>
+        Array.Find(Actions, action => action.Command == command.Name && action.Theirs == word).Ours;
 
     /// <summary>Kafka's scripts delete and elect at once, and a script that relies on it must not go on with nothing done.</summary>
     public static bool ExecutesAtOnce(string action) => action is "--delete" or "--delete-offsets" or "--election-type";
 
     /// <summary>The accepted names, for suggestions.</summary>
-    public static IEnumerable<string> NamesFor(Command command) => Names.Concat(Needless.Select(name => (name.Theirs, Ours: name.In)))
-        .Where(name => HasTarget(command, name.Ours)).Select(name => name.Theirs);
+    public static IEnumerable<string> NamesFor(Command command) =>
+        Names
+            .Concat(Needless.Select(name => (name.Theirs, Ours: name.In)))
+            .Where(name => HasTarget(command, name.Ours))
+            .Select(name => name.Theirs);
 
     /// <summary>Translates the option at <paramref name="at"/> and moves on to its value. False when the option is unknown.</summary>
     public static bool TryTranslate(Command command, List<string> words, ref int at, List<string> arguments, List<string> rest)
@@ -107,9 +114,23 @@ internal static class KafkaOptions
 
         // Both have two values, of which one is the default here.
         if (name == "--election-type" && HasTarget(command, "--unclean"))
-            return AddChoice(name, equals < 0 ? ValueAt(words, name, ++at) : words[at][(equals + 1)..], "preferred", "unclean", "--unclean", rest);
+            return AddChoice(
+                name,
+                equals < 0 ? ValueAt(words, name, ++at) : words[at][(equals + 1)..],
+                "preferred",
+                "unclean",
+                "--unclean",
+                rest
+            );
         if (name == "--isolation-level" && HasTarget(command, "--committed"))
-            return AddChoice(name, equals < 0 ? ValueAt(words, name, ++at) : words[at][(equals + 1)..], "read_uncommitted", "read_committed", "--committed", rest);
+            return AddChoice(
+                name,
+                equals < 0 ? ValueAt(words, name, ++at) : words[at][(equals + 1)..],
+                "read_uncommitted",
+                "read_committed",
+                "--committed",
+                rest
+            );
 
         if (name == "--partition" && HasTarget(command, "--unclean") && arguments.Count > 0)
         {
@@ -155,16 +176,23 @@ internal static class KafkaOptions
         if (ours[0] == '<')
             arguments.Add(ours[(ours.IndexOf('>', StringComparison.Ordinal) + 1)..] + value);
         else if (theirs == "--add-config-file")
-            rest.AddRange(Read(theirs, value).Split('\n').Select(line => line.Trim()).Where(line => line.Length > 0 && line[0] is not ('#' or '!')).SelectMany(line => new[] { ours, line }));
+            rest.AddRange(
+                Read(theirs, value)
+                    .Split('\n')
+                    .Select(line => line.Trim())
+                    .Where(line => line.Length > 0 && line[0] is not ('#' or '!'))
+                    .SelectMany(line => new[] { ours, line })
+            );
         else if (theirs is "--add-config" or "--delete-config")
             rest.AddRange(SplitConfigs(value).SelectMany(config => new[] { ours, config }));
         else
             rest.AddRange([ours, value]);
     }
 
-    private static bool HasTarget(Command command, string ours) => ours[0] == '<'
-        ? command.Arguments.Any(argument => argument.Name == ours[1..ours.IndexOf('>', StringComparison.Ordinal)])
-        : TypedWords.OptionOf(command, ours.Split(' ')[0]) is not null;
+    private static bool HasTarget(Command command, string ours) =>
+        ours[0] == '<'
+            ? command.Arguments.Any(argument => argument.Name == ours[1..ours.IndexOf('>', StringComparison.Ordinal)])
+            : TypedWords.OptionOf(command, ours.Split(' ')[0]) is not null;
 
     private static string ValueAt(List<string> words, string name, int at) =>
         at < words.Count ? words[at] : throw new WrongCommandLineException($"{name} needs a value.");
@@ -184,11 +212,19 @@ internal static class KafkaOptions
         try
         {
             using var content = JsonDocument.Parse(Read("--path-to-json-file", path));
-            return [.. content.RootElement.GetProperty("partitions").EnumerateArray().Select(entry => $"{entry.GetProperty("topic").GetString()}:{entry.GetProperty("partition").GetInt32()}")];
+            return
+            [
+                .. content
+                    .RootElement.GetProperty("partitions")
+                    .EnumerateArray()
+                    .Select(entry => $"{entry.GetProperty("topic").GetString()}:{entry.GetProperty("partition").GetInt32()}"),
+            ];
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException or KeyNotFoundException or FormatException)
         {
-            throw new WrongCommandLineException($"{path} does not list partitions, such as {{\"partitions\": [{{\"topic\": \"orders\", \"partition\": 1}}]}}.");
+            throw new WrongCommandLineException(
+                $"{path} does not list partitions, such as {{\"partitions\": [{{\"topic\": \"orders\", \"partition\": 1}}]}}."
+            );
         }
     }
 
@@ -196,7 +232,12 @@ internal static class KafkaOptions
     private static void CheckClientFile(string path)
     {
         const string Protocol = "security.protocol";
-        foreach (var line in Read(ClientFileOption, path).Split('\n').Select(line => line.Trim()).Where(line => line.StartsWith(Protocol, StringComparison.Ordinal)))
+        foreach (
+            var line in Read(ClientFileOption, path)
+                .Split('\n')
+                .Select(line => line.Trim())
+                .Where(line => line.StartsWith(Protocol, StringComparison.Ordinal))
+        )
         {
             var value = line[Protocol.Length..].Trim(' ', '\t', '=', ':');
             if (!value.Equals("PLAINTEXT", StringComparison.OrdinalIgnoreCase))

@@ -10,7 +10,13 @@ namespace LogCluster.Cli.Commands;
 internal static class LogCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("log", "Reads, checks and repairs the files of a data directory.", "logctl log dump /var/lib/logcluster/orders-0", "logctl log verify /var/lib/logcluster", "logctl log verify --cluster")
+        new(
+            "log",
+            "Reads, checks and repairs the files of a data directory.",
+            "logctl log dump /var/lib/logcluster/orders-0",
+            "logctl log verify /var/lib/logcluster",
+            "logctl log verify --cluster"
+        )
         {
             LogDumpCommand.Create(common),
             LogVerifyCommand.Create(common),
@@ -34,19 +40,33 @@ internal static class LogDumpCommand
         var base64 = new Option<bool>("--base64") { Description = "In json and jsonl, shows every key and value in base64, also text." };
         var all = new Option<bool>("--all") { Description = "Includes temporary files and records below the log start offset." };
         return new LogctlCommand(
-            "dump", "Shows the content of files: segments, indexes, producer snapshots, checkpoints, metadata snapshots, whole directories.",
+            "dump",
+            "Shows the content of files: segments, indexes, producer snapshots, checkpoints, metadata snapshots, whole directories.",
             "logctl log dump data/orders-0/00000000000000000000.log --records",
             "logctl log dump data/orders-0/00000000000000000000.timeindex",
             "logctl log dump data --output jsonl > records.jsonl",
-            "logctl log dump data/__cluster_metadata-0 --records")
+            "logctl log dump data/__cluster_metadata-0 --records"
+        )
         {
-            paths, records, batches, decode, control, all, base64,
+            paths,
+            records,
+            batches,
+            decode,
+            control,
+            all,
+            base64,
         }.WithAction(common, context =>
         {
             if (context.Get(records) && context.Get(batches))
                 throw new WrongCommandLineException("Use --records or --batches, not both.");
             var isJson = context.Format is OutputFormat.Json or OutputFormat.Jsonl;
-            var options = new DumpOptions(context.Get(records) || (isJson && !context.Get(batches)), context.Get(decode), context.Get(control), context.Get(all), context.Get(base64) ? BytesInJson.Base64 : BytesInJson.TextIfPossible);
+            var options = new DumpOptions(
+                context.Get(records) || (isJson && !context.Get(batches)),
+                context.Get(decode),
+                context.Get(control),
+                context.Get(all),
+                context.Get(base64) ? BytesInJson.Base64 : BytesInJson.TextIfPossible
+            );
             using var output = new DumpOutput(context.Format, context.Output);
             var dump = new FileDump(output, options);
             foreach (var path in context.Get(paths))
@@ -79,16 +99,23 @@ internal static class LogVerifyCommand
             Arity = ArgumentArity.ZeroOrMore,
             DefaultValueFactory = _ => [],
         };
-        var cluster = new Option<bool>("--cluster") { Description = "Compares the replicas of a running cluster below the high watermark instead." };
+        var cluster = new Option<bool>("--cluster")
+        {
+            Description = "Compares the replicas of a running cluster below the high watermark instead.",
+        };
         var topics = TopicSelection.Option();
         return new LogctlCommand(
-            "verify", "Checks every file of a data directory, and the files against each other. Changes nothing. Stop the node first.",
+            "verify",
+            "Checks every file of a data directory, and the files against each other. Changes nothing. Stop the node first.",
             "logctl log verify /var/lib/logcluster",
             "logctl log verify /var/lib/logcluster/orders-0",
             "logctl log verify data --output json",
-            "logctl log verify --cluster --topic orders")
+            "logctl log verify --cluster --topic orders"
+        )
         {
-            paths, cluster, topics,
+            paths,
+            cluster,
+            topics,
         }.WithAction(common, async context =>
         {
             var directories = context.Get(paths);
@@ -104,17 +131,29 @@ internal static class LogVerifyCommand
         {
             if (!Directory.Exists(path))
                 throw new LogctlException($"{path}: no such directory.");
-            if (!DataDirectoryCheck.IsPartition(path) && !File.Exists(Path.Combine(path, MetaProperties.FileName)) && Directory.GetDirectories(path).Length == 0)
+            if (
+                !DataDirectoryCheck.IsPartition(path)
+                && !File.Exists(Path.Combine(path, MetaProperties.FileName))
+                && Directory.GetDirectories(path).Length == 0
+            )
                 throw new LogctlException($"{path} is not a data directory: it has no {MetaProperties.FileName} and no partitions.");
         }
 
-        var bytes = paths.Sum(path => Directory.EnumerateFiles(path, "*.log", SearchOption.AllDirectories).Sum(file => new FileInfo(file).Length));
+        var bytes = paths.Sum(path =>
+            Directory.EnumerateFiles(path, "*.log", SearchOption.AllDirectories).Sum(file => new FileInfo(file).Length)
+        );
         using var progress = Progress.Start("bytes verified", bytes);
         var report = new VerifyReport(progress.Add);
         foreach (var path in paths.Select(path => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))))
         {
-            if ((DataDirectoryCheck.IsPartition(path) ? Path.GetDirectoryName(path)! : path) is var directory && DataDirectoryCheck.IsInUse(directory))
-                CommandContext.Errors.WriteLine($"A running node uses {directory} and changes its files. Stop it first: otherwise a fault at the end of a log may be none.");
+            if (
+                (DataDirectoryCheck.IsPartition(path) ? Path.GetDirectoryName(path)! : path) is var directory
+                && DataDirectoryCheck.IsInUse(directory)
+            )
+                CommandContext.Errors.WriteLine(
+                    $"A running node uses {directory} and changes its files. Stop it first: "
+                        + "otherwise a fault at the end of a log may be none."
+                );
             if (DataDirectoryCheck.IsPartition(path))
                 new DataDirectoryCheck(Path.GetDirectoryName(path)!, report).RunPartition(Path.GetFileName(path), context.Cancellation);
             else
@@ -126,10 +165,18 @@ internal static class LogVerifyCommand
         using (var rows = context.Rows("kind", "file", "position", "offset", "fault|finding"))
         {
             foreach (var found in faults.Concat(report.Remarks))
-                rows.Write(found.IsRemark ? "remark" : new Shown("fault", Tone: Tone.Bad), found.FilePath, found.Position, found.Offset, found.What);
+                rows.Write(
+                    found.IsRemark ? "remark" : new Shown("fault", Tone: Tone.Bad),
+                    found.FilePath,
+                    found.Position,
+                    found.Offset,
+                    found.What
+                );
         }
 
-        CommandContext.Errors.WriteLine($"{report.Partitions} partitions, {report.Files} files, {report.Batches} batches, {report.Records} records checked.");
+        CommandContext.Errors.WriteLine(
+            $"{report.Partitions} partitions, {report.Files} files, {report.Batches} batches, {report.Records} records checked."
+        );
         if (faults.Count == 0)
             return ExitCode.Done;
         CommandContext.Errors.WriteLine($"{faults.Count} fault{(faults.Count == 1 ? "" : "s")}; the first: {faults[0]}");

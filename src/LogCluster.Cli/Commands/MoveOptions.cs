@@ -13,16 +13,25 @@ internal sealed class MoveOptions
 
     public Option<bool> DryRun { get; } = new("--dry-run") { Description = "Only shows the plan, as without --execute." };
 
-    public Option<string?> Throttle { get; } = new("--throttle") { Description = "The most bytes that a broker sends or receives for the moves each second (50MB).", HelpName = "SIZE" };
+    public Option<string?> Throttle { get; } =
+        new("--throttle")
+        {
+            Description = "The most bytes that a broker sends or receives for the moves each second (50MB).",
+            HelpName = "SIZE",
+        };
 
-    public Option<string?> Wait { get; } = new("--wait")
-    {
-        Description = "How long the moves may take (90s, 2h). Without a duration the command waits until they are complete, as it does without this option.",
-        HelpName = "DURATION",
-        Arity = ArgumentArity.ZeroOrOne,
-    };
+    public Option<string?> Wait { get; } =
+        new("--wait")
+        {
+            Description =
+                "How long the moves may take (90s, 2h). "
+                + "Without a duration the command waits until they are complete, as it does without this option.",
+            HelpName = "DURATION",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
 
-    public Option<bool> Partitions { get; } = new("--partitions") { Description = "One row for each partition that moves, instead of each broker." };
+    public Option<bool> Partitions { get; } =
+        new("--partitions") { Description = "One row for each partition that moves, instead of each broker." };
 
     public void AddTo(Command command)
     {
@@ -36,7 +45,9 @@ internal sealed class MoveOptions
         if (context.Get(Execute) && context.Get(DryRun))
             throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
         var rate = context.Get(Throttle) is { } text
-            ? Shown.ParseSize(text) is > 0 and var size ? size : throw new WrongCommandLineException($"--throttle {text}: use a size such as 50MB.")
+            ? Shown.ParseSize(text) is > 0 and var size
+                ? size
+                : throw new WrongCommandLineException($"--throttle {text}: use a size such as 50MB.")
             : (long?)null;
         return new MoveSettings(context.Get(Execute), rate, context.Get(Wait) is { } wait ? WaitOption.Parse(wait) : null);
     }
@@ -53,9 +64,12 @@ internal sealed class MoveOptions
         if (movingCount > 0)
             CommandContext.Errors.WriteLine($"Partitions that are moving already: {movingCount}.");
         var copied = moves.Count(move => move.Adding.Any());
-        CommandContext.Errors.WriteLine(moves.Count == 0
-            ? $"Nothing {(movingCount > 0 ? "else " : "")}has to move."
-            : $"Partitions that get new replicas: {copied}, with {Shown.Size(moves.Sum(move => move.Bytes))} to copy. Those that only get another preferred leader: {moves.Count - copied}.");
+        CommandContext.Errors.WriteLine(
+            moves.Count == 0
+                ? $"Nothing {(movingCount > 0 ? "else " : "")}has to move."
+                : $"Partitions that get new replicas: {copied}, with {Shown.Size(moves.Sum(move => move.Bytes))} to copy. "
+                    + $"Those that only get another preferred leader: {moves.Count - copied}."
+        );
     }
 
     private static void ShowPartitions(CommandContext context, IReadOnlyList<ReplicaMove> moves)
@@ -67,11 +81,28 @@ internal sealed class MoveOptions
 
     private static void ShowBrokers(CommandContext context, ClusterLayout layout, IReadOnlyList<ReplicaMove> moves)
     {
-        using var rows = context.Rows("broker", "rack", "replicas", "newReplicas", "leaders", "newLeaders", "bytes|size", "newBytes|new size");
+        using var rows = context.Rows(
+            "broker",
+            "rack",
+            "replicas",
+            "newReplicas",
+            "leaders",
+            "newLeaders",
+            "bytes|size",
+            "newBytes|new size"
+        );
         foreach (var (before, after) in layout.TotalsAfter([]).Zip(layout.TotalsAfter(moves)))
         {
             rows.Write(
-                before.Broker.Id, before.Broker.Rack, before.ReplicaCount, after.ReplicaCount, before.LeaderCount, after.LeaderCount, Shown.Bytes(before.Bytes), Shown.Bytes(after.Bytes));
+                before.Broker.Id,
+                before.Broker.Rack,
+                before.ReplicaCount,
+                after.ReplicaCount,
+                before.LeaderCount,
+                after.LeaderCount,
+                Shown.Bytes(before.Bytes),
+                Shown.Bytes(after.Bytes)
+            );
         }
     }
 }
@@ -82,10 +113,15 @@ internal sealed class MoveOptions
 internal sealed record MoveSettings(bool Execute, long? BytesPerSecond, TimeSpan? Patience)
 {
     /// <summary>
-    /// Carries out the plan. Then it plans again: topics may have appeared meanwhile. Ends when there is nothing to do, and removes the throttle.
+    /// Carries out the plan. Then it plans again: topics may have appeared meanwhile. Ends when there is nothing to do, and removes the
+    /// throttle.
     /// </summary>
     /// <param name="isResumed">The moves of an earlier run that the command also waits for.</param>
-    public async Task ExecuteAsync(CommandContext context, Func<ClusterLayout, IReadOnlyList<ReplicaMove>> plan, Func<MoveUnderWay, bool> isResumed)
+    public async Task ExecuteAsync(
+        CommandContext context,
+        Func<ClusterLayout, IReadOnlyList<ReplicaMove>> plan,
+        Func<MoveUnderWay, bool> isResumed
+    )
     {
         var throttle = new MoveThrottle(context.Cluster, BytesPerSecond);
         var execution = new MoveExecution(context.Cluster, throttle, Patience, context.Cancellation);

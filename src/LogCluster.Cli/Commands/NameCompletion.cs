@@ -5,7 +5,9 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands;
 
-/// <summary>Suggests the names of topics, groups and transactions of the cluster. A cluster that does not respond at once suggests nothing.</summary>
+/// <summary>
+/// Suggests the names of topics, groups and transactions of the cluster. A cluster that does not respond at once suggests nothing.
+/// </summary>
 internal sealed class NameCompletion(CommonOptions common)
 {
     /// <summary>The shell waits this long after the Tab key.</summary>
@@ -29,20 +31,36 @@ internal sealed class NameCompletion(CommonOptions common)
     private void Add(string name, List<Func<CompletionContext, IEnumerable<CompletionItem>>> sources)
     {
         if (name is "topic")
-            sources.Add(context => Suggest(context, async cluster => (await cluster.DescribeAsync(null)).Topics.Values.Where(topic => !topic.IsInternal).Select(topic => topic.Name)));
+            sources.Add(context =>
+                Suggest(context, async cluster =>
+                    (await cluster.DescribeAsync(null)).Topics.Values.Where(topic => !topic.IsInternal).Select(topic => topic.Name)
+                )
+            );
         else if (name is "group")
             sources.Add(context => Suggest(context, async cluster => (await cluster.ListGroupsAsync()).Select(group => group.Group)));
         else if (name is "transactional-id")
-            sources.Add(context => Suggest(context, async cluster => (await cluster.DescribeTransactionsAsync()).Select(transaction => transaction.Id)));
+            sources.Add(context =>
+                Suggest(context, async cluster => (await cluster.DescribeTransactionsAsync()).Select(transaction => transaction.Id))
+            );
     }
 
     private IEnumerable<CompletionItem> Suggest(CompletionContext context, Func<Cluster, Task<IEnumerable<string>>> find)
     {
         try
         {
-            using var cluster = new Cluster(Bootstrap.Resolve(context.ParseResult.GetValue(common.Bootstrap), context.ParseResult.GetValue(common.Context)), Patience);
-            return [.. find(cluster).WaitAsync(Patience).GetAwaiter().GetResult()
-                .Where(name => name.StartsWith(context.WordToComplete, StringComparison.Ordinal)).Select(name => new CompletionItem(name))];
+            using var cluster = new Cluster(
+                Bootstrap.Resolve(context.ParseResult.GetValue(common.Bootstrap), context.ParseResult.GetValue(common.Context)),
+                Patience
+            );
+            return
+            [
+                .. find(cluster)
+                    .WaitAsync(Patience)
+                    .GetAwaiter()
+                    .GetResult()
+                    .Where(name => name.StartsWith(context.WordToComplete, StringComparison.Ordinal))
+                    .Select(name => new CompletionItem(name)),
+            ];
         }
         catch (Exception e) when (e is IOException or TimeoutException or LogctlException or WrongCommandLineException)
         {

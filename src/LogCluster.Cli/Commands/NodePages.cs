@@ -4,8 +4,9 @@ using LogCluster.Cli.Client;
 namespace LogCluster.Cli.Commands;
 
 /// <summary>
-/// Adds the pages that a node serves over HTTP to a bundle: the last lines of its log, and its metrics, also of memory and threads. A loopback address in the configuration
-/// of a node means its own machine, where this command may not run. So what responds there must say that it is this node.
+/// Adds the pages that a node serves over HTTP to a bundle: the last lines of its log, and its metrics, also of memory and threads. A
+/// loopback address in the configuration of a node means its own machine, where this command may not run. So what responds there must say
+/// that it is this node.
 /// </summary>
 internal sealed class NodePages(DebugBundle bundle, CancellationToken cancellation)
 {
@@ -16,7 +17,13 @@ internal sealed class NodePages(DebugBundle bundle, CancellationToken cancellati
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
 
-    private static readonly (string File, string Page)[] Pages = [("log.txt", "log"), ("metrics.txt", "metrics"), ("ready.json", "health/ready"), ("groups.json", "groups")];
+    private static readonly (string File, string Page)[] Pages =
+    [
+        ("log.txt", "log"),
+        ("metrics.txt", "metrics"),
+        ("ready.json", "health/ready"),
+        ("groups.json", "groups"),
+    ];
 
     /// <param name="host">Reaches the machine of the node from here.</param>
     public async Task AddAsync(NodeId node, string host, BrokerConnection connection)
@@ -31,7 +38,8 @@ internal sealed class NodePages(DebugBundle bundle, CancellationToken cancellati
         var colon = listener.LastIndexOf(':');
         // A node that listens on all addresses is reached like its other listeners.
         var target = listener[..Math.Max(colon, 0)] is "" or "0.0.0.0" or "[::]" or "*" ? host : listener[..colon];
-        var isLoopback = target == "localhost" || (IPAddress.TryParse(target.Trim('[', ']'), out var address) && IPAddress.IsLoopback(address));
+        var isLoopback =
+            target == "localhost" || (IPAddress.TryParse(target.Trim('[', ']'), out var address) && IPAddress.IsLoopback(address));
         using var http = new HttpClient { Timeout = Patience };
         foreach (var (file, page) in Pages)
         {
@@ -39,7 +47,10 @@ internal sealed class NodePages(DebugBundle bundle, CancellationToken cancellati
             {
                 // A node that is not ready says why with status 503.
                 using var response = await http.GetAsync(new Uri($"http://{target}:{listener[(colon + 1)..]}/{page}"), cancellation);
-                if (isLoopback && !(response.Headers.TryGetValues(NodeHeader, out var ids) && ids.Contains($"{node}", StringComparer.Ordinal)))
+                if (
+                    isLoopback
+                    && !(response.Headers.TryGetValues(NodeHeader, out var ids) && ids.Contains($"{node}", StringComparer.Ordinal))
+                )
                     throw new HttpRequestException("Another program responds.");
                 bundle.Add($"nodes/{node}/{file}", await response.Content.ReadAsStringAsync(cancellation));
             }

@@ -6,16 +6,23 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands;
 
 /// <summary>
-/// The nodes of a command: ids, or ranges such as <c>4-9</c> and <c>4-</c>. A range selects those that are in the cluster, so a script need not know which nodes
-/// there are.
+/// The nodes of a command: ids, or ranges such as <c>4-9</c> and <c>4-</c>. A range selects those that are in the cluster, so a script need
+/// not know which nodes there are.
 /// </summary>
 internal sealed class NodeSelection
 {
     private readonly Argument<string[]> _nodes;
-    private readonly Option<bool> _ifRunning = new("--if-running") { Description = "Succeeds and changes nothing if the cluster is stopped: nothing listens at its addresses until --timeout." };
+    private readonly Option<bool> _ifRunning = new("--if-running")
+    {
+        Description = "Succeeds and changes nothing if the cluster is stopped: nothing listens at its addresses until --timeout.",
+    };
 
     public NodeSelection(string description) =>
-        _nodes = new("node") { Description = $"{description} A range (4-9 or 4-) selects the nodes that exist.", Arity = ArgumentArity.OneOrMore };
+        _nodes = new("node")
+        {
+            Description = $"{description} A range (4-9 or 4-) selects the nodes that exist.",
+            Arity = ArgumentArity.OneOrMore,
+        };
 
     public void AddTo(Command command)
     {
@@ -78,7 +85,9 @@ internal sealed class NodeSelection
         var dash = text.IndexOf('-', StringComparison.Ordinal);
         var (from, to) = dash < 0 ? (text, text) : (text[..dash], text[(dash + 1)..]);
         var last = int.MaxValue;
-        return int.TryParse(from, NumberStyles.None, CultureInfo.InvariantCulture, out var first) && (to.Length == 0 || int.TryParse(to, NumberStyles.None, CultureInfo.InvariantCulture, out last))
+        return
+            int.TryParse(from, NumberStyles.None, CultureInfo.InvariantCulture, out var first)
+            && (to.Length == 0 || int.TryParse(to, NumberStyles.None, CultureInfo.InvariantCulture, out last))
             ? (first, last, dash < 0)
             : throw new WrongCommandLineException($"{text} is not a node: use an id, or a range such as 4-9 or 4-.");
     }

@@ -11,12 +11,25 @@ internal static class OffsetsCommitCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var name = new Argument<string>("group") { Description = "Name of the group, which may be new." };
-        var offsets = new Option<string[]>("--offset") { Description = "An offset to commit; repeatable.", HelpName = "TOPIC:PARTITION=OFFSET", Required = true };
-        var execute = ExecuteOption.Create();
-        return new LogctlCommand("commit", "Commits offsets for a group without members.", "logctl offsets commit billing --offset orders:0=42 --offset orders:1=7 --execute")
+        var offsets = new Option<string[]>("--offset")
         {
-            name, offsets, execute,
-        }.WithChange(common, context => OffsetPlan.RunAsync(context, execute, context.Get(name), OffsetAssignments.Parse(context.Get(offsets) ?? [])));
+            Description = "An offset to commit; repeatable.",
+            HelpName = "TOPIC:PARTITION=OFFSET",
+            Required = true,
+        };
+        var execute = ExecuteOption.Create();
+        return new LogctlCommand(
+            "commit",
+            "Commits offsets for a group without members.",
+            "logctl offsets commit billing --offset orders:0=42 --offset orders:1=7 --execute"
+        )
+        {
+            name,
+            offsets,
+            execute,
+        }.WithChange(common, context =>
+            OffsetPlan.RunAsync(context, execute, context.Get(name), OffsetAssignments.Parse(context.Get(offsets) ?? []))
+        );
     }
 }
 
@@ -28,8 +41,14 @@ internal static class OffsetsImportCommand
         var name = new Argument<string>("group") { Description = "Name of the group, which may be new." };
         var file = new Argument<string>("file") { Description = "A file that offsets export wrote." };
         var execute = ExecuteOption.Create();
-        return new LogctlCommand("import", "Commits offsets from a file.", "logctl offsets import billing-copy billing.csv --execute") { name, file, execute }
-            .WithChange(common, context => OffsetPlan.RunAsync(context, execute, context.Get(name), OffsetAssignments.ReadFile(context.Get(file))));
+        return new LogctlCommand("import", "Commits offsets from a file.", "logctl offsets import billing-copy billing.csv --execute")
+        {
+            name,
+            file,
+            execute,
+        }.WithChange(common, context =>
+            OffsetPlan.RunAsync(context, execute, context.Get(name), OffsetAssignments.ReadFile(context.Get(file)))
+        );
     }
 }
 
@@ -39,16 +58,24 @@ internal static class OffsetsExportCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var name = new Argument<string>("group") { Description = "Name of the group." };
-        return new LogctlCommand("export", "Writes the committed offsets of a group as CSV.", "logctl offsets export billing > billing.csv") { name }
-            .WithAction(common, async context =>
-            {
-                var offsets = await context.Cluster.FetchOffsetsAsync(context.Get(name), isStable: true);
-                if (offsets.Count == 0)
-                    throw new LogctlException($"Group {context.Get(name)} has no committed offsets.");
-                using var rows = RowWriter.Create(context.HasFormat ? context.Format : OutputFormat.Csv, context.Output, "topic", "partition", "offset");
-                foreach (var (partition, committed) in offsets)
-                    rows.Write(partition.Topic, partition.Partition, committed.Offset);
-            });
+        return new LogctlCommand("export", "Writes the committed offsets of a group as CSV.", "logctl offsets export billing > billing.csv")
+        {
+            name,
+        }.WithAction(common, async context =>
+        {
+            var offsets = await context.Cluster.FetchOffsetsAsync(context.Get(name), isStable: true);
+            if (offsets.Count == 0)
+                throw new LogctlException($"Group {context.Get(name)} has no committed offsets.");
+            using var rows = RowWriter.Create(
+                context.HasFormat ? context.Format : OutputFormat.Csv,
+                context.Output,
+                "topic",
+                "partition",
+                "offset"
+            );
+            foreach (var (partition, committed) in offsets)
+                rows.Write(partition.Topic, partition.Partition, committed.Offset);
+        });
     }
 }
 
@@ -63,7 +90,11 @@ internal static class OffsetAssignments
             var equals = text.LastIndexOf('=');
             // Logs print a partition as orders-0.
             var colon = text.Contains(':', StringComparison.Ordinal) ? text.LastIndexOf(':') : text.LastIndexOf('-');
-            if (colon <= 0 || equals < colon || !TryParse(text[(colon + 1)..equals], text[(equals + 1)..], out var partition, out var offset))
+            if (
+                colon <= 0
+                || equals < colon
+                || !TryParse(text[(colon + 1)..equals], text[(equals + 1)..], out var partition, out var offset)
+            )
                 throw new WrongCommandLineException($"--offset {text}: use TOPIC:PARTITION=OFFSET, such as orders:0=42.");
             if (!offsets.TryAdd(new TopicPartition(text[..colon], partition), offset))
                 throw new WrongCommandLineException($"--offset {text}: the partition occurs twice.");
@@ -82,7 +113,11 @@ internal static class OffsetAssignments
         foreach (var line in File.ReadLines(path))
         {
             number++;
-            if (line.Trim() is not { Length: > 0 } text || text[0] == '#' || (number == 1 && text.EndsWith("topic,partition,offset", StringComparison.Ordinal)))
+            if (
+                line.Trim() is not { Length: > 0 } text
+                || text[0] == '#'
+                || (number == 1 && text.EndsWith("topic,partition,offset", StringComparison.Ordinal))
+            )
                 continue;
             var fields = text.Split(',');
             if (fields.Length is < 3 or > 4 || !TryParse(fields[^2], fields[^1], out var partition, out var offset))
@@ -97,7 +132,7 @@ internal static class OffsetAssignments
     private static bool TryParse(string partitionText, string offsetText, out int partition, out long offset)
     {
         offset = -1;
-        return int.TryParse(partitionText, NumberStyles.None, CultureInfo.InvariantCulture, out partition) &&
-            long.TryParse(offsetText, NumberStyles.None, CultureInfo.InvariantCulture, out offset);
+        return int.TryParse(partitionText, NumberStyles.None, CultureInfo.InvariantCulture, out partition)
+            && long.TryParse(offsetText, NumberStyles.None, CultureInfo.InvariantCulture, out offset);
     }
 }

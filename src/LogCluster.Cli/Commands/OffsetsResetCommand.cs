@@ -13,22 +13,39 @@ internal static class OffsetsResetCommand
         var topics = TopicSelection.Option();
         var allTopics = new Option<bool>("--all-topics") { Description = "Every partition with a committed offset." };
         var to = new Option<string?>("--to") { Description = $"The new position: {OffsetPosition.Help}.", HelpName = "WHERE" };
-        var shift = new Option<long?>("--shift") { Description = "Moves by N records, backwards if negative, within the limits of the log.", HelpName = "N" };
+        var shift = new Option<long?>("--shift")
+        {
+            Description = "Moves by N records, backwards if negative, within the limits of the log.",
+            HelpName = "N",
+        };
         var file = new Option<string?>("--file", "-f") { Description = "A file that offsets export wrote.", HelpName = "FILE" };
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
-            "reset", "Moves the committed offsets of a group without members. Only shows the difference without --execute.",
+            "reset",
+            "Moves the committed offsets of a group without members. Only shows the difference without --execute.",
             "logctl offsets reset billing --topic orders --to earliest",
             "logctl offsets reset billing --all-topics --to 2026-01-31T12:00:00Z --execute",
             "logctl offsets reset billing --topic orders:0,1 --to 2h",
             "logctl offsets reset billing --all-topics --shift -100",
-            "logctl offsets reset billing --file billing.csv --execute")
+            "logctl offsets reset billing --file billing.csv --execute"
+        )
         {
-            name, topics, allTopics, to, shift, file, execute,
+            name,
+            topics,
+            allTopics,
+            to,
+            shift,
+            file,
+            execute,
         }.WithChange(common, async context =>
         {
-            if (new[] { context.Get(to) is not null, context.Get(shift) is not null, context.Get(file) is not null }.Count(given => given) != 1)
-                throw new WrongCommandLineException($"Specify one of --to WHERE, --shift N and --file FILE. WHERE is {OffsetPosition.Help}.");
+            if (
+                new[] { context.Get(to) is not null, context.Get(shift) is not null, context.Get(file) is not null }.Count(given => given)
+                != 1
+            )
+                throw new WrongCommandLineException(
+                    $"Specify one of --to WHERE, --shift N and --file FILE. WHERE is {OffsetPosition.Help}."
+                );
             var position = context.Get(to) is { } where ? OffsetPosition.Parse("--to", where) : null;
             var selected = TopicSelection.Parse(context.Get(topics) ?? []);
             var hasSelection = selected.Count > 0 || context.Get(allTopics);
@@ -55,15 +72,22 @@ internal static class OffsetsResetCommand
     }
 
     private static async Task<SortedDictionary<TopicPartition, long>> ShiftAsync(
-        Cluster cluster, SortedSet<TopicPartition> partitions, SortedDictionary<TopicPartition, GroupOffset> committed, long by)
+        Cluster cluster,
+        SortedSet<TopicPartition> partitions,
+        SortedDictionary<TopicPartition, GroupOffset> committed,
+        long by
+    )
     {
         if (partitions.FirstOrDefault(partition => !committed.ContainsKey(partition)) is { Topic: not null } missing)
             throw new LogctlException($"The group has no committed offset for {missing} that could be shifted.");
         var starts = await cluster.FindOffsetsAsync(partitions, OffsetQueries.Earliest);
         var ends = await cluster.FindOffsetsAsync(partitions, OffsetQueries.Latest);
-        return new(partitions.ToDictionary(
-            partition => partition,
-            partition => Math.Clamp(committed[partition].Offset + by, starts[partition].Offset, ends[partition].Offset)));
+        return new(
+            partitions.ToDictionary(
+                partition => partition,
+                partition => Math.Clamp(committed[partition].Offset + by, starts[partition].Offset, ends[partition].Offset)
+            )
+        );
     }
 }
 
@@ -73,7 +97,12 @@ internal static class OffsetsResetCommand
 /// </summary>
 internal static class OffsetPlan
 {
-    public static async Task RunAsync(CommandContext context, Option<bool> execute, string group, IReadOnlyDictionary<TopicPartition, long> wanted)
+    public static async Task RunAsync(
+        CommandContext context,
+        Option<bool> execute,
+        string group,
+        IReadOnlyDictionary<TopicPartition, long> wanted
+    )
     {
         await RequireInactiveAsync(context.Cluster, group);
         var committed = await context.Cluster.FetchOffsetsAsync(group, isStable: true);
@@ -85,7 +114,15 @@ internal static class OffsetPlan
             foreach (var (partition, offset) in wanted.OrderBy(entry => entry.Key))
             {
                 long? current = committed.TryGetValue(partition, out var known) ? known.Offset : null;
-                rows.Write(group, partition.Topic, partition.Partition, current, offset, offset - current, ExecuteOption.Action(context, execute, "commit"));
+                rows.Write(
+                    group,
+                    partition.Topic,
+                    partition.Partition,
+                    current,
+                    offset,
+                    offset - current,
+                    ExecuteOption.Action(context, execute, "commit")
+                );
             }
         }
 
@@ -106,7 +143,9 @@ internal static class OffsetPlan
         foreach (var (partition, offset) in wanted)
         {
             if (offset < starts[partition].Offset || offset > ends[partition].Offset)
-                throw new LogctlException($"Offset {offset} is outside of {partition}, whose log is from {starts[partition].Offset} to {ends[partition].Offset}.");
+                throw new LogctlException(
+                    $"Offset {offset} is outside of {partition}, whose log is from {starts[partition].Offset} to {ends[partition].Offset}."
+                );
         }
     }
 }

@@ -15,10 +15,12 @@ internal static class ProduceCommand
     {
         var options = new ProduceOptions();
         var command = new LogctlCommand(
-            "produce", "Writes one record for each line.",
+            "produce",
+            "Writes one record for each line.",
             "echo hello | logctl produce greetings",
             "logctl produce orders --key-separator : --header source=import --codec zstd --file orders.txt",
-            "logctl produce images --whole --file a.png --file b.png --report");
+            "logctl produce images --whole --file a.png --file b.png --report"
+        );
         options.AddTo(command);
         command.Hint = "Records come from stdin or files: echo hello | logctl produce greetings";
         return command.WithChange(common, context => RunAsync(context, options));
@@ -31,7 +33,10 @@ internal static class ProduceCommand
         var topic = (await context.Cluster.DescribeAsync([context.Get(options.Topic)])).Require(context.Get(options.Topic));
         if (partition is { } wanted && topic.Find(wanted) is null)
             throw new LogctlException($"Topic {topic.Name} has no partition {wanted}; it has {topic.Partitions.Count}.");
-        List<TopicPartition> targets = [.. topic.Places.Select(place => place.Id).Where(id => partition is null || id.Partition == partition)];
+        List<TopicPartition> targets =
+        [
+            .. topic.Places.Select(place => place.Id).Where(id => partition is null || id.Partition == partition),
+        ];
         var reachable = await context.Cluster.WithoutLostAsync(targets);
         if (reachable.Count == 0)
         {
@@ -64,7 +69,10 @@ internal static class ProduceCommand
                     // The records before it arrive, so that the user knows where to go on.
                     await producer.FlushAsync();
                     throw new LogctlException(
-                        $"{(file == "-" ? "Line" : $"{file}, line")} {number} has no key separator \"{context.Get(options.KeySeparator)}\". The {written} record{(written == 1 ? "" : "s")} before it {(written == 1 ? "was" : "were")} written. Add --key-optional to write such lines without a key.");
+                        $"{(file == "-" ? "Line" : $"{file}, line")} {number} has no key separator "
+                            + $"\"{context.Get(options.KeySeparator)}\". The {written} record{(written == 1 ? "" : "s")} before it "
+                            + $"{(written == 1 ? "was" : "were")} written. Add --key-optional to write such lines without a key."
+                    );
                 }
 
                 written++;
@@ -82,7 +90,11 @@ internal static class ProduceCommand
     }
 
     private static async IAsyncEnumerable<byte[]> ReadRecordsAsync(
-        Stream input, bool isWhole, Func<Task> idle, [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellation)
+        Stream input,
+        bool isWhole,
+        Func<Task> idle,
+        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellation
+    )
     {
         if (isWhole)
         {
@@ -103,11 +115,16 @@ internal static class ProduceCommand
         var records = produced.Values.Sum(range => range.Records);
         if (records == 0)
             return "Wrote nothing: there was no input.";
-        var places = produced.OrderBy(entry => entry.Key).Select(entry =>
-            entry.Value.FirstOffset < 0 ? $"{topic}-{entry.Key}"
-            : entry.Value.FirstOffset == entry.Value.LastOffset ? $"{topic}-{entry.Key} at offset {entry.Value.FirstOffset}"
-            : $"{topic}-{entry.Key} at offsets {entry.Value.FirstOffset} to {entry.Value.LastOffset}").ToList();
-        return $"Wrote {records} record{(records == 1 ? "" : "s")} to {string.Join(", ", places.Take(ReceiptPartitionsMax))}{(places.Count > ReceiptPartitionsMax ? ", ..." : "")}.";
+        var places = produced
+            .OrderBy(entry => entry.Key)
+            .Select(entry =>
+                entry.Value.FirstOffset < 0 ? $"{topic}-{entry.Key}"
+                : entry.Value.FirstOffset == entry.Value.LastOffset ? $"{topic}-{entry.Key} at offset {entry.Value.FirstOffset}"
+                : $"{topic}-{entry.Key} at offsets {entry.Value.FirstOffset} to {entry.Value.LastOffset}"
+            )
+            .ToList();
+        return $"Wrote {records} record{(records == 1 ? "" : "s")} to "
+            + $"{string.Join(", ", places.Take(ReceiptPartitionsMax))}{(places.Count > ReceiptPartitionsMax ? ", ..." : "")}.";
     }
 
     private static void Report(CommandContext context, RecordProducer producer)
@@ -123,32 +140,38 @@ internal sealed class ProduceOptions
 {
     public Argument<string> Topic { get; } = new("topic") { Description = "The topic to write to, which must exist." };
 
-    public Option<string[]> Files { get; } = new("--file", "-f")
-    {
-        Description = "Reads lines from the file instead of stdin; repeatable.",
-        HelpName = "FILE",
-        DefaultValueFactory = _ => [],
-    };
+    public Option<string[]> Files { get; } =
+        new("--file", "-f")
+        {
+            Description = "Reads lines from the file instead of stdin; repeatable.",
+            HelpName = "FILE",
+            DefaultValueFactory = _ => [],
+        };
 
     public Option<bool> Whole { get; } = new("--whole") { Description = "Writes each file (or all of stdin) as one record." };
 
-    public Option<string?> KeySeparator { get; } = new("--key-separator", "-K")
-    {
-        Description = "Separates key and value in a line; \\t, \\n, \\0, \\xHH and \\\\ are supported. Without it records have no key.",
-        HelpName = "TEXT",
-    };
+    public Option<string?> KeySeparator { get; } =
+        new("--key-separator", "-K")
+        {
+            Description = "Separates key and value in a line; \\t, \\n, \\0, \\xHH and \\\\ are supported. Without it records have no key.",
+            HelpName = "TEXT",
+        };
 
-    public Option<bool> KeyOptional { get; } = new("--key-optional") { Description = "Writes lines without the --key-separator as values without a key." };
+    public Option<bool> KeyOptional { get; } =
+        new("--key-optional") { Description = "Writes lines without the --key-separator as values without a key." };
 
     public Option<string?> Key { get; } = new("--key") { Description = "The key of every record.", HelpName = "TEXT" };
 
     public Option<string[]> Headers { get; } = NamedValues.Option("--header", "A header for every record; repeatable.");
 
-    public Option<string?> NullText { get; } = new("--null") { Description = "Writes a key or value with exactly this text as null: a tombstone.", HelpName = "TEXT" };
+    public Option<string?> NullText { get; } =
+        new("--null") { Description = "Writes a key or value with exactly this text as null: a tombstone.", HelpName = "TEXT" };
 
-    public Option<int?> Partition { get; } = new("--partition", "-p") { Description = "The partition. Default: chosen by the hash of the key, or in turn.", HelpName = "N" };
+    public Option<int?> Partition { get; } =
+        new("--partition", "-p") { Description = "The partition. Default: chosen by the hash of the key, or in turn.", HelpName = "N" };
 
-    public Option<string?> Timestamp { get; } = new("--timestamp") { Description = "The timestamp of every record: ISO 8601, or ms since 1970. Default: now.", HelpName = "TIME" };
+    public Option<string?> Timestamp { get; } =
+        new("--timestamp") { Description = "The timestamp of every record: ISO 8601, or ms since 1970. Default: now.", HelpName = "TIME" };
 
     public Option<CompressionCodec> Codec { get; } = CodecOption.Create();
 
@@ -159,7 +182,23 @@ internal sealed class ProduceOptions
     public void AddTo(Command command)
     {
         command.Arguments.Add(Topic);
-        foreach (var option in new Option[] { Files, Whole, KeySeparator, KeyOptional, Key, Headers, NullText, Partition, Timestamp, Codec, Acks, Report })
+        foreach (
+            var option in new Option[]
+            {
+                Files,
+                Whole,
+                KeySeparator,
+                KeyOptional,
+                Key,
+                Headers,
+                NullText,
+                Partition,
+                Timestamp,
+                Codec,
+                Acks,
+                Report,
+            }
+        )
             command.Options.Add(option);
     }
 }

@@ -3,15 +3,23 @@ using LogCluster.Cli.Moves.Planning;
 
 namespace LogCluster.Cli.Commands;
 
-/// <summary><c>logctl rebalance</c>: gives all brokers the same number of replicas and leaders, after brokers have joined or partitions have grown apart.</summary>
+/// <summary>
+/// <c>logctl rebalance</c>: gives all brokers the same number of replicas and leaders, after brokers have joined or partitions have grown
+/// apart.
+/// </summary>
 internal static class RebalanceCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
         var options = new MoveOptions();
         var command = new LogctlCommand(
-            "rebalance", "Evens out replicas, leaders and bytes over the brokers with as few moves as possible. If interrupted, run it again: it goes on.",
-            "logctl rebalance", "logctl rebalance --dry-run --partitions", "logctl rebalance --execute --throttle 50MB");
+            "rebalance",
+            "Evens out replicas, leaders and bytes over the brokers with as few moves as possible. "
+                + "If interrupted, run it again: it goes on.",
+            "logctl rebalance",
+            "logctl rebalance --dry-run --partitions",
+            "logctl rebalance --execute --throttle 50MB"
+        );
         options.AddTo(command);
         return command.WithChange(common, async context =>
         {

@@ -6,7 +6,14 @@ using LogCluster.Records;
 namespace LogCluster.Cli.Commands;
 
 /// <summary>Splits a line into key and value, and supplies the other parts of a record.</summary>
-internal sealed record RecordLayout(byte[]? KeySeparator, bool IsKeyOptional, byte[]? Key, byte[]? NullText, IReadOnlyList<RecordHeader> Headers, long? FixedTimestampMs)
+internal sealed record RecordLayout(
+    byte[]? KeySeparator,
+    bool IsKeyOptional,
+    byte[]? Key,
+    byte[]? NullText,
+    IReadOnlyList<RecordHeader> Headers,
+    long? FixedTimestampMs
+)
 {
     public long TimestampMs => FixedTimestampMs ?? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
 
@@ -20,14 +27,20 @@ internal sealed record RecordLayout(byte[]? KeySeparator, bool IsKeyOptional, by
             throw new WrongCommandLineException("--whole does not split records: use --key instead of --key-separator.");
         long? timestampMs = null;
         if (context.Get(options.Timestamp) is { } text)
-            timestampMs = TimeText.TryParseTimeMs(text) ?? throw new WrongCommandLineException($"--timestamp {text} is not a time: use 2026-01-31T12:00:00Z, or ms since 1970.");
+            timestampMs = TimeText.TryParseTimeMs(text)
+                ?? throw new WrongCommandLineException($"--timestamp {text} is not a time: use 2026-01-31T12:00:00Z, or ms since 1970.");
         return new RecordLayout(
             separator is null ? null : Separator.Parse("--key-separator", separator),
             context.Get(options.KeyOptional),
             key is null ? null : Encoding.UTF8.GetBytes(key),
             context.Get(options.NullText) is { } none ? Encoding.UTF8.GetBytes(none) : null,
-            [.. NamedValues.Parse("--header", context.Get(options.Headers)).Select(header => new RecordHeader(header.Key, Encoding.UTF8.GetBytes(header.Value)))],
-            timestampMs);
+            [
+                .. NamedValues
+                    .Parse("--header", context.Get(options.Headers))
+                    .Select(header => new RecordHeader(header.Key, Encoding.UTF8.GetBytes(header.Value))),
+            ],
+            timestampMs
+        );
     }
 
     /// <summary>False for a line without the separator, unless the key is optional.</summary>
@@ -76,7 +89,9 @@ internal static class Separator
                 return 0;
             case '\\':
                 return (byte)'\\';
-            case 'x' when at + 2 < text.Length && byte.TryParse(text.AsSpan(at + 1, 2), NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var code):
+            case 'x'
+                when at + 2 < text.Length
+                    && byte.TryParse(text.AsSpan(at + 1, 2), NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var code):
                 at += 2;
                 return code;
             default:

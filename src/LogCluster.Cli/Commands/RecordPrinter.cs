@@ -54,8 +54,14 @@ internal sealed class RecordPrinter : IDisposable
                 break;
             default:
                 _rows!.Write(
-                    record.Partition.Topic, record.Partition.Partition, record.Offset, TimeText.ToIso(record.TimestampMs), Text(record.Key), Text(record.Value),
-                    record.Headers.Select(header => $"{header.Key}={Text(header.Value)}"));
+                    record.Partition.Topic,
+                    record.Partition.Partition,
+                    record.Offset,
+                    TimeText.ToIso(record.TimestampMs),
+                    Text(record.Key),
+                    Text(record.Value),
+                    record.Headers.Select(header => $"{header.Key}={Text(header.Value)}")
+                );
                 break;
         }
 

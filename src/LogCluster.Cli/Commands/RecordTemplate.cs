@@ -11,15 +11,15 @@ namespace LogCluster.Cli.Commands;
 /// </summary>
 internal sealed class RecordTemplate
 {
-    public const string Help = "%t topic, %p partition, %o offset, %k key, %v value, %K and %V their sizes, %h headers, %T timestamp in ms, %D time, %e leader epoch, %%";
+    public const string Help =
+        "%t topic, %p partition, %o offset, %k key, %v value, %K and %V their sizes, %h headers, %T timestamp in ms, %D time, "
+        + "%e leader epoch, %%";
 
     private const string Letters = "tpokvsKVShTdDe%";
 
     private readonly List<(byte[]? Text, char Letter)> _parts = [];
 
-    private RecordTemplate()
-    {
-    }
+    private RecordTemplate() { }
 
     /// <summary>A text without a percent sign is the name of a format instead.</summary>
     public static bool IsTemplate(string? text) => text?.Contains('%', StringComparison.Ordinal) == true;
@@ -50,24 +50,30 @@ internal sealed class RecordTemplate
             output.Write(text ?? Value(record, letter));
     }
 
-    private static byte[] Value(ConsumedRecord record, char letter) => letter switch
-    {
-        't' => Encoding.UTF8.GetBytes(record.Partition.Topic),
-        'p' => Number(record.Partition.Partition),
-        'o' => Number(record.Offset),
-        'k' => record.Key ?? [],
-        'v' or 's' => record.Value ?? [],
-        'K' => Number(record.Key?.Length ?? -1),
-        'V' or 'S' => Number(record.Value?.Length ?? -1),
-        'h' => Headers(record),
-        'T' or 'd' => Number(record.TimestampMs),
-        'D' => Encoding.UTF8.GetBytes(TimeText.ToIso(record.TimestampMs)),
-        'e' => Number(record.LeaderEpoch),
-        _ => "%"u8.ToArray(),
-    };
+    private static byte[] Value(ConsumedRecord record, char letter) =>
+        letter switch
+        {
+            't' => Encoding.UTF8.GetBytes(record.Partition.Topic),
+            'p' => Number(record.Partition.Partition),
+            'o' => Number(record.Offset),
+            'k' => record.Key ?? [],
+            'v' or 's' => record.Value ?? [],
+            'K' => Number(record.Key?.Length ?? -1),
+            'V' or 'S' => Number(record.Value?.Length ?? -1),
+            'h' => Headers(record),
+            'T' or 'd' => Number(record.TimestampMs),
+            'D' => Encoding.UTF8.GetBytes(TimeText.ToIso(record.TimestampMs)),
+            'e' => Number(record.LeaderEpoch),
+            _ => "%"u8.ToArray(),
+        };
 
     private static byte[] Number(long value) => Encoding.UTF8.GetBytes(value.ToString(CultureInfo.InvariantCulture));
 
     private static byte[] Headers(ConsumedRecord record) =>
-        Encoding.UTF8.GetBytes(string.Join(',', record.Headers.Select(header => $"{header.Key}={(header.Value is null ? "" : Encoding.UTF8.GetString(header.Value))}")));
+        Encoding.UTF8.GetBytes(
+            string.Join(
+                ',',
+                record.Headers.Select(header => $"{header.Key}={(header.Value is null ? "" : Encoding.UTF8.GetString(header.Value))}")
+            )
+        );
 }

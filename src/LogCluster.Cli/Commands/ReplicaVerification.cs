@@ -4,7 +4,9 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands;
 
-/// <summary><c>logctl log verify --cluster</c>: shows for each partition what was compared, and the first difference. Exit code 1 if there is one.</summary>
+/// <summary>
+/// <c>logctl log verify --cluster</c>: shows for each partition what was compared, and the first difference. Exit code 1 if there is one.
+/// </summary>
 internal static class ReplicaVerification
 {
     private const string PolicyKey = "cleanup.policy";
@@ -14,8 +16,13 @@ internal static class ReplicaVerification
         var selected = topics.Length == 0 ? null : await TopicSelection.ResolveAsync(context.Cluster, TopicSelection.Parse(topics));
         var metadata = await context.Cluster.DescribeAsync(null);
         var places = metadata.Topics.Values.SelectMany(topic => topic.Places).Where(place => selected?.Contains(place.Id) ?? true).ToList();
-        var policies = (await ConfigClient.ReadTopicsAsync(context.Cluster, places.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal), PolicyKey))
-            .ToDictionary(entry => entry.Topic, entry => entry.Value ?? "", StringComparer.Ordinal);
+        var policies = (
+            await ConfigClient.ReadTopicsAsync(
+                context.Cluster,
+                places.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal),
+                PolicyKey
+            )
+        ).ToDictionary(entry => entry.Topic, entry => entry.Value ?? "", StringComparer.Ordinal);
         var ids = places.Where(place => place.Info.Leader != NodeId.None).Select(place => place.Id).ToList();
         var starts = await context.Cluster.FindOffsetsAsync(ids, OffsetQueries.Earliest);
         var ends = await context.Cluster.FindOffsetsAsync(ids, OffsetQueries.Latest);
@@ -27,11 +34,17 @@ internal static class ReplicaVerification
                 var isCompacted = policies.GetValueOrDefault(place.Id.Topic, "").Contains("compact", StringComparison.Ordinal);
                 var (start, end) = (starts.GetValueOrDefault(place.Id).Offset, ends.GetValueOrDefault(place.Id).Offset);
                 var comparison = new ReplicaComparison(context.Cluster, place, isCompacted);
-                var fault = place.Info.Leader == NodeId.None ? "has no leader" : await comparison.RunAsync(start, end, context.Cancellation);
+                var fault =
+                    place.Info.Leader == NodeId.None ? "has no leader" : await comparison.RunAsync(start, end, context.Cancellation);
                 different += fault is null ? 0 : 1;
                 rows.Write(
-                    place.Id.ToString(), place.Info.Replicas.ToList(), start, end, $"{comparison.ComparedCount} {(isCompacted ? "records" : "batches")}",
-                    fault is null ? comparison.Range!.Identical : new Shown(fault, Tone: Tone.Bad));
+                    place.Id.ToString(),
+                    place.Info.Replicas.ToList(),
+                    start,
+                    end,
+                    $"{comparison.ComparedCount} {(isCompacted ? "records" : "batches")}",
+                    fault is null ? comparison.Range!.Identical : new Shown(fault, Tone: Tone.Bad)
+                );
             }
         }
 

@@ -6,20 +6,22 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands;
 
 /// <summary>
-/// <c>--topic NAME[:0,1,...]</c>, repeatable: selects topics or some of their partitions. <c>orders-0</c>, as logs and health print it, is a
-/// partition, too, unless a topic has that name.
+/// <c>--topic NAME[:0,1,...]</c>, repeatable: selects topics or some of their partitions. <c>orders-0</c>, as logs and health print it, is
+/// a partition, too, unless a topic has that name.
 /// </summary>
 internal static class TopicSelection
 {
-    public static Option<string[]> Option() => new("--topic", "-t")
-    {
-        Description = "A topic, or partitions of it (orders:0,1); repeatable.",
-        HelpName = "NAME[:N,...]",
-        DefaultValueFactory = _ => [],
-    };
+    public static Option<string[]> Option() =>
+        new("--topic", "-t")
+        {
+            Description = "A topic, or partitions of it (orders:0,1); repeatable.",
+            HelpName = "NAME[:N,...]",
+            DefaultValueFactory = _ => [],
+        };
 
     /// <summary>Names with their partitions; null stands for all of them. Topic names never contain a colon.</summary>
-    public static IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> Parse(IEnumerable<string> texts) => [.. texts.Select(Parse)];
+    public static IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> Parse(IEnumerable<string> texts) =>
+        [.. texts.Select(Parse)];
 
     private static (string Topic, IReadOnlyList<int>? Partitions) Parse(string text)
     {
@@ -39,18 +41,34 @@ internal static class TopicSelection
 
     /// <summary>An empty selection contains everything.</summary>
     public static bool Contains(IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> selected, TopicPartition partition) =>
-        selected.Count == 0 || selected.Any(entry =>
-            (entry.Topic == partition.Topic && entry.Partitions?.Contains(partition.Partition) != false) || (entry.Partitions is null && entry.Topic == partition.ToString()));
+        selected.Count == 0
+        || selected.Any(entry =>
+            (entry.Topic == partition.Topic && entry.Partitions?.Contains(partition.Partition) != false)
+            || (entry.Partitions is null && entry.Topic == partition.ToString())
+        );
 
     /// <summary>Fails the command when a topic or partition does not exist.</summary>
-    public static async Task<SortedSet<TopicPartition>> ResolveAsync(Cluster cluster, IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> selected)
+    public static async Task<SortedSet<TopicPartition>> ResolveAsync(
+        Cluster cluster,
+        IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> selected
+    )
     {
-        var metadata = await cluster.DescribeAsync(selected.SelectMany(entry => new[] { entry.Topic, AsPartition(entry.Topic)?.Topic }).OfType<string>().Distinct(StringComparer.Ordinal));
+        var metadata = await cluster.DescribeAsync(
+            selected
+                .SelectMany(entry => new[] { entry.Topic, AsPartition(entry.Topic)?.Topic })
+                .OfType<string>()
+                .Distinct(StringComparer.Ordinal)
+        );
         var found = new SortedSet<TopicPartition>();
         foreach (var (typed, listed) in selected)
         {
             var (name, partitions) = (typed, listed);
-            if (listed is null && !metadata.Topics.ContainsKey(typed) && AsPartition(typed) is { } printed && metadata.Topics.ContainsKey(printed.Topic))
+            if (
+                listed is null
+                && !metadata.Topics.ContainsKey(typed)
+                && AsPartition(typed) is { } printed
+                && metadata.Topics.ContainsKey(printed.Topic)
+            )
                 (name, partitions) = (printed.Topic, [printed.Partition]);
             var topic = metadata.Require(name);
             foreach (var partition in partitions ?? [.. topic.Partitions.Select(known => known.Partition)])
@@ -66,8 +84,10 @@ internal static class TopicSelection
 
     /// <summary>Null if the text cannot be the name of a partition.</summary>
     private static TopicPartition? AsPartition(string text) =>
-        text.LastIndexOf('-') is var dash and > 0 && int.TryParse(text.AsSpan(dash + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var partition)
-            ? new TopicPartition(text[..dash], partition) : null;
+        text.LastIndexOf('-') is var dash and > 0
+        && int.TryParse(text.AsSpan(dash + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var partition)
+            ? new TopicPartition(text[..dash], partition)
+            : null;
 }
 
 /// <summary><c>--if-exists</c></summary>
@@ -76,21 +96,27 @@ internal static class IfExistsOption
     public static Option<bool> Create() => new("--if-exists") { Description = "Passes over topics that do not exist." };
 
     /// <summary>The wanted topics. One that does not exist fails the command unless the option is given.</summary>
-    public static List<TopicInfo> Select(CommandContext context, Option<bool> ifExists, ClusterMetadata metadata, IEnumerable<string> names) =>
-        [.. names.Where(name => !(context.Get(ifExists) && IsMissing(metadata, name))).Select(metadata.Require)];
+    public static List<TopicInfo> Select(
+        CommandContext context,
+        Option<bool> ifExists,
+        ClusterMetadata metadata,
+        IEnumerable<string> names
+    ) => [.. names.Where(name => !(context.Get(ifExists) && IsMissing(metadata, name))).Select(metadata.Require)];
 
-    public static bool IsMissing(ClusterMetadata metadata, string topic) => metadata.Errors.GetValueOrDefault(topic) == ErrorCode.UnknownTopicOrPartition;
+    public static bool IsMissing(ClusterMetadata metadata, string topic) =>
+        metadata.Errors.GetValueOrDefault(topic) == ErrorCode.UnknownTopicOrPartition;
 }
 
 /// <summary>Repeatable options of the form NAME=VALUE.</summary>
 internal static class NamedValues
 {
-    public static Option<string[]> Option(string name, string description) => new(name)
-    {
-        Description = description,
-        HelpName = "NAME=VALUE",
-        DefaultValueFactory = _ => [],
-    };
+    public static Option<string[]> Option(string name, string description) =>
+        new(name)
+        {
+            Description = description,
+            HelpName = "NAME=VALUE",
+            DefaultValueFactory = _ => [],
+        };
 
     public static IReadOnlyList<KeyValuePair<string, string>> Parse(string option, IEnumerable<string>? values)
     {

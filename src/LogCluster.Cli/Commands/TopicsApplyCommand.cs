@@ -7,19 +7,33 @@ using LogCluster.Protocol;
 namespace LogCluster.Cli.Commands;
 
 /// <summary>
-/// <c>logctl topics apply</c>: creates and changes topics until they are as a file describes them. It deletes nothing, so a topic that the file no longer has
-/// remains. With <c>--wait</c> it is patient with a cluster that has just been installed.
+/// <c>logctl topics apply</c>: creates and changes topics until they are as a file describes them. It deletes nothing, so a topic that the
+/// file no longer has remains. With <c>--wait</c> it is patient with a cluster that has just been installed.
 /// </summary>
 internal static class TopicsApplyCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var file = new Argument<FileInfo>("file") { Description = "JSON: [{\"name\": \"orders\", \"partitions\": 12, \"replicas\": 3, \"config\": {\"retention.ms\": 86400000}}]. Only the name is required." };
-        var wait = new Option<string?>("--wait") { Description = "How long to wait for brokers that are still starting (90s, 5m).", HelpName = "DURATION" };
-        return new LogctlCommand(
-            "apply", "Creates and changes topics as a file describes them, and deletes none.", "logctl topics apply topics.json", "logctl topics apply topics.json --wait 2m")
+        var file = new Argument<FileInfo>("file")
         {
-            file, wait,
+            Description =
+                "JSON: [{\"name\": \"orders\", \"partitions\": 12, \"replicas\": 3, \"config\": {\"retention.ms\": 86400000}}]. "
+                + "Only the name is required.",
+        };
+        var wait = new Option<string?>("--wait")
+        {
+            Description = "How long to wait for brokers that are still starting (90s, 5m).",
+            HelpName = "DURATION",
+        };
+        return new LogctlCommand(
+            "apply",
+            "Creates and changes topics as a file describes them, and deletes none.",
+            "logctl topics apply topics.json",
+            "logctl topics apply topics.json --wait 2m"
+        )
+        {
+            file,
+            wait,
         }.WithChange(common, async context =>
         {
             var wanted = WantedTopic.Read(context.Get(file));
@@ -66,20 +80,29 @@ internal static class TopicsApplyCommand
     private static async Task CreateAsync(Cluster cluster, WantedTopic topic)
     {
         var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(new CreateTopicsRequest
-        {
-            TimeoutMs = cluster.TimeoutMs,
-            Topics =
-            [
-                new()
-                {
-                    Name = topic.Name,
-                    NumPartitions = topic.Partitions ?? TopicsCreateCommand.BrokerDefault,
-                    ReplicationFactor = topic.Replicas ?? TopicsCreateCommand.BrokerDefault,
-                    Configs = [.. topic.Config.Select(setting => new CreateTopicsRequest.CreatableTopicConfig { Name = setting.Key, Value = setting.Value })],
-                },
-            ],
-        });
+        using var response = await controller.SendAsync(
+            new CreateTopicsRequest
+            {
+                TimeoutMs = cluster.TimeoutMs,
+                Topics =
+                [
+                    new()
+                    {
+                        Name = topic.Name,
+                        NumPartitions = topic.Partitions ?? TopicsCreateCommand.BrokerDefault,
+                        ReplicationFactor = topic.Replicas ?? TopicsCreateCommand.BrokerDefault,
+                        Configs =
+                        [
+                            .. topic.Config.Select(setting => new CreateTopicsRequest.CreatableTopicConfig
+                            {
+                                Name = setting.Key,
+                                Value = setting.Value,
+                            }),
+                        ],
+                    },
+                ],
+            }
+        );
         var created = response.Body.Topics[0];
         if (created.ErrorCode == ErrorCode.InvalidReplicationFactor)
             throw new TooFewBrokersException($"Topic {topic.Name}: {created.ErrorCode.Describe(created.ErrorMessage)}.");
@@ -92,7 +115,9 @@ internal static class TopicsApplyCommand
         var count = found.Partitions.Min(partition => partition.Replicas.Count);
         if (topic.Replicas is null || topic.Replicas == count)
             return count;
-        var adding = (await cluster.ListReassignmentsAsync()).Where(move => move.Partition.Topic == topic.Name).ToDictionary(move => move.Partition.Partition, move => move.Adding.Count);
+        var adding = (await cluster.ListReassignmentsAsync())
+            .Where(move => move.Partition.Topic == topic.Name)
+            .ToDictionary(move => move.Partition.Partition, move => move.Adding.Count);
         return found.Partitions.Min(partition => partition.Replicas.Count - adding.GetValueOrDefault(partition.Partition));
     }
 
@@ -101,9 +126,14 @@ internal static class TopicsApplyCommand
     {
         var replicas = await CountReplicasAsync(cluster, topic, found);
         if (topic.Partitions < found.Partitions.Count)
-            throw new LogctlException($"Topic {topic.Name} has {found.Partitions.Count} partitions. It cannot have fewer without losing records.");
+            throw new LogctlException(
+                $"Topic {topic.Name} has {found.Partitions.Count} partitions. It cannot have fewer without losing records."
+            );
         if (topic.Replicas is { } factor && factor != replicas)
-            throw new LogctlException($"Topic {topic.Name} has {replicas} replicas of each partition, and the file wants {factor}. See: logctl partitions move --help");
+            throw new LogctlException(
+                $"Topic {topic.Name} has {replicas} replicas of each partition, and the file wants {factor}. See: "
+                    + "logctl partitions move --help"
+            );
         var changes = new List<string>();
         var settings = new List<ConfigChange>();
         foreach (var (key, value) in topic.Config)
@@ -175,6 +205,8 @@ internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas
             }
         }
 
-        return string.IsNullOrEmpty(name) ? throw new FormatException("a topic has no name.") : new WantedTopic(name, partitions, replicas, config);
+        return string.IsNullOrEmpty(name)
+            ? throw new FormatException("a topic has no name.")
+            : new WantedTopic(name, partitions, replicas, config);
     }
 }

@@ -15,38 +15,73 @@ internal static class TopicsCreateCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = new Argument<string[]>("topic") { Description = "Names of the topics.", Arity = ArgumentArity.OneOrMore };
-        var partitions = new Option<int?>("--partitions", "-p") { Description = "Number of partitions. Default: that of the cluster.", HelpName = "N" };
-        var replicas = new Option<short?>("--replicas", "-r") { Description = "Replicas of each partition. Default: that of the cluster.", HelpName = "N" };
+        var partitions = new Option<int?>("--partitions", "-p")
+        {
+            Description = "Number of partitions. Default: that of the cluster.",
+            HelpName = "N",
+        };
+        var replicas = new Option<short?>("--replicas", "-r")
+        {
+            Description = "Replicas of each partition. Default: that of the cluster.",
+            HelpName = "N",
+        };
         var configs = NamedValues.Option("--config", "A configuration value of the topic; repeatable.");
         var assignment = AssignmentOption.Option();
         var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
         var ifAbsent = new Option<bool>("--if-absent") { Description = "Accepts topics that already exist." };
         return new LogctlCommand(
-            "create", "Creates topics.",
+            "create",
+            "Creates topics.",
             "logctl topics create orders --partitions 12 --replicas 3",
             "logctl topics create audit --config retention.ms=-1 --config cleanup.policy=compact",
-            "logctl topics create pinned --assignment 1:2,2:1 --validate-only")
+            "logctl topics create pinned --assignment 1:2,2:1 --validate-only"
+        )
         {
-            names, partitions, replicas, configs, assignment, validate, ifAbsent,
+            names,
+            partitions,
+            replicas,
+            configs,
+            assignment,
+            validate,
+            ifAbsent,
         }.WithChange(common, async context =>
         {
             var assigned = context.Get(assignment) is { } text ? AssignmentOption.Parse(text) : null;
             if (assigned is not null && (context.IsGiven(partitions) || context.IsGiven(replicas)))
-                throw new WrongCommandLineException("--assignment determines the partitions and replicas: omit --partitions and --replicas.");
+                throw new WrongCommandLineException(
+                    "--assignment determines the partitions and replicas: omit --partitions and --replicas."
+                );
             var settings = NamedValues.Parse("--config", context.Get(configs));
             var request = new CreateTopicsRequest
             {
                 TimeoutMs = context.Cluster.TimeoutMs,
                 ValidateOnly = context.Get(validate),
-                Topics = [.. context.Get(names).Select(name => new CreateTopicsRequest.CreatableTopic
-                {
-                    Name = name,
-                    NumPartitions = assigned is null ? context.Get(partitions) ?? BrokerDefault : BrokerDefault,
-                    ReplicationFactor = assigned is null ? context.Get(replicas) ?? BrokerDefault : BrokerDefault,
-                    Assignments = [.. (assigned ?? []).Select((brokers, index) =>
-                        new CreateTopicsRequest.CreatableReplicaAssignment { PartitionIndex = index, BrokerIds = brokers })],
-                    Configs = [.. settings.Select(setting => new CreateTopicsRequest.CreatableTopicConfig { Name = setting.Key, Value = setting.Value })],
-                })],
+                Topics =
+                [
+                    .. context
+                        .Get(names)
+                        .Select(name => new CreateTopicsRequest.CreatableTopic
+                        {
+                            Name = name,
+                            NumPartitions = assigned is null ? context.Get(partitions) ?? BrokerDefault : BrokerDefault,
+                            ReplicationFactor = assigned is null ? context.Get(replicas) ?? BrokerDefault : BrokerDefault,
+                            Assignments =
+                            [
+                                .. (assigned ?? []).Select(
+                                    (brokers, index) =>
+                                        new CreateTopicsRequest.CreatableReplicaAssignment { PartitionIndex = index, BrokerIds = brokers }
+                                ),
+                            ],
+                            Configs =
+                            [
+                                .. settings.Select(setting => new CreateTopicsRequest.CreatableTopicConfig
+                                {
+                                    Name = setting.Key,
+                                    Value = setting.Value,
+                                }),
+                            ],
+                        }),
+                ],
             };
             var controller = await context.Cluster.ControllerAsync();
             using var response = await controller.SendAsync(request);
@@ -88,11 +123,21 @@ internal static class TopicsAlterCommand
         var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
         var ifExists = IfExistsOption.Create();
         var command = new LogctlCommand(
-            "alter", "Changes a topic.",
+            "alter",
+            "Changes a topic.",
             "logctl topics alter orders --partitions 24",
-            "logctl topics alter orders --set retention.ms=86400000 --unset segment.ms --append cleanup.policy=compact")
+            "logctl topics alter orders --set retention.ms=86400000 --unset segment.ms --append cleanup.policy=compact"
+        )
         {
-            typed, partitions, assignment, changes.Set, changes.Unset, changes.Append, changes.Subtract, validate, ifExists,
+            typed,
+            partitions,
+            assignment,
+            changes.Set,
+            changes.Unset,
+            changes.Append,
+            changes.Subtract,
+            validate,
+            ifExists,
         };
         command.Hint = "To change the replicas of a topic: logctl partitions move --help";
         return command.WithChange(common, async context =>
@@ -119,21 +164,29 @@ internal static class TopicsAlterCommand
     public static async Task AddPartitionsAsync(Cluster cluster, string topic, int count, string? assignment, bool validateOnly)
     {
         var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(new CreatePartitionsRequest
-        {
-            TimeoutMs = cluster.TimeoutMs,
-            ValidateOnly = validateOnly,
-            Topics =
-            [
-                new()
-                {
-                    Name = topic,
-                    Count = count,
-                    Assignments = assignment is null ? null : [.. AssignmentOption.Parse(assignment).Select(brokers =>
-                        new CreatePartitionsRequest.CreatePartitionsAssignment { BrokerIds = brokers })],
-                },
-            ],
-        });
+        using var response = await controller.SendAsync(
+            new CreatePartitionsRequest
+            {
+                TimeoutMs = cluster.TimeoutMs,
+                ValidateOnly = validateOnly,
+                Topics =
+                [
+                    new()
+                    {
+                        Name = topic,
+                        Count = count,
+                        Assignments = assignment is null
+                            ? null
+                            :
+                            [
+                                .. AssignmentOption
+                                    .Parse(assignment)
+                                    .Select(brokers => new CreatePartitionsRequest.CreatePartitionsAssignment { BrokerIds = brokers }),
+                            ],
+                    },
+                ],
+            }
+        );
         response.Body.Results[0].ErrorCode.ThrowIfError($"Topic {topic}", response.Body.Results[0].ErrorMessage);
     }
 }
@@ -144,11 +197,12 @@ internal static class TopicsAlterCommand
 /// </summary>
 internal static class AssignmentOption
 {
-    public static Option<string?> Option() => new("--assignment")
-    {
-        Description = "The replicas of each partition: brokers separated by ':', partitions by ','.",
-        HelpName = "1:2,2:1",
-    };
+    public static Option<string?> Option() =>
+        new("--assignment")
+        {
+            Description = "The replicas of each partition: brokers separated by ':', partitions by ','.",
+            HelpName = "1:2,2:1",
+        };
 
     public static List<List<int>> Parse(string text)
     {
@@ -159,7 +213,9 @@ internal static class AssignmentOption
             foreach (var broker in partition.Split(':'))
             {
                 if (!int.TryParse(broker, NumberStyles.None, CultureInfo.InvariantCulture, out var id))
-                    throw new WrongCommandLineException($"--assignment {text}: \"{broker}\" is not a broker id; use 1:2,2:1 for two partitions with two replicas.");
+                    throw new WrongCommandLineException(
+                        $"--assignment {text}: \"{broker}\" is not a broker id; use 1:2,2:1 for two partitions with two replicas."
+                    );
                 replicas.Add(id);
             }
 

@@ -10,12 +10,26 @@ internal static class TopicsDeleteCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var names = new Argument<string[]>("topic") { Description = "Names of the topics, or a regular expression.", Arity = ArgumentArity.OneOrMore };
-        var execute = new Option<bool>("--execute") { Description = "Deletes the topics. Without it the command only shows what would be deleted." };
-        var ifExists = IfExistsOption.Create();
-        return new LogctlCommand("delete", "Deletes topics with all their records.", "logctl topics delete orders", "logctl topics delete orders --execute")
+        var names = new Argument<string[]>("topic")
         {
-            names, execute, ifExists,
+            Description = "Names of the topics, or a regular expression.",
+            Arity = ArgumentArity.OneOrMore,
+        };
+        var execute = new Option<bool>("--execute")
+        {
+            Description = "Deletes the topics. Without it the command only shows what would be deleted.",
+        };
+        var ifExists = IfExistsOption.Create();
+        return new LogctlCommand(
+            "delete",
+            "Deletes topics with all their records.",
+            "logctl topics delete orders",
+            "logctl topics delete orders --execute"
+        )
+        {
+            names,
+            execute,
+            ifExists,
         }.WithChange(common, async context =>
         {
             var typed = await context.Cluster.FindTopicsAsync(context.Get(names), context.Get(ifExists));
@@ -56,13 +70,15 @@ internal static class TopicsDeleteCommand
     private static async Task<int> DeleteAsync(CommandContext context, List<TopicInfo> topics)
     {
         var controller = await context.Cluster.ControllerAsync();
-        using var response = await controller.SendAsync(new DeleteTopicsRequest
-        {
-            TimeoutMs = context.Cluster.TimeoutMs,
-            // Deletes by id, so that a new topic with the same name survives.
-            Topics = [.. topics.Select(topic => new DeleteTopicsRequest.DeleteTopicState { TopicId = topic.Id })],
-            TopicNames = [.. topics.Select(topic => topic.Name)],
-        });
+        using var response = await controller.SendAsync(
+            new DeleteTopicsRequest
+            {
+                TimeoutMs = context.Cluster.TimeoutMs,
+                // Deletes by id, so that a new topic with the same name survives.
+                Topics = [.. topics.Select(topic => new DeleteTopicsRequest.DeleteTopicState { TopicId = topic.Id })],
+                TopicNames = [.. topics.Select(topic => topic.Name)],
+            }
+        );
         var exitCode = ExitCode.Done;
         using var rows = context.Rows("topic", "action");
         foreach (var result in response.Body.Responses)

@@ -11,14 +11,29 @@ internal static class TopicsTrimCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var names = new Argument<string[]>("topic") { Description = "Topics, or partitions of them (orders:0,1).", Arity = ArgumentArity.OneOrMore };
-        var to = new Option<string>("--to") { Description = $"The first record to keep: {OffsetPosition.Help}.", HelpName = "WHERE", Required = true };
+        var names = new Argument<string[]>("topic")
+        {
+            Description = "Topics, or partitions of them (orders:0,1).",
+            Arity = ArgumentArity.OneOrMore,
+        };
+        var to = new Option<string>("--to")
+        {
+            Description = $"The first record to keep: {OffsetPosition.Help}.",
+            HelpName = "WHERE",
+            Required = true,
+        };
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
-            "trim", "Deletes the oldest records of topics.",
-            "logctl topics trim orders --to 7d", "logctl topics trim orders:0 --to 5000 --execute", "logctl topics trim orders --to latest --execute")
+            "trim",
+            "Deletes the oldest records of topics.",
+            "logctl topics trim orders --to 7d",
+            "logctl topics trim orders:0 --to 5000 --execute",
+            "logctl topics trim orders --to latest --execute"
+        )
         {
-            names, to, execute,
+            names,
+            to,
+            execute,
         }.WithChange(common, async context =>
         {
             var position = OffsetPosition.Parse("--to", context.Get(to)!);
@@ -34,7 +49,9 @@ internal static class TopicsTrimCommand
             }
 
             // A log start offset never moves back.
-            var trimmed = new SortedDictionary<TopicPartition, long>(targets.Where(entry => entry.Value > starts[entry.Key].Offset).ToDictionary());
+            var trimmed = new SortedDictionary<TopicPartition, long>(
+                targets.Where(entry => entry.Value > starts[entry.Key].Offset).ToDictionary()
+            );
             var failed = context.Get(execute) ? await TrimAsync(context.Cluster, trimmed) : [];
             using (var rows = context.Rows("topic", "partition", "logStartOffset", "newStartOffset", "records", "action"))
             {
@@ -42,13 +59,25 @@ internal static class TopicsTrimCommand
                 {
                     var start = starts[partition].Offset;
                     var target = trimmed.GetValueOrDefault(partition, start);
-                    rows.Write(partition.Topic, partition.Partition, start, target, target - start, target == start ? "nothing to delete" : failed.GetValueOrDefault(partition) ?? ExecuteOption.Action(context, execute, "delete"));
+                    rows.Write(
+                        partition.Topic,
+                        partition.Partition,
+                        start,
+                        target,
+                        target - start,
+                        target == start
+                            ? "nothing to delete"
+                            : failed.GetValueOrDefault(partition) ?? ExecuteOption.Action(context, execute, "delete")
+                    );
                 }
             }
 
             ExecuteOption.Remind(context, execute);
             if (context.Get(execute) && trimmed.Count > failed.Count)
-                CommandContext.Errors.WriteLine($"The files of whole segments are deleted within {Shown.Duration(await DelaySecondsAsync(context.Cluster, trimmed.Keys.First()))}.");
+                CommandContext.Errors.WriteLine(
+                    "The files of whole segments are deleted within "
+                        + $"{Shown.Duration(await DelaySecondsAsync(context.Cluster, trimmed.Keys.First()))}."
+                );
             if (failed.Count > 0)
                 throw new LogctlException($"{failed.Count} of {trimmed.Count} partitions were not trimmed.");
         });
@@ -60,11 +89,15 @@ internal static class TopicsTrimCommand
         var leader = (await cluster.DescribeCachedAsync([partition.Topic])).Require(partition.Topic).Find(partition.Partition)!.Leader;
         var interval = await ConfigClient.ReadAsync(cluster, ResourceName.Parse($"broker/{leader}"), "log.retention.check.interval.ms");
         var delay = await ConfigClient.ReadAsync(cluster, ResourceName.Topic(partition.Topic), "file.delete.delay.ms");
-        return (double.Parse(interval ?? "0", CultureInfo.InvariantCulture) + double.Parse(delay ?? "0", CultureInfo.InvariantCulture)) / 1000;
+        return (double.Parse(interval ?? "0", CultureInfo.InvariantCulture) + double.Parse(delay ?? "0", CultureInfo.InvariantCulture))
+            / 1000;
     }
 
     /// <summary>Returns the partitions that could not be trimmed, with the reasons.</summary>
-    private static async Task<SortedDictionary<TopicPartition, string>> TrimAsync(Cluster cluster, SortedDictionary<TopicPartition, long> targets)
+    private static async Task<SortedDictionary<TopicPartition, string>> TrimAsync(
+        Cluster cluster,
+        SortedDictionary<TopicPartition, long> targets
+    )
     {
         var failed = new SortedDictionary<TopicPartition, string>();
         await cluster.ForEachLeaderAsync(targets.Keys, (leader, partitions) => TrimAsync(cluster, leader, partitions, targets, failed));
@@ -72,17 +105,36 @@ internal static class TopicsTrimCommand
     }
 
     private static async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> TrimAsync(
-        Cluster cluster, BrokerConnection leader, IReadOnlyList<TopicPartition> partitions, SortedDictionary<TopicPartition, long> targets, SortedDictionary<TopicPartition, string> failed)
+        Cluster cluster,
+        BrokerConnection leader,
+        IReadOnlyList<TopicPartition> partitions,
+        SortedDictionary<TopicPartition, long> targets,
+        SortedDictionary<TopicPartition, string> failed
+    )
     {
-        using var response = await leader.SendAsync(new DeleteRecordsRequest
-        {
-            TimeoutMs = cluster.TimeoutMs,
-            Topics = [.. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal).Select(topic => new DeleteRecordsRequest.DeleteRecordsTopic
+        using var response = await leader.SendAsync(
+            new DeleteRecordsRequest
             {
-                Name = topic.Key,
-                Partitions = [.. topic.Select(partition => new DeleteRecordsRequest.DeleteRecordsPartition { PartitionIndex = partition.Partition, Offset = targets[partition] })],
-            })],
-        });
+                TimeoutMs = cluster.TimeoutMs,
+                Topics =
+                [
+                    .. partitions
+                        .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                        .Select(topic => new DeleteRecordsRequest.DeleteRecordsTopic
+                        {
+                            Name = topic.Key,
+                            Partitions =
+                            [
+                                .. topic.Select(partition => new DeleteRecordsRequest.DeleteRecordsPartition
+                                {
+                                    PartitionIndex = partition.Partition,
+                                    Offset = targets[partition],
+                                }),
+                            ],
+                        }),
+                ],
+            }
+        );
         var retries = new List<(TopicPartition, ErrorCode)>();
         foreach (var topic in response.Body.Topics)
         {

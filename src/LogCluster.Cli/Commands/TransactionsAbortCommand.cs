@@ -5,29 +5,56 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands;
 
 /// <summary>
-/// <c>logctl txn abort</c>: has the coordinator abort the transaction of an id, or ends one that hangs in a single partition. Shows what it would abort without
-/// <c>--execute</c>.
+/// <c>logctl txn abort</c>: has the coordinator abort the transaction of an id, or ends one that hangs in a single partition. Shows what it
+/// would abort without <c>--execute</c>.
 /// </summary>
 internal static class TransactionsAbortCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var ids = new Argument<string[]>("transactional-id") { Description = "Transactional ids. Their producers are fenced.", Arity = ArgumentArity.ZeroOrMore, DefaultValueFactory = _ => [] };
+        var ids = new Argument<string[]>("transactional-id")
+        {
+            Description = "Transactional ids. Their producers are fenced.",
+            Arity = ArgumentArity.ZeroOrMore,
+            DefaultValueFactory = _ => [],
+        };
         var partitions = new TransactionPartitions("The partition of a transaction that no coordinator knows; see txn find-hanging.");
-        var startOffset = new Option<long?>("--start-offset") { Description = "The first offset of that transaction.", HelpName = "OFFSET" };
+        var startOffset = new Option<long?>("--start-offset")
+        {
+            Description = "The first offset of that transaction.",
+            HelpName = "OFFSET",
+        };
         var producerId = new Option<long?>("--producer-id") { Description = "The producer of that transaction.", HelpName = "ID" };
         var execute = ExecuteOption.Create();
-        return new LogctlCommand("abort", "Aborts transactions, so that consumers can read on.",
-            "logctl txn abort copier-1", "logctl txn abort copier-1 --execute", "logctl txn abort --topic orders --partition 0 --start-offset 42 --execute")
+        return new LogctlCommand(
+            "abort",
+            "Aborts transactions, so that consumers can read on.",
+            "logctl txn abort copier-1",
+            "logctl txn abort copier-1 --execute",
+            "logctl txn abort --topic orders --partition 0 --start-offset 42 --execute"
+        )
         {
-            ids, partitions.Topic, partitions.Partition, startOffset, producerId, execute,
+            ids,
+            partitions.Topic,
+            partitions.Partition,
+            startOffset,
+            producerId,
+            execute,
         }.WithChange(common, async context =>
         {
             var hasPlace = context.Get(startOffset) is not null || context.Get(producerId) is not null;
             if (context.Get(ids).Length > 0 == hasPlace || hasPlace != partitions.IsGiven(context))
-                throw new WrongCommandLineException("Name the transactional ids, or --topic and --partition with --start-offset or --producer-id.");
+                throw new WrongCommandLineException(
+                    "Name the transactional ids, or --topic and --partition with --start-offset or --producer-id."
+                );
             if (hasPlace)
-                await AbortHangingAsync(context, await partitions.ResolveAsync(context), context.Get(startOffset), context.Get(producerId), execute);
+                await AbortHangingAsync(
+                    context,
+                    await partitions.ResolveAsync(context),
+                    context.Get(startOffset),
+                    context.Get(producerId),
+                    execute
+                );
             else
                 await AbortAsync(context, context.Get(ids), execute);
             ExecuteOption.Remind(context, execute);
@@ -47,12 +74,22 @@ internal static class TransactionsAbortCommand
             if (context.Get(execute))
                 await context.Cluster.AbortAsync(transaction);
             rows.Write(
-                transaction.Id, TransactionsCommand.ShowAge(transaction), transaction.Partitions.Select(partition => partition.ToString()).ToList(), transaction.ProducerId,
-                ExecuteOption.Action(context, execute, "abort"));
+                transaction.Id,
+                TransactionsCommand.ShowAge(transaction),
+                transaction.Partitions.Select(partition => partition.ToString()).ToList(),
+                transaction.ProducerId,
+                ExecuteOption.Action(context, execute, "abort")
+            );
         }
     }
 
-    private static async Task AbortHangingAsync(CommandContext context, IReadOnlyCollection<TopicPartition> partitions, long? startOffset, long? producerId, Option<bool> execute)
+    private static async Task AbortHangingAsync(
+        CommandContext context,
+        IReadOnlyCollection<TopicPartition> partitions,
+        long? startOffset,
+        long? producerId,
+        Option<bool> execute
+    )
     {
         await FindHangingAsync();
         await Task.Delay(HangingTransactions.Confirmation);
@@ -62,18 +99,29 @@ internal static class TransactionsAbortCommand
         {
             if (context.Get(execute))
                 await context.Cluster.AbortAsync(transaction);
-            rows.Write(transaction.Partition.Topic, transaction.Partition.Partition, transaction.StartOffset, transaction.ProducerId, ExecuteOption.Action(context, execute, "abort"));
+            rows.Write(
+                transaction.Partition.Topic,
+                transaction.Partition.Partition,
+                transaction.StartOffset,
+                transaction.ProducerId,
+                ExecuteOption.Action(context, execute, "abort")
+            );
         }
 
         async Task<List<OpenTransaction>> FindHangingAsync()
         {
             var open = await context.Cluster.FindOpenTransactionsAsync(partitions);
-            var named = open.FindAll(transaction => (startOffset ?? transaction.StartOffset) == transaction.StartOffset && (producerId ?? transaction.ProducerId) == transaction.ProducerId);
+            var named = open.FindAll(transaction =>
+                (startOffset ?? transaction.StartOffset) == transaction.StartOffset
+                && (producerId ?? transaction.ProducerId) == transaction.ProducerId
+            );
             if (named.Count == 0)
                 throw new LogctlException($"No such transaction is open in {string.Join(", ", partitions)}.");
             // Its other partitions could still be committed.
             return named.Find(transaction => transaction.TransactionalId is not null) is { } known
-                ? throw new LogctlException($"The coordinator can end this transaction in all its partitions: logctl txn abort {known.TransactionalId}")
+                ? throw new LogctlException(
+                    $"The coordinator can end this transaction in all its partitions: logctl txn abort {known.TransactionalId}"
+                )
                 : named;
         }
     }
@@ -93,16 +141,24 @@ internal static class TransactionsFindHangingCommand
             DefaultValueFactory = _ => 15,
         };
         return new LogctlCommand(
-            "find-hanging", "Finds transactions that are open in a partition, but unknown to their coordinator or open for too long.",
-            "logctl txn find-hanging", "logctl txn find-hanging --topic orders")
+            "find-hanging",
+            "Finds transactions that are open in a partition, but unknown to their coordinator or open for too long.",
+            "logctl txn find-hanging",
+            "logctl txn find-hanging --topic orders"
+        )
         {
-            partitions.Topic, partitions.Partition, broker, longest,
+            partitions.Topic,
+            partitions.Partition,
+            broker,
+            longest,
         }.WithAction(common, async context =>
         {
             var selected = await partitions.ResolveAsync(context);
             if (context.Get(broker) is { } id)
             {
-                var metadata = await context.Cluster.DescribeCachedAsync([.. selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal)]);
+                var metadata = await context.Cluster.DescribeCachedAsync([
+                    .. selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal),
+                ]);
                 if (!metadata.Brokers.ContainsKey(id))
                     throw new LogctlException($"The cluster has no active broker {id}. See: logctl cluster describe");
                 selected.RemoveWhere(partition => metadata.Require(partition.Topic).Find(partition.Partition)?.Leader.Value != id);
@@ -110,12 +166,29 @@ internal static class TransactionsFindHangingCommand
 
             var hanging = await context.Cluster.FindHangingAsync(selected, TimeSpan.FromMinutes(context.Get(longest)));
             var waiting = await context.Cluster.FindWaitingAsync(hanging.Select(transaction => transaction.Partition));
-            using var rows = context.List("No transaction hangs.", "topic", "partition", "startOffset", "producerId", "epoch", "idleSeconds|idle", "waitingRecords", "transactionalId");
+            using var rows = context.List(
+                "No transaction hangs.",
+                "topic",
+                "partition",
+                "startOffset",
+                "producerId",
+                "epoch",
+                "idleSeconds|idle",
+                "waitingRecords",
+                "transactionalId"
+            );
             foreach (var transaction in hanging)
             {
                 rows.Write(
-                    transaction.Partition.Topic, transaction.Partition.Partition, transaction.StartOffset, transaction.ProducerId, transaction.ProducerEpoch, Shown.Seconds(transaction.IdleSeconds),
-                    waiting.TryGetValue(transaction.Partition, out var records) ? records.Count : null, transaction.TransactionalId);
+                    transaction.Partition.Topic,
+                    transaction.Partition.Partition,
+                    transaction.StartOffset,
+                    transaction.ProducerId,
+                    transaction.ProducerEpoch,
+                    Shown.Seconds(transaction.IdleSeconds),
+                    waiting.TryGetValue(transaction.Partition, out var records) ? records.Count : null,
+                    transaction.TransactionalId
+                );
             }
         });
     }
@@ -124,9 +197,16 @@ internal static class TransactionsFindHangingCommand
 /// <summary><c>--topic</c> and <c>--partition</c>, as in kafka-transactions.</summary>
 internal sealed class TransactionPartitions(string description)
 {
-    public Option<string[]> Topic { get; } = new("--topic", "-t") { Description = description, HelpName = "NAME[:N,...]", DefaultValueFactory = _ => [] };
+    public Option<string[]> Topic { get; } =
+        new("--topic", "-t")
+        {
+            Description = description,
+            HelpName = "NAME[:N,...]",
+            DefaultValueFactory = _ => [],
+        };
 
-    public Option<int?> Partition { get; } = new("--partition") { Description = "The partition of the topic, if --topic does not name it.", HelpName = "N" };
+    public Option<int?> Partition { get; } =
+        new("--partition") { Description = "The partition of the topic, if --topic does not name it.", HelpName = "N" };
 
     public bool IsGiven(CommandContext context) => context.IsGiven(Topic);
 
@@ -135,7 +215,9 @@ internal sealed class TransactionPartitions(string description)
     {
         var topics = context.Get(Topic) ?? [];
         if (context.Get(Partition) is { } partition)
-            topics = topics is [var topic] ? [$"{topic}:{partition}"] : throw new WrongCommandLineException("--partition needs one --topic.");
+            topics = topics is [var topic]
+                ? [$"{topic}:{partition}"]
+                : throw new WrongCommandLineException("--partition needs one --topic.");
         return topics.Length > 0
             ? await TopicSelection.ResolveAsync(context.Cluster, TopicSelection.Parse(topics))
             : [.. (await context.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places).Select(place => place.Id)];

@@ -25,8 +25,9 @@ internal static class TypedPattern
     }
 
     /// <summary>
-    /// Replaces each expression by the topics that it matches, as <c>--topic</c> does in kafka-topics. Internal topics only count if it begins with their underscores, so
-    /// that <c>.*</c> never deletes them. Fails the command if there is no such topic and <paramref name="mayBeMissing"/> is false.
+    /// Replaces each expression by the topics that it matches, as <c>--topic</c> does in kafka-topics. Internal topics only count if it
+    /// begins with their underscores, so that <c>.*</c> never deletes them. Fails the command if there is no such topic and
+    /// <paramref name="mayBeMissing"/> is false.
     /// </summary>
     public static async Task<string[]> FindTopicsAsync(this Cluster cluster, string[] typed, bool mayBeMissing = false)
     {
@@ -38,8 +39,16 @@ internal static class TypedPattern
         foreach (var name in typed)
         {
             var pattern = IsPattern(name) ? Parse(name.Replace(',', '|'), name) : null;
-            string[] matching = pattern is null ? [name] :
-                [.. topics.Where(topic => (!topic.IsInternal || name.StartsWith("__", StringComparison.Ordinal)) && pattern.IsMatch(topic.Name)).Select(topic => topic.Name)];
+            string[] matching = pattern is null
+                ? [name]
+                :
+                [
+                    .. topics
+                        .Where(topic =>
+                            (!topic.IsInternal || name.StartsWith("__", StringComparison.Ordinal)) && pattern.IsMatch(topic.Name)
+                        )
+                        .Select(topic => topic.Name),
+                ];
             if (matching.Length == 0 && !mayBeMissing)
                 throw new LogctlException($"No topic matches {name}.");
             found.AddRange(matching);

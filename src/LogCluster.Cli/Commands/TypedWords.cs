@@ -13,7 +13,9 @@ internal static class TypedWords
     /// <summary>Everything behind it is an argument, even with a leading dash.</summary>
     private const string EndOfOptions = "--";
 
-    /// <summary>Returns the words in logctl's own terms. Throws <see cref="WrongCommandLineException"/> for an unknown command or option.</summary>
+    /// <summary>
+    /// Returns the words in logctl's own terms. Throws <see cref="WrongCommandLineException"/> for an unknown command or option.
+    /// </summary>
     public static IReadOnlyList<string> Translate(Command root, IReadOnlyList<string> typed)
     {
         // A directive of the parser, such as [suggest:12], has a whole command line as its next word.
@@ -32,8 +34,15 @@ internal static class TypedWords
         for (var i = 0; i < words.Count; i++)
         {
             // The parser would take the next option for the value.
-            if (i > 0 && IsLongOption(words[i]) && OptionOf(command, words[i - 1]) is { Arity.MinimumNumberOfValues: > 0 } && !words[i - 1].Contains('=', StringComparison.Ordinal))
-                throw new WrongCommandLineException($"{words[i - 1]} needs a value. To use {words[i]} as its value, type {words[i - 1]}={words[i]}");
+            if (
+                i > 0
+                && IsLongOption(words[i])
+                && OptionOf(command, words[i - 1]) is { Arity.MinimumNumberOfValues: > 0 }
+                && !words[i - 1].Contains('=', StringComparison.Ordinal)
+            )
+                throw new WrongCommandLineException(
+                    $"{words[i - 1]} needs a value. To use {words[i]} as its value, type {words[i - 1]}={words[i]}"
+                );
             var option = IsLongOption(words[i]) ? OptionOf(command, words[i]) : null;
             // The parser would take the value for the next argument.
             if (option is not null && IsSwitch(option) && words[i].Split('=') is [var name, not ("true" or "false"), ..])
@@ -75,7 +84,10 @@ internal static class TypedWords
         if (IsHelp(words))
             return;
         var exempt = words.SkipWhile(word => word != EndOfOptions).ToHashSet(StringComparer.Ordinal);
-        var arguments = parsed.CommandResult.Children.OfType<ArgumentResult>().SelectMany(argument => argument.Tokens).Select(token => token.Value);
+        var arguments = parsed
+            .CommandResult.Children.OfType<ArgumentResult>()
+            .SelectMany(argument => argument.Tokens)
+            .Select(token => token.Value);
         foreach (var word in arguments.Concat(parsed.UnmatchedTokens))
         {
             if (word.Length > 1 && word[0] == '-' && !char.IsAsciiDigit(word[1]) && !exempt.Contains(word))
@@ -99,11 +111,13 @@ internal static class TypedWords
     }
 
     /// <summary>The words that call a command, such as <c>logctl topics create</c>.</summary>
-    public static string PathOf(Command command) => command.Parents.OfType<Command>().FirstOrDefault() is { } parent ? $"{PathOf(parent)} {command.Name}" : command.Name;
+    public static string PathOf(Command command) =>
+        command.Parents.OfType<Command>().FirstOrDefault() is { } parent ? $"{PathOf(parent)} {command.Name}" : command.Name;
 
     private static bool IsHelp(IEnumerable<string> words) => words.Any(word => word is "--help" or "-h" or "-?");
 
-    private static bool IsLongOption(string word) => word.Length > 2 && word.StartsWith("--", StringComparison.Ordinal) && char.IsAsciiLetter(word[2]);
+    private static bool IsLongOption(string word) =>
+        word.Length > 2 && word.StartsWith("--", StringComparison.Ordinal) && char.IsAsciiLetter(word[2]);
 
     /// <summary>Moves the words that select the command from <paramref name="words"/> to <paramref name="path"/>.</summary>
     private static Command FindCommand(Command root, List<string> words, List<string> path)
@@ -139,7 +153,13 @@ internal static class TypedWords
             }
 
             // The word may be the value of an option that does not exist.
-            if (found is null && i > 0 && words[i - 1].StartsWith('-') && OptionOf(command, words[i - 1]) is null && !KafkaOptions.NamesFor(command).Contains(words[i - 1], StringComparer.Ordinal))
+            if (
+                found is null
+                && i > 0
+                && words[i - 1].StartsWith('-')
+                && OptionOf(command, words[i - 1]) is null
+                && !KafkaOptions.NamesFor(command).Contains(words[i - 1], StringComparer.Ordinal)
+            )
                 throw UnknownOption(command, words[i - 1]);
             command = found ?? throw UnknownCommand(root, command, words[i], words);
             path.Add(command.Name);
@@ -151,32 +171,46 @@ internal static class TypedWords
     }
 
     private static bool HasValueBehind(Command command, string word) =>
-        !word.Contains('=', StringComparison.Ordinal) && (OptionOf(command, word) is { } option ? !IsSwitch(option) : KafkaOptions.NamesFor(command).Contains(word, StringComparer.Ordinal));
+        !word.Contains('=', StringComparison.Ordinal)
+        && (
+            OptionOf(command, word) is { } option
+                ? !IsSwitch(option)
+                : KafkaOptions.NamesFor(command).Contains(word, StringComparer.Ordinal)
+        );
 
     /// <summary>True for an option without a value.</summary>
     public static bool IsSwitch(Option option) => option.ValueType == typeof(bool) || option.Arity.MaximumNumberOfValues == 0;
 
     /// <summary>Accepts the singular, too, as rpk has it.</summary>
     private static Command? Find(Command command, string word) =>
-        command.Subcommands.FirstOrDefault(candidate => candidate.Name == word) ?? command.Subcommands.FirstOrDefault(candidate => candidate.Name == $"{word}s");
+        command.Subcommands.FirstOrDefault(candidate => candidate.Name == word)
+        ?? command.Subcommands.FirstOrDefault(candidate => candidate.Name == $"{word}s");
 
     private static WrongCommandLineException UnknownCommand(Command root, Command command, string word, List<string> words)
     {
         var known = command.Subcommands.Select(candidate => candidate.Name).ToList();
         var elsewhere = NearestWord.SynonymOf(word, known) is null ? FindElsewhere(root, command, word, words) : null;
-        return new($"{PathOf(command)} has no command {word}.{(elsewhere is null ? NearestWord.Suggest(word, known) : $" Did you mean {elsewhere}?")}{TryHelp(command)}");
+        return new(
+            $"{PathOf(command)} has no command "
+                + $"{word}.{(elsewhere is null ? NearestWord.Suggest(word, known) : $" Did you mean {elsewhere}?")}{TryHelp(command)}"
+        );
     }
 
     /// <summary>
-    /// Finds the command for words in another order (<c>create topic</c>), in another family (<c>groups lag</c>), or without one (<c>topic produce</c>, as in rpk).
+    /// Finds the command for words in another order (<c>create topic</c>), in another family (<c>groups lag</c>), or without one (<c>topic
+    /// produce</c>, as in rpk).
     /// </summary>
     private static string? FindElsewhere(Command root, Command command, string word, List<string> words)
     {
         if (command != root && Find(root, word) is { } single)
             return PathOf(single);
         if (words.Select(other => Find(root, other)).FirstOrDefault(other => other is not null) is { } named)
-            return Find(named, word) is { } found ? PathOf(found) : NearestWord.SynonymOf(word, named.Subcommands.Select(other => other.Name)) is { } meant ? $"{PathOf(named)} {meant}" : null;
-        return root.Subcommands.Select(family => Find(family, word)).Where(other => other is not null).ToList() is [var only] ? PathOf(only!) : null;
+            return Find(named, word) is { } found ? PathOf(found)
+                : NearestWord.SynonymOf(word, named.Subcommands.Select(other => other.Name)) is { } meant ? $"{PathOf(named)} {meant}"
+                : null;
+        return root.Subcommands.Select(family => Find(family, word)).Where(other => other is not null).ToList() is [var only]
+            ? PathOf(only!)
+            : null;
     }
 
     private static WrongCommandLineException UnknownOption(Command command, string word)
@@ -188,7 +222,8 @@ internal static class TypedWords
     }
 
     /// <summary>The lines below an error.</summary>
-    public static string TryHelp(Command command) => $"{(command is LogctlCommand { Hint: { } hint } ? $"\n{hint}" : "")}\nTry: {PathOf(command)} --help";
+    public static string TryHelp(Command command) =>
+        $"{(command is LogctlCommand { Hint: { } hint } ? $"\n{hint}" : "")}\nTry: {PathOf(command)} --help";
 }
 
 /// <summary>Finds the word that the user may have meant.</summary>
@@ -196,22 +231,52 @@ internal static class NearestWord
 {
     private static readonly (string Typed, string Meant)[] Synonyms =
     [
-        ("remove", "delete"), ("rm", "delete"), ("drop", "delete"), ("ls", "list"), ("show", "describe"), ("info", "describe"), ("get", "describe"), ("add", "create"), ("new", "create"),
-        ("set", "alter"), ("update", "alter"), ("status", "health"), ("check", "health"), ("brokers", "cluster"), ("consumers", "groups"), ("transactions", "txn"), ("seek", "reset"), ("trim-prefix", "trim"),
-        ("transfer-leadership", "elect-leader"), ("read", "consume"), ("write", "produce"), ("send", "produce"),
-        ("status", "describe"), ("--tail", "--follow"), ("--limit", "--count"), ("--max", "--count"), ("--json", "--output"), ("--format", "--output"),
+        ("remove", "delete"),
+        ("rm", "delete"),
+        ("drop", "delete"),
+        ("ls", "list"),
+        ("show", "describe"),
+        ("info", "describe"),
+        ("get", "describe"),
+        ("add", "create"),
+        ("new", "create"),
+        ("set", "alter"),
+        ("update", "alter"),
+        ("status", "health"),
+        ("check", "health"),
+        ("brokers", "cluster"),
+        ("consumers", "groups"),
+        ("transactions", "txn"),
+        ("seek", "reset"),
+        ("trim-prefix", "trim"),
+        ("transfer-leadership", "elect-leader"),
+        ("read", "consume"),
+        ("write", "produce"),
+        ("send", "produce"),
+        ("status", "describe"),
+        ("--tail", "--follow"),
+        ("--limit", "--count"),
+        ("--max", "--count"),
+        ("--json", "--output"),
+        ("--format", "--output"),
     ];
 
     /// <summary>The known word that means the same; null if there is none.</summary>
-    public static string? SynonymOf(string typed, IEnumerable<string> known) => Array.Find(Synonyms, entry => entry.Typed == typed && known.Contains(entry.Meant, StringComparer.Ordinal)).Meant;
+    public static string? SynonymOf(string typed, IEnumerable<string> known) =>
+        Array.Find(Synonyms, entry => entry.Typed == typed && known.Contains(entry.Meant, StringComparer.Ordinal)).Meant;
 
     /// <summary>" Did you mean X?", or nothing when no word is near.</summary>
     public static string Suggest(string typed, IEnumerable<string> known)
     {
         var candidates = known.Distinct(StringComparer.Ordinal).ToList();
-        var nearest = SynonymOf(typed, candidates) ?? candidates.Select(word => (Word: word, Distance: Distance(typed, word)))
-            .Where(candidate => candidate.Distance <= Math.Max(1, typed.Trim('-').Length / 3))
-            .OrderBy(candidate => candidate.Distance).ThenBy(candidate => candidate.Word, StringComparer.Ordinal).FirstOrDefault().Word;
+        var nearest = SynonymOf(typed, candidates)
+            ?? candidates
+                .Select(word => (Word: word, Distance: Distance(typed, word)))
+                .Where(candidate => candidate.Distance <= Math.Max(1, typed.Trim('-').Length / 3))
+                .OrderBy(candidate => candidate.Distance)
+                .ThenBy(candidate => candidate.Word, StringComparer.Ordinal)
+                .FirstOrDefault()
+                .Word;
         return nearest is null ? "" : $" Did you mean {nearest}?";
     }
 

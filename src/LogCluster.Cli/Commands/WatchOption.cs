@@ -9,21 +9,22 @@ internal static class WatchOption
 {
     private const int DefaultSeconds = 2;
 
-    public static Option<int?> Create() => new("--watch", "-w")
-    {
-        Description = $"Repeats the output every SECONDS ({DefaultSeconds} without a number), until Ctrl-C.",
-        HelpName = "SECONDS",
-        Arity = ArgumentArity.ZeroOrOne,
-        CustomParser = result =>
+    public static Option<int?> Create() =>
+        new("--watch", "-w")
         {
-            if (result.Tokens.Count == 0)
-                return DefaultSeconds;
-            if (int.TryParse(result.Tokens[0].Value, out var seconds) && seconds is >= 1 and <= 86_400)
-                return seconds;
-            result.AddError($"--watch {result.Tokens[0].Value}: use a number of seconds from 1 to 86400, such as 5.");
-            return null;
-        },
-    };
+            Description = $"Repeats the output every SECONDS ({DefaultSeconds} without a number), until Ctrl-C.",
+            HelpName = "SECONDS",
+            Arity = ArgumentArity.ZeroOrOne,
+            CustomParser = result =>
+            {
+                if (result.Tokens.Count == 0)
+                    return DefaultSeconds;
+                if (int.TryParse(result.Tokens[0].Value, out var seconds) && seconds is >= 1 and <= 86_400)
+                    return seconds;
+                result.AddError($"--watch {result.Tokens[0].Value}: use a number of seconds from 1 to 86400, such as 5.");
+                return null;
+            },
+        };
 
     public static async Task RunAsync(CommandContext context, Option<int?> watch, Func<Task> show)
     {
@@ -64,14 +65,16 @@ internal static class WaitOption
 {
     /// <summary>A number without a unit means seconds.</summary>
     public static TimeSpan Parse(string text) =>
-        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var seconds) ? TimeSpan.FromSeconds(seconds)
-        : TimeText.TryParseDuration(text) ?? throw new WrongCommandLineException($"--wait {text}: use a duration such as 90s or 5m.");
+        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var seconds)
+            ? TimeSpan.FromSeconds(seconds)
+            : TimeText.TryParseDuration(text) ?? throw new WrongCommandLineException($"--wait {text}: use a duration such as 90s or 5m.");
 }
 
 /// <summary><c>--execute</c>: commands that cannot be undone only show their effect without it.</summary>
 internal static class ExecuteOption
 {
-    public static Option<bool> Create() => new("--execute") { Description = "Makes the change. Without it the command only shows what would change." };
+    public static Option<bool> Create() =>
+        new("--execute") { Description = "Makes the change. Without it the command only shows what would change." };
 
     public static string Action(CommandContext context, Option<bool> execute, string verb) => context.Get(execute) ? verb : $"would {verb}";
 

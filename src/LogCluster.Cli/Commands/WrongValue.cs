@@ -9,14 +9,20 @@ internal static class WrongValue
 {
     private const int AnyNumber = 3;
 
-    /// <summary>Null if the error is of another kind, or already has a sentence of ours, which begins with the name of the option.</summary>
-    public static string? Describe(ParseError error) => error.Message.StartsWith('-') ? null : error.SymbolResult switch
-    {
-        OptionResult { Option: { } option, Tokens.Count: 0 } when option.Arity.MinimumNumberOfValues > 0 => $"{option.Name} needs a value{Example(option.ValueType, DefaultOf(option))}.",
-        OptionResult { Option: { } option } result => Describe(option.Name, option.ValueType, DefaultOf(option), result.Tokens),
-        ArgumentResult { Argument: { } argument } result => Describe(argument.Name, argument.ValueType, null, result.Tokens),
-        _ => null,
-    };
+    /// <summary>
+    /// Null if the error is of another kind, or already has a sentence of ours, which begins with the name of the option.
+    /// </summary>
+    public static string? Describe(ParseError error) =>
+        error.Message.StartsWith('-')
+            ? null
+            : error.SymbolResult switch
+            {
+                OptionResult { Option: { } option, Tokens.Count: 0 } when option.Arity.MinimumNumberOfValues > 0 =>
+                    $"{option.Name} needs a value{Example(option.ValueType, DefaultOf(option))}.",
+                OptionResult { Option: { } option } result => Describe(option.Name, option.ValueType, DefaultOf(option), result.Tokens),
+                ArgumentResult { Argument: { } argument } result => Describe(argument.Name, argument.ValueType, null, result.Tokens),
+                _ => null,
+            };
 
     private static string? Describe(string name, Type type, object? normally, IReadOnlyList<Token> tokens)
     {
@@ -25,12 +31,15 @@ internal static class WrongValue
         if (number is null || tokens.FirstOrDefault(token => !IsOf(number, token.Value)) is not { } wrong)
             return null;
         var isTooLarge = long.TryParse(wrong.Value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _);
-        return $"{name} {wrong.Value}: {(isTooLarge ? "that is too large; " : "")}use a{(number == typeof(double) ? "" : " whole")} number{Example(type, normally)}.";
+        return $"{name} {wrong.Value}: {(isTooLarge ? "that is too large; " : "")}use a{(number == typeof(double) ? "" : " whole")} "
+            + $"number{Example(type, normally)}.";
     }
 
-    private static string Example(Type type, object? normally) => NumberOf(type) is null ? "" : string.Create(CultureInfo.InvariantCulture, $", such as {normally ?? AnyNumber}");
+    private static string Example(Type type, object? normally) =>
+        NumberOf(type) is null ? "" : string.Create(CultureInfo.InvariantCulture, $", such as {normally ?? AnyNumber}");
 
-    private static object? DefaultOf(Option option) => option.HasDefaultValue && NumberOf(option.ValueType) == option.ValueType ? option.GetDefaultValue() : null;
+    private static object? DefaultOf(Option option) =>
+        option.HasDefaultValue && NumberOf(option.ValueType) == option.ValueType ? option.GetDefaultValue() : null;
 
     /// <summary>The type of the number or numbers that a value consists of; null for other values.</summary>
     private static Type? NumberOf(Type type)

@@ -34,7 +34,12 @@ internal static class GroupChecks
         foreach (var before in suspects)
         {
             if (await SuspectAsync(cluster, before.Group, cancellation) is { } after && Compare(before, after) is { } problem)
-                problems.Add(after.IsRebalancing ? $"{problem}; the log of broker {active.Find(group => group.Group == after.Group)?.Coordinator} names the members that it waits for" : problem);
+                problems.Add(
+                    after.IsRebalancing
+                        ? $"{problem}; the log of broker {active.Find(group => group.Group == after.Group)?.Coordinator} names the "
+                            + "members that it waits for"
+                        : problem
+                );
         }
 
         return ($"{groups.Count} groups, {active.Count} with members", problems);
@@ -47,17 +52,22 @@ internal static class GroupChecks
         if (group.State.EndsWith("Rebalance", StringComparison.Ordinal))
             return new Suspect(name, IsRebalancing: true, []);
         // A member that reads only new records has no commit until the first one arrives.
-        var late = (await cluster.LagAsync(group, cancellation)).Where(lag => lag.Committed is not null && lag.LagSeconds >= LateSeconds).ToList();
+        var late = (await cluster.LagAsync(group, cancellation))
+            .Where(lag => lag.Committed is not null && lag.LagSeconds >= LateSeconds)
+            .ToList();
         return late.Count == 0 ? null : new Suspect(name, IsRebalancing: false, late);
     }
 
     private static string? Compare(Suspect before, Suspect after)
     {
         if (before.IsRebalancing || after.IsRebalancing)
-            return before.IsRebalancing && after.IsRebalancing ? $"{after.Group} has been rebalancing for more than {Shown.Duration(Observation.TotalSeconds)}" : null;
+            return before.IsRebalancing && after.IsRebalancing
+                ? $"{after.Group} has been rebalancing for more than {Shown.Duration(Observation.TotalSeconds)}"
+                : null;
         var committed = before.Late.ToDictionary(lag => lag.Partition, lag => lag.Committed);
         if (after.Late.Any(lag => !committed.TryGetValue(lag.Partition, out var old) || old != lag.Committed))
             return null;
-        return $"{after.Group} has members but commits nothing: {after.Late.Sum(lag => lag.Records)} unread records, {Shown.Duration(after.Late.Max(lag => lag.LagSeconds) ?? 0)} behind";
+        return $"{after.Group} has members but commits nothing: {after.Late.Sum(lag => lag.Records)} unread records, "
+            + $"{Shown.Duration(after.Late.Max(lag => lag.LagSeconds) ?? 0)} behind";
     }
 }

@@ -21,7 +21,11 @@ internal static class HealthReport
         }
         catch (LogctlException e)
         {
-            return [new HealthCheck("clients", "", ["Clients cannot read or write"]), new HealthCheck("brokers", "", [e.Message.TrimEnd('.')])];
+            return
+            [
+                new HealthCheck("clients", "", ["Clients cannot read or write"]),
+                new HealthCheck("brokers", "", [e.Message.TrimEnd('.')]),
+            ];
         }
 
         return

@@ -29,17 +29,24 @@ internal static class InternalTopicChecks
             if (policies.FirstOrDefault(policy => policy.Topic == topic).Value?.Trim() is { } policy and not "compact")
             {
                 problems.Add(
-                    $"{topic} has {PolicyKey}={policy}, so retention deletes {content}. " +
-                    $"Run: logctl config alter topic/{topic} --set {PolicyKey}=compact");
+                    $"{topic} has {PolicyKey}={policy}, so retention deletes {content}. "
+                        + $"Run: logctl config alter topic/{topic} --set {PolicyKey}=compact"
+                );
             }
 
             var replicas = metadata.Topics[topic].Partitions.Min(partition => partition.Replicas.Count);
-            if (broker is not null && await ConfigClient.ReadAsync(cluster, ResourceName.Broker(broker.Id), replicationKey) is { } text
-                && int.Parse(text, CultureInfo.InvariantCulture) is var wanted && replicas < wanted && wanted <= metadata.Brokers.Count)
+            if (
+                broker is not null
+                && await ConfigClient.ReadAsync(cluster, ResourceName.Broker(broker.Id), replicationKey) is { } text
+                && int.Parse(text, CultureInfo.InvariantCulture) is var wanted
+                && replicas < wanted
+                && wanted <= metadata.Brokers.Count
+            )
             {
                 problems.Add(
-                    $"{topic} has {replicas} replica(s), but {replicationKey} is {wanted}. " +
-                    $"Run: logctl partitions move {topic} --to {string.Join(',', metadata.Brokers.Keys.Take(wanted))} --execute");
+                    $"{topic} has {replicas} replica(s), but {replicationKey} is {wanted}. "
+                        + $"Run: logctl partitions move {topic} --to {string.Join(',', metadata.Brokers.Keys.Take(wanted))} --execute"
+                );
             }
         }
 

@@ -6,7 +6,9 @@ namespace LogCluster.Cli.Health;
 /// <summary>Checks of controllers, brokers and their disks.</summary>
 internal static class NodeChecks
 {
-    /// <summary>Controllers fetch the metadata log at least twice a second. One that has missed three fetches does not count as responding.</summary>
+    /// <summary>
+    /// Controllers fetch the metadata log at least twice a second. One that has missed three fetches does not count as responding.
+    /// </summary>
     private const double ResponseSecondsMax = 1.5;
 
     /// <summary>After this time the silence is a problem, also on a busy machine.</summary>
@@ -22,7 +24,10 @@ internal static class NodeChecks
         var missing = controllers.Where(controller => !controller.Responds).ToList();
         var found = controllers.Count == 0 ? "" : $": {controllers.Count - missing.Count} of {controllers.Count} respond";
         List<string> problems =
-            [$"no controller leads{found}", .. missing.Select(controller => $"controller {controller} does not respond")];
+        [
+            $"no controller leads{found}",
+            .. missing.Select(controller => $"controller {controller} does not respond"),
+        ];
         if (missing.Count * 2 >= controllers.Count)
             problems.Add("start the missing controllers; if their data is lost for good, the last resort is logcluster recover-quorum");
         return ("", problems);
@@ -32,34 +37,55 @@ internal static class NodeChecks
     {
         var late = LaterThan(quorum, ResponseSecondsMax);
         var count = quorum.Partition.CurrentVoters.Count;
-        return string.Join("; ", [$"{count - late.Count} of {count} respond, controller {quorum.Partition.LeaderId} leads in epoch {quorum.Partition.LeaderEpoch}", .. late]);
+        return string.Join(
+            "; ",
+            [
+                $"{count - late.Count} of {count} respond, "
+                    + $"controller {quorum.Partition.LeaderId} leads in epoch {quorum.Partition.LeaderEpoch}",
+                .. late,
+            ]
+        );
     }
 
     private static List<string> Silent(QuorumInfo quorum) => LaterThan(quorum, SilenceSecondsMax);
 
     private static List<string> LaterThan(QuorumInfo quorum, double seconds) =>
-    [
-        .. quorum.Partition.CurrentVoters.Select(voter => (Id: voter.ReplicaId, Silence: quorum.SecondsSinceFetch(voter.ReplicaId)))
-            .Where(voter => voter.Id != quorum.Partition.LeaderId && !(voter.Silence <= seconds))
-            .OrderBy(voter => voter.Id)
-            .Select(voter => voter.Silence is { } silence
-                ? $"controller {voter.Id} last fetched from the leader {Shown.Duration(silence)} ago"
-                : $"controller {voter.Id} has not fetched from the leader"),
-    ];
+        [
+            .. quorum
+                .Partition.CurrentVoters.Select(voter => (Id: voter.ReplicaId, Silence: quorum.SecondsSinceFetch(voter.ReplicaId)))
+                .Where(voter => voter.Id != quorum.Partition.LeaderId && !(voter.Silence <= seconds))
+                .OrderBy(voter => voter.Id)
+                .Select(voter =>
+                    voter.Silence is { } silence
+                        ? $"controller {voter.Id} last fetched from the leader {Shown.Duration(silence)} ago"
+                        : $"controller {voter.Id} has not fetched from the leader"
+                ),
+        ];
 
     public static async Task<(string Summary, List<string> Problems)> BrokersAsync(Cluster cluster)
     {
         var brokers = await cluster.DescribeBrokersAsync();
         var known = brokers.Select(broker => broker.Info.Id.Value).ToHashSet();
-        var missing = (await cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.Replicas)
-            .Where(id => !known.Contains(id)).Distinct().Order();
-        return ($"{brokers.Count} in service",
-        [
-            .. brokers.Where(broker => broker.IsFenced || !broker.Responds).Select(broker =>
-                cluster.Gaps.WrongAddress is { } wrong && wrong.Broker == broker.Info.Id.Value ? wrong.Sentence.TrimEnd('.') :
-                $"broker {broker.Info.Id} ({broker.Info.Address}) {(broker.Responds ? "is fenced" : broker.IsFenced ? "is fenced and does not respond" : "does not respond")}"),
-            .. missing.Select(id => $"broker {id} has replicas, but is not in the cluster"),
-        ]);
+        var missing = (await cluster.DescribeAsync(null))
+            .Topics.Values.SelectMany(topic => topic.Partitions)
+            .SelectMany(partition => partition.Replicas)
+            .Where(id => !known.Contains(id))
+            .Distinct()
+            .Order();
+        return (
+            $"{brokers.Count} in service",
+            [
+                .. brokers
+                    .Where(broker => broker.IsFenced || !broker.Responds)
+                    .Select(broker =>
+                        cluster.Gaps.WrongAddress is { } wrong && wrong.Broker == broker.Info.Id.Value
+                            ? wrong.Sentence.TrimEnd('.')
+                            : $"broker {broker.Info.Id} ({broker.Info.Address}) "
+                                + $"{(broker.Responds ? "is fenced" : broker.IsFenced ? "is fenced and does not respond" : "does not respond")}"
+                    ),
+                .. missing.Select(id => $"broker {id} has replicas, but is not in the cluster"),
+            ]
+        );
     }
 
     public static async Task<(string Summary, List<string> Problems)> DisksAsync(Cluster cluster, double percentMax)
@@ -71,8 +97,18 @@ internal static class NodeChecks
             if (directory.HasFailed)
                 problems.Add($"{directory.Path} of broker {directory.Broker} has failed ({directory.Error.Name()})");
             else if (directory.UsedPercent > percentMax)
-                problems.Add($"{directory.Path} of broker {directory.Broker} is {directory.UsedPercent:0} % full, {Shown.Size(directory.FreeBytes ?? 0)} are free");
-            problems.AddRange(directory.Logs.Where(log => log.Damage is not null).Select(log => $"{log.Partition} is damaged at offset {log.Damage!.Value.Offset} on broker {directory.Broker}, in {log.Damage.Value.File}"));
+                problems.Add(
+                    $"{directory.Path} of broker {directory.Broker} is {directory.UsedPercent:0} % full, "
+                        + $"{Shown.Size(directory.FreeBytes ?? 0)} are free"
+                );
+            problems.AddRange(
+                directory
+                    .Logs.Where(log => log.Damage is not null)
+                    .Select(log =>
+                        $"{log.Partition} is damaged at offset {log.Damage!.Value.Offset} on broker {directory.Broker}, "
+                        + $"in {log.Damage.Value.File}"
+                    )
+            );
         }
 
         var fullest = directories.Max(directory => directory.UsedPercent);

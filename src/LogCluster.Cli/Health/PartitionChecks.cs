@@ -3,7 +3,9 @@ using LogCluster.Cli.Client;
 
 namespace LogCluster.Cli.Health;
 
-/// <summary>Checks of leaders and replicas. A broker that does not respond counts as gone, although the controller may not know yet.</summary>
+/// <summary>
+/// Checks of leaders and replicas. A broker that does not respond counts as gone, although the controller may not know yet.
+/// </summary>
 internal static class PartitionChecks
 {
     private const string MinInSyncKey = "min.insync.replicas";
@@ -21,9 +23,21 @@ internal static class PartitionChecks
         var unwritable = unreadable.Union(stuck).Union(await BelowMinimumAsync(cluster, places, unreachable)).Count();
         // Before there are partitions, all that clients need are the brokers.
         if (places.Count == 0 && unreachable.Count > 0)
-            return ("", [$"Clients cannot reach {unreachable.Count} of {(await cluster.DescribeAsync([])).Brokers.Count} brokers at the advertised address"]);
-        var alsoUnread = unreadable.Count == 0 ? "" : unreadable.Count == unwritable ? ", nor read them" : $", nor read {unreadable.Count} of them";
-        return ("Clients can read and write", unwritable == 0 ? [] : [$"Clients cannot write to {unwritable} of {places.Count} partitions{alsoUnread}"]);
+            return (
+                "",
+                [
+                    $"Clients cannot reach {unreachable.Count} of {(await cluster.DescribeAsync([])).Brokers.Count} brokers at the "
+                        + "advertised address",
+                ]
+            );
+        var alsoUnread =
+            unreadable.Count == 0 ? ""
+            : unreadable.Count == unwritable ? ", nor read them"
+            : $", nor read {unreadable.Count} of them";
+        return (
+            "Clients can read and write",
+            unwritable == 0 ? [] : [$"Clients cannot write to {unwritable} of {places.Count} partitions{alsoUnread}"]
+        );
     }
 
     public static async Task<(string Summary, List<string> Problems)> LeadersAsync(Cluster cluster)
@@ -51,8 +65,10 @@ internal static class PartitionChecks
     {
         // The metadata omits brokers that the controller has fenced.
         var present = (await cluster.DescribeAsync([])).Brokers.Keys.Except(silent).ToHashSet();
-        var waiting = (await cluster.DescribeTopicsAsync(null)).SelectMany(topic => topic.Partitions)
-            .Where(partition => partition.IsInDoubt && !present.IsSupersetOf(partition.Replicas)).ToList();
+        var waiting = (await cluster.DescribeTopicsAsync(null))
+            .SelectMany(topic => topic.Partitions)
+            .Where(partition => partition.IsInDoubt && !present.IsSupersetOf(partition.Replicas))
+            .ToList();
         if (waiting.Count == 0)
             return [];
         var absent = waiting.SelectMany(partition => partition.Replicas).Except(present).Order().ToList();
@@ -60,9 +76,9 @@ internal static class PartitionChecks
         return
         [
             $"{waiting.Count} of them wait{(waiting.Count == 1 ? "s" : "")} for {brokers}: "
-            + "after recover-quorum or a restore, any replica may have the most records",
+                + "after recover-quorum or a restore, any replica may have the most records",
             $"to go on without {brokers}, and lose the records that no other broker has: "
-            + "logctl partitions elect-leader --all --unclean --execute",
+                + "logctl partitions elect-leader --all --unclean --execute",
         ];
     }
 
@@ -71,10 +87,17 @@ internal static class PartitionChecks
         var (places, silent) = await PlacesAsync(cluster);
         var lagging = places.Where(place => place.Info.InSyncWithout(silent) < place.Info.Replicas.Count).ToList();
         var tooFew = await BelowMinimumAsync(cluster, lagging, silent);
-        return ("all are in sync", [.. Problem(tooFew, $"below {MinInSyncKey}, so acks=all fails"), .. Problem(lagging, "under-replicated")]);
+        return (
+            "all are in sync",
+            [.. Problem(tooFew, $"below {MinInSyncKey}, so acks=all fails"), .. Problem(lagging, "under-replicated")]
+        );
     }
 
-    private static async Task<List<PartitionPlace>> BelowMinimumAsync(Cluster cluster, List<PartitionPlace> places, IReadOnlySet<int> silent)
+    private static async Task<List<PartitionPlace>> BelowMinimumAsync(
+        Cluster cluster,
+        List<PartitionPlace> places,
+        IReadOnlySet<int> silent
+    )
     {
         var lagging = places.Where(place => place.Info.InSyncWithout(silent) < place.Info.Replicas.Count).ToList();
         var minima = await MinInSyncAsync(cluster, [.. lagging.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal)]);
@@ -92,7 +115,13 @@ internal static class PartitionChecks
 
     private static List<string> Problem(List<PartitionPlace> places, string what)
     {
-        return places.Count == 0 ? [] : [$"{places.Count} partition{(places.Count == 1 ? "" : "s")} {what}: {Excerpt.OfNames(places.ConvertAll(place => $"{place.Id}"))}"];
+        return places.Count == 0
+            ? []
+            :
+            [
+                $"{places.Count} partition{(places.Count == 1 ? "" : "s")} {what}: "
+                    + $"{Excerpt.OfNames(places.ConvertAll(place => $"{place.Id}"))}",
+            ];
     }
 
     /// <summary>The value of <c>min.insync.replicas</c> for each topic.</summary>

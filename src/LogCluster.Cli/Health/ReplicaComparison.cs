@@ -7,8 +7,8 @@ using LogCluster.Records;
 namespace LogCluster.Cli.Health;
 
 /// <summary>
-/// Compares what the replicas of a partition serve below the high watermark. They must have the same batches. Replicas of a compacted topic are compacted at different times, so there each
-/// record that two of them have must be the same. Used once.
+/// Compares what the replicas of a partition serve below the high watermark. They must have the same batches. Replicas of a compacted topic
+/// are compacted at different times, so there each record that two of them have must be the same. Used once.
 /// </summary>
 internal sealed class ReplicaComparison(Cluster cluster, PartitionPlace place, bool isCompacted)
 {
@@ -22,7 +22,9 @@ internal sealed class ReplicaComparison(Cluster cluster, PartitionPlace place, b
     /// <param name="endOffset">The high watermark of the leader.</param>
     public async Task<string?> RunAsync(long startOffset, long endOffset, CancellationToken cancellation)
     {
-        var replicas = place.Info.Replicas.Select(id => new ReplicaReader(cluster, new NodeId(id), place.Id, endOffset, isCompacted)).ToList();
+        var replicas = place
+            .Info.Replicas.Select(id => new ReplicaReader(cluster, new NodeId(id), place.Id, endOffset, isCompacted))
+            .ToList();
         try
         {
             var starts = await Task.WhenAll(replicas.Select(replica => replica.BeginAsync(startOffset)));
@@ -111,10 +113,12 @@ internal sealed class ReplicaReader(Cluster cluster, NodeId broker, TopicPartiti
     /// <summary>Reads on if the last entry was taken. Throws <see cref="LogctlException"/> for damage.</summary>
     public async Task FillAsync()
     {
-        for (var empty = 0; _entries.Count == 0 && _position < endOffset;)
+        for (var empty = 0; _entries.Count == 0 && _position < endOffset; )
         {
             using var response = await FetchAsync(_position, FetchBytes);
-            var answer = response.Body.Responses is [{ Partitions: [var only] }] ? only : throw new LogctlException($"replica {broker} did not respond");
+            var answer = response.Body.Responses is [{ Partitions: [var only] }]
+                ? only
+                : throw new LogctlException($"replica {broker} did not respond");
             if (answer.ErrorCode != ErrorCode.None)
                 throw new LogctlException($"replica {broker} cannot read offset {_position}: {answer.ErrorCode.Describe()}");
             var before = _position;
@@ -160,7 +164,22 @@ internal sealed class ReplicaReader(Cluster cluster, NodeId broker, TopicPartiti
         var request = new FetchRequest
         {
             MinBytes = 1,
-            Topics = [new() { Topic = partition.Topic, Partitions = [new() { Partition = partition.Partition, FetchOffset = offset, PartitionMaxBytes = bytesMax }] }],
+            Topics =
+            [
+                new()
+                {
+                    Topic = partition.Topic,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            Partition = partition.Partition,
+                            FetchOffset = offset,
+                            PartitionMaxBytes = bytesMax,
+                        },
+                    ],
+                },
+            ],
         };
         return await connection.SendAsync(request, VersionMax, cluster.Timeout);
     }

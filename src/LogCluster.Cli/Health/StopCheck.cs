@@ -4,7 +4,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Health;
 
 /// <summary>
-/// Whether a node may stop, as <c>/health/safe-to-stop</c> says on the node itself, but for any cluster and from outside: a preStop hook needs no shell for it.
+/// Whether a node may stop, as <c>/health/safe-to-stop</c> says on the node itself, but for any cluster and from outside: a preStop hook
+/// needs no shell for it.
 /// </summary>
 internal static class StopCheck
 {
@@ -20,14 +21,27 @@ internal static class StopCheck
         var brokers = await cluster.DescribeBrokersAsync();
         if (!brokers.Any(broker => broker.Info.Id == node) && !voters.Any(voter => voter.Id == node))
             throw new LogctlException($"Node {node} is not part of the cluster.");
-        var inService = brokers.Where(broker => !broker.IsFenced && broker.Responds && broker.Info.Id != node).Select(broker => broker.Info.Id.Value).ToHashSet();
-        var topics = (await cluster.DescribeAsync(null)).Topics.Values.Where(topic => topic.Partitions.Any(partition => partition.Replicas.Contains(node.Value))).ToList();
+        var inService = brokers
+            .Where(broker => !broker.IsFenced && broker.Responds && broker.Info.Id != node)
+            .Select(broker => broker.Info.Id.Value)
+            .ToHashSet();
+        var topics = (await cluster.DescribeAsync(null))
+            .Topics.Values.Where(topic => topic.Partitions.Any(partition => partition.Replicas.Contains(node.Value)))
+            .ToList();
         var minima = await PartitionChecks.MinInSyncAsync(cluster, topics.Select(topic => topic.Name));
         var safety = StopSafety.Of(
             node,
-            topics.SelectMany(topic => topic.Places).Where(place => place.Info.Replicas.Contains(node.Value)).Select(place => new PartitionAtStop(
-                place.Id, place.Info.Replicas.Count, place.Info.InSync.Count(inService.Contains), minima.GetValueOrDefault(place.Id.Topic, 1))),
-            voters);
+            topics
+                .SelectMany(topic => topic.Places)
+                .Where(place => place.Info.Replicas.Contains(node.Value))
+                .Select(place => new PartitionAtStop(
+                    place.Id,
+                    place.Info.Replicas.Count,
+                    place.Info.InSync.Count(inService.Contains),
+                    minima.GetValueOrDefault(place.Id.Topic, 1)
+                )),
+            voters
+        );
         return (string.Join(' ', ["It may stop now.", .. safety.Interruptions]), [.. safety.Reasons]);
     }
 

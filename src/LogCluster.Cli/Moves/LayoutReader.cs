@@ -13,17 +13,35 @@ internal static class LayoutReader
         var underWay = await cluster.ListReassignmentsAsync();
         var leaving = underWay.ToDictionary(move => move.Partition, move => move.Removing);
         var brokers = await cluster.DescribeBrokersAsync();
-        var sizes = (await cluster.DescribeLogDirectoriesAsync()).SelectMany(directory => directory.Logs)
-            .GroupBy(log => log.Partition).ToDictionary(logs => logs.Key, logs => logs.Max(log => log.Bytes));
+        var sizes = (await cluster.DescribeLogDirectoriesAsync())
+            .SelectMany(directory => directory.Logs)
+            .GroupBy(log => log.Partition)
+            .ToDictionary(logs => logs.Key, logs => logs.Max(log => log.Bytes));
         var places = (await cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places);
         // The layout says which brokers are out of service.
         cluster.Gaps.Take();
         return (
             new ClusterLayout(
-                [.. brokers.Select(broker => new BrokerPlace(broker.Info.Id.Value, broker.Info.Rack ?? "", !broker.IsFenced && broker.Responds))],
-                [.. places.Select(place => new PartitionReplicas(
-                    place.Id, [.. place.Info.Replicas.Except(leaving.GetValueOrDefault(place.Id, []))], sizes.GetValueOrDefault(place.Id)) { HasLeader = place.Info.Leader != NodeId.None })]),
-            underWay);
+                [
+                    .. brokers.Select(broker => new BrokerPlace(
+                        broker.Info.Id.Value,
+                        broker.Info.Rack ?? "",
+                        !broker.IsFenced && broker.Responds
+                    )),
+                ],
+                [
+                    .. places.Select(place => new PartitionReplicas(
+                        place.Id,
+                        [.. place.Info.Replicas.Except(leaving.GetValueOrDefault(place.Id, []))],
+                        sizes.GetValueOrDefault(place.Id)
+                    )
+                    {
+                        HasLeader = place.Info.Leader != NodeId.None,
+                    }),
+                ]
+            ),
+            underWay
+        );
     }
 
     /// <summary>Returns the moves, or fails the command if one of them could not end: every new replica must become in sync.</summary>
@@ -33,7 +51,10 @@ internal static class LayoutReader
         foreach (var move in moves.Where(move => move.Adding.Any()))
         {
             if (move.Target.Where(id => !inService.Contains(id)).ToList() is [var missing, ..])
-                throw new LogctlException($"Broker {missing} is out of service, so {move.Partition.Id} and others could not finish a move. Start it, or drain it, too.");
+                throw new LogctlException(
+                    $"Broker {missing} is out of service, so {move.Partition.Id} and others could not finish a move. "
+                        + "Start it, or drain it, too."
+                );
         }
 
         return moves;

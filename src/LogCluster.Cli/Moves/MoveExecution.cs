@@ -6,8 +6,8 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Moves;
 
 /// <summary>
-/// Carries out moves, some at a time. The controller lets the old replicas of a partition go only when all new ones are in sync, so a move never costs redundancy. It
-/// goes on without logctl, and the next run finds it. Used by one command.
+/// Carries out moves, some at a time. The controller lets the old replicas of a partition go only when all new ones are in sync, so a move
+/// never costs redundancy. It goes on without logctl, and the next run finds it. Used by one command.
 /// </summary>
 /// <param name="patience">How long all moves may take; null for any time.</param>
 internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, TimeSpan? patience, CancellationToken cancellation)
@@ -22,6 +22,7 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
     private static readonly TimeSpan TargetPatience = TimeSpan.FromSeconds(60);
 
     private readonly long _started = Stopwatch.GetTimestamp();
+
     /// <summary>The brokers that were out of service at the last check.</summary>
     private HashSet<int> _missing = [];
     private bool _hasBegun;
@@ -30,15 +31,15 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
     private long _reportedAt = Stopwatch.GetTimestamp();
 
     /// <summary>
-    /// Completes when these moves and the <paramref name="resumed"/> ones of an earlier run are complete. Throws <see cref="LogctlException"/> with the way to go on
-    /// when the time is over or the user interrupts it.
+    /// Completes when these moves and the <paramref name="resumed"/> ones of an earlier run are complete. Throws
+    /// <see cref="LogctlException"/> with the way to go on when the time is over or the user interrupts it.
     /// </summary>
     public async Task RunAsync(IReadOnlyList<ReplicaMove> moves, IEnumerable<TopicPartition> resumed)
     {
         var waiting = new Queue<ReplicaMove>(moves);
         var own = moves.Select(move => move.Partition.Id).Concat(resumed).ToHashSet();
         using var progress = Progress.Start("partitions moved", own.Count);
-        for (var done = 0; done < own.Count;)
+        for (var done = 0; done < own.Count; )
         {
             try
             {
@@ -57,8 +58,10 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
                 if (done < own.Count && (cancellation.IsCancellationRequested || isOverdue))
                 {
                     throw new LogctlException(
-                        $"{done} of {own.Count} partitions have moved, and {movingCount} are moving. To go on, run the same command again. " +
-                        "Running moves continue and stay throttled: logctl partitions moves lists them, and logctl partitions move --cancel stops them.");
+                        $"{done} of {own.Count} partitions have moved, and {movingCount} are moving. To go on, run the same command again. "
+                            + "Running moves continue and stay throttled: "
+                            + "logctl partitions moves lists them, and logctl partitions move --cancel stops them."
+                    );
                 }
 
                 if (waiting.Count > 0 && movingCount <= UnderWayMax / 2)
@@ -80,12 +83,18 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
     /// <summary>Fails when a broker that is to get replicas stays out of service: the command would wait without an end.</summary>
     private async Task CheckTargetsAsync(IEnumerable<MoveUnderWay> moves)
     {
-        var missing = (await cluster.DescribeBrokersAsync()).Where(broker => broker.IsFenced || !broker.Responds).Select(broker => broker.Info.Id.Value).ToHashSet();
+        var missing = (await cluster.DescribeBrokersAsync())
+            .Where(broker => broker.IsFenced || !broker.Responds)
+            .Select(broker => broker.Info.Id.Value)
+            .ToHashSet();
         cluster.Gaps.Take();
         foreach (var move in moves)
         {
             if (move.Adding.Where(id => missing.Contains(id) && _missing.Contains(id)).ToList() is [var id, ..])
-                throw new LogctlException($"Broker {id} is out of service, so {move.Partition} cannot finish its move. Start the broker, or cancel the move: logctl partitions move --help");
+                throw new LogctlException(
+                    $"Broker {id} is out of service, so {move.Partition} cannot finish its move. "
+                        + "Start the broker, or cancel the move: logctl partitions move --help"
+                );
         }
 
         (_missing, _checkedAt) = (missing, Stopwatch.GetTimestamp());
@@ -95,7 +104,10 @@ internal sealed class MoveExecution(Cluster cluster, MoveThrottle throttle, Time
     {
         var next = waiting.Take(count).ToList();
         await throttle.LimitAsync(next, underWay);
-        var failed = await cluster.ReassignAsync(next.Select(move => (move.Partition.Id, (IReadOnlyList<int>?)move.Target)), keepsFactor: true);
+        var failed = await cluster.ReassignAsync(
+            next.Select(move => (move.Partition.Id, (IReadOnlyList<int>?)move.Target)),
+            keepsFactor: true
+        );
         foreach (var (partition, (error, reason)) in failed)
         {
             // Somebody has deleted the topic.

@@ -5,8 +5,8 @@ using LogCluster.Cli.Moves.Planning;
 namespace LogCluster.Cli.Moves;
 
 /// <summary>
-/// Limits how fast brokers copy the replicas that move (KIP-73): a rate for each broker, and a list of replicas for each topic. Replicas that are in sync are never
-/// slowed down. An interrupted command leaves its limits, and the next one replaces or removes them.
+/// Limits how fast brokers copy the replicas that move (KIP-73): a rate for each broker, and a list of replicas for each topic. Replicas
+/// that are in sync are never slowed down. An interrupted command leaves its limits, and the next one replaces or removes them.
 /// </summary>
 /// <param name="bytesPerSecond">For each broker and direction; null for no limit.</param>
 internal sealed class MoveThrottle(Cluster cluster, long? bytesPerSecond)
@@ -20,7 +20,9 @@ internal sealed class MoveThrottle(Cluster cluster, long? bytesPerSecond)
     /// <summary>True if this command removed the limits of moves that it resumed.</summary>
     public bool HasLiftedLimits { get; private set; }
 
-    /// <param name="resumed">The moves under way that this command waits for. Without a rate they lose their limits, and the other moves keep theirs.</param>
+    /// <param name="resumed">
+    /// The moves under way that this command waits for. Without a rate they lose their limits, and the other moves keep theirs.
+    /// </param>
     public async Task ReplaceLimitsAsync(IReadOnlyList<MoveUnderWay> underWay, IEnumerable<MoveUnderWay> resumed)
     {
         if (bytesPerSecond is not { } rate)
@@ -55,7 +57,10 @@ internal sealed class MoveThrottle(Cluster cluster, long? bytesPerSecond)
                 var kept = pairs.Where(pair => !partitions[setting.Topic].Contains(pair.Split(':')[0], StringComparer.Ordinal)).ToList();
                 if (kept.Count == pairs.Length)
                     continue;
-                var change = kept.Count > 0 ? new ConfigChange(key, ConfigChange.SetOperation, string.Join(',', kept)) : new ConfigChange(key, ConfigChange.DeleteOperation, null);
+                var change =
+                    kept.Count > 0
+                        ? new ConfigChange(key, ConfigChange.SetOperation, string.Join(',', kept))
+                        : new ConfigChange(key, ConfigChange.DeleteOperation, null);
                 await ConfigClient.ApplyAsync(cluster, ResourceName.Topic(setting.Topic), [change], validateOnly: false);
                 HasLiftedLimits = true;
             }
@@ -67,39 +72,61 @@ internal sealed class MoveThrottle(Cluster cluster, long? bytesPerSecond)
     {
         if (bytesPerSecond is null)
             return;
-        var all = beginning.Select(move => new MoveUnderWay(move.Partition.Id, [.. move.Partition.Replicas, .. move.Adding], [.. move.Adding], []))
-            .Concat(underWay).Where(move => move.Adding.Count > 0);
+        var all = beginning
+            .Select(move => new MoveUnderWay(move.Partition.Id, [.. move.Partition.Replicas, .. move.Adding], [.. move.Adding], []))
+            .Concat(underWay)
+            .Where(move => move.Adding.Count > 0);
         var topics = all.GroupBy(move => move.Partition.Topic, StringComparer.Ordinal).ToList();
         // Without topics that were deleted meanwhile, and those that somebody limits as a whole.
-        var settings = (await ConfigClient.ReadTopicsAsync(cluster, topics.Select(topic => topic.Key), LeaderReplicas, FollowerReplicas)).ToLookup(setting => setting.Topic, setting => setting.Value, StringComparer.Ordinal);
-        foreach (var topic in topics.Where(topic => settings.Contains(topic.Key) && !settings[topic.Key].Contains(EveryReplica, StringComparer.Ordinal)))
+        var settings = (
+            await ConfigClient.ReadTopicsAsync(cluster, topics.Select(topic => topic.Key), LeaderReplicas, FollowerReplicas)
+        ).ToLookup(setting => setting.Topic, setting => setting.Value, StringComparer.Ordinal);
+        foreach (
+            var topic in topics.Where(topic =>
+                settings.Contains(topic.Key) && !settings[topic.Key].Contains(EveryReplica, StringComparer.Ordinal)
+            )
+        )
         {
-            await ConfigClient.ApplyAsync(cluster, ResourceName.Topic(topic.Key),
-            [
-                new ConfigChange(LeaderReplicas, ConfigChange.SetOperation, Pairs(topic, move => move.Replicas.Except(move.Adding))),
-                new ConfigChange(FollowerReplicas, ConfigChange.SetOperation, Pairs(topic, move => move.Adding)),
-            ], validateOnly: false);
+            await ConfigClient.ApplyAsync(
+                cluster,
+                ResourceName.Topic(topic.Key),
+                [
+                    new ConfigChange(LeaderReplicas, ConfigChange.SetOperation, Pairs(topic, move => move.Replicas.Except(move.Adding))),
+                    new ConfigChange(FollowerReplicas, ConfigChange.SetOperation, Pairs(topic, move => move.Adding)),
+                ],
+                validateOnly: false
+            );
         }
     }
 
     private static string Pairs(IEnumerable<MoveUnderWay> moves, Func<MoveUnderWay, IEnumerable<int>> brokersOf) =>
-        string.Join(',', moves.SelectMany(move => brokersOf(move).Select(id => $"{move.Partition.Partition}:{id}")).Distinct(StringComparer.Ordinal));
+        string.Join(
+            ',',
+            moves.SelectMany(move => brokersOf(move).Select(id => $"{move.Partition.Partition}:{id}")).Distinct(StringComparer.Ordinal)
+        );
 
     /// <summary>
-    /// Removes every limit of single replicas, unless another command still moves some: it removes them at its end. Somebody else's limit of all replicas of a topic
-    /// stays, and so do the rates if this command set none.
+    /// Removes every limit of single replicas, unless another command still moves some: it removes them at its end. Somebody else's limit
+    /// of all replicas of a topic stays, and so do the rates if this command set none.
     /// </summary>
     public async Task RemoveLimitsAsync(IReadOnlyList<MoveUnderWay> underWay)
     {
         if (underWay.Count > 0)
             return;
         var topics = (await cluster.DescribeAsync(null)).Topics.Keys;
-        var limited = (await ConfigClient.ReadTopicsAsync(cluster, topics, LeaderReplicas, FollowerReplicas)).Where(config => config.Value is not ("" or EveryReplica))
-            .Select(config => config.Topic).Distinct(StringComparer.Ordinal).ToList();
+        var limited = (await ConfigClient.ReadTopicsAsync(cluster, topics, LeaderReplicas, FollowerReplicas))
+            .Where(config => config.Value is not ("" or EveryReplica))
+            .Select(config => config.Topic)
+            .Distinct(StringComparer.Ordinal)
+            .ToList();
         foreach (var topic in limited)
         {
             await ConfigClient.ApplyAsync(
-                cluster, ResourceName.Topic(topic), [new(LeaderReplicas, ConfigChange.DeleteOperation, null), new(FollowerReplicas, ConfigChange.DeleteOperation, null)], validateOnly: false);
+                cluster,
+                ResourceName.Topic(topic),
+                [new(LeaderReplicas, ConfigChange.DeleteOperation, null), new(FollowerReplicas, ConfigChange.DeleteOperation, null)],
+                validateOnly: false
+            );
         }
 
         if (bytesPerSecond is not null || HasLiftedLimits || limited.Count > 0)

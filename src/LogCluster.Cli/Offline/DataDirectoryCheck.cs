@@ -5,8 +5,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Cli.Offline;
 
 /// <summary>
-/// Checks every file of a data directory, and the files against each other. Traces of a crash are no fault: an old checkpoint, temporary files, or
-/// missing indexes. Anything else that a start would truncate or rebuild is a fault. Changes nothing. Used once.
+/// Checks every file of a data directory, and the files against each other. Traces of a crash are no fault: an old checkpoint, temporary
+/// files, or missing indexes. Anything else that a start would truncate or rebuild is a fault. Changes nothing. Used once.
 /// </summary>
 internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
 {
@@ -70,8 +70,10 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
 
     /// <summary>A partition's directory has the name of a partition, and no other directories.</summary>
     public static bool IsPartition(string path) =>
-        PartitionDirectoryName.TryParse(Path.GetFileName(Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))), out _) &&
-        Directory.Exists(path) && !File.Exists(Path.Combine(path, MetaProperties.FileName)) && Directory.GetDirectories(path).Length == 0;
+        PartitionDirectoryName.TryParse(Path.GetFileName(Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))), out _)
+        && Directory.Exists(path)
+        && !File.Exists(Path.Combine(path, MetaProperties.FileName))
+        && Directory.GetDirectories(path).Length == 0;
 
     private string PathOf(string name) => Path.Combine(directory, name);
 
@@ -105,10 +107,17 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
 
     /// <summary>True for internal topics, which are compacted, and for logs that the cleaner has processed.</summary>
     private bool MayHaveGaps(TopicPartition partition) =>
-        _cleaned.ContainsKey(partition) || (partition.Topic.StartsWith("__", StringComparison.Ordinal) && partition.Topic != LogDirectory.MetadataTopic);
+        _cleaned.ContainsKey(partition)
+        || (partition.Topic.StartsWith("__", StringComparison.Ordinal) && partition.Topic != LogDirectory.MetadataTopic);
 
     /// <param name="faulty">The file that is wrong: the log has lost its end, or the checkpoint is damaged.</param>
-    private void CheckNotBeyond(string faulty, string checkpoint, SortedDictionary<TopicPartition, long> offsets, TopicPartition partition, long endOffset)
+    private void CheckNotBeyond(
+        string faulty,
+        string checkpoint,
+        SortedDictionary<TopicPartition, long> offsets,
+        TopicPartition partition,
+        long endOffset
+    )
     {
         if (offsets.TryGetValue(partition, out var offset) && offset > endOffset)
             report.Add(faulty, $"the log of {partition} ends at offset {endOffset}, but {checkpoint} has {offset}", offset: endOffset);
@@ -120,9 +129,17 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
         var quorumState = Path.Combine(path, "quorum-state");
         if (SmallFileCheck.QuorumEpoch(quorumState, report) is { } epoch && epoch < log.LastEpoch)
             report.Add(quorumState, $"has epoch {epoch}, but the log has epoch {log.LastEpoch}");
-        var snapshots = PosixDisk.Instance.ListFiles(path).Select(name => DataFile.Of(Path.Combine(path, name)))
-            .Where(file => file.Kind == DataFileKind.MetadataSnapshot).Select(file => file.BaseOffset).ToList();
+        var snapshots = PosixDisk
+            .Instance.ListFiles(path)
+            .Select(name => DataFile.Of(Path.Combine(path, name)))
+            .Where(file => file.Kind == DataFileKind.MetadataSnapshot)
+            .Select(file => file.BaseOffset)
+            .ToList();
         if (log.FirstOffset > 0 && !snapshots.Exists(end => end >= log.FirstOffset))
-            report.Add(path, $"the log starts at offset {log.FirstOffset}, and no snapshot covers the offsets before it", offset: log.FirstOffset);
+            report.Add(
+                path,
+                $"the log starts at offset {log.FirstOffset}, and no snapshot covers the offsets before it",
+                offset: log.FirstOffset
+            );
     }
 }

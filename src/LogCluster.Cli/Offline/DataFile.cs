@@ -13,10 +13,16 @@ internal sealed record DataFile(string FilePath, DataFileKind Kind, TopicPartiti
     private static readonly string[] TemporarySuffixes = [SegmentFile.Deleted, SegmentFile.Swap, SegmentFile.Cleaned];
 
     private static readonly string[] OffsetCheckpoints =
-        [OffsetCheckpoint.RecoveryPointFile, OffsetCheckpoint.LogStartFile, OffsetCheckpoint.HighWatermarkFile, OffsetCheckpoint.CleanerFile];
+    [
+        OffsetCheckpoint.RecoveryPointFile,
+        OffsetCheckpoint.LogStartFile,
+        OffsetCheckpoint.HighWatermarkFile,
+        OffsetCheckpoint.CleanerFile,
+    ];
 
     /// <summary>The last two parts of the path, for messages.</summary>
-    public string ShortName => Path.Combine(Path.GetFileName(Path.GetDirectoryName(Path.GetFullPath(FilePath))) ?? "", Path.GetFileName(FilePath));
+    public string ShortName =>
+        Path.Combine(Path.GetFileName(Path.GetDirectoryName(Path.GetFullPath(FilePath))) ?? "", Path.GetFileName(FilePath));
 
     /// <summary>Ignores the suffix of a file that is being deleted or swapped in, so it has the kind of the original file.</summary>
     public static DataFile Of(string path)
@@ -89,7 +95,15 @@ internal enum DataFileKind
 /// <summary>Lists the files below a path in a readable order.</summary>
 internal static class DataTree
 {
-    private static readonly string[] TemporarySuffixes = [SegmentFile.Deleted, SegmentFile.Swap, SegmentFile.Cleaned, ".tmp", LogDirectory.LockFile, ".part"];
+    private static readonly string[] TemporarySuffixes =
+    [
+        SegmentFile.Deleted,
+        SegmentFile.Swap,
+        SegmentFile.Cleaned,
+        ".tmp",
+        LogDirectory.LockFile,
+        ".part",
+    ];
 
     /// <summary>
     /// Returns the file itself, or the files of a directory followed by those of its subdirectories. Temporary files are included only with
@@ -101,21 +115,30 @@ internal static class DataTree
             return [DataFile.Of(path)];
         if (!Directory.Exists(path))
             throw new LogctlException($"{path}: no such file or directory.");
-        var files = PosixDisk.Instance.ListFiles(path)
+        var files = PosixDisk
+            .Instance.ListFiles(path)
             .Where(name => withAll || !TemporarySuffixes.Any(suffix => name.EndsWith(suffix, StringComparison.Ordinal)))
             .Select(name => DataFile.Of(Path.Combine(path, name)));
-        var directories = PosixDisk.Instance.ListDirectories(path)
+        var directories = PosixDisk
+            .Instance.ListDirectories(path)
             .Select(name => (Name: name, IsPartition: PartitionDirectoryName.TryParse(name, out var parsed), parsed.Partition, parsed.Kind))
             .Where(directory => withAll || !directory.IsPartition || directory.Kind == PartitionDirectoryKind.Log)
-            .OrderBy(directory => directory.IsPartition).ThenBy(directory => directory.Partition).ThenBy(directory => directory.Name, StringComparer.Ordinal);
+            .OrderBy(directory => directory.IsPartition)
+            .ThenBy(directory => directory.Partition)
+            .ThenBy(directory => directory.Name, StringComparer.Ordinal);
         return files.Concat(directories.SelectMany(directory => Files(Path.Combine(path, directory.Name), withAll)));
     }
 
     /// <summary>The log start offset of the file's partition, from the checkpoint of its data directory; 0 without one.</summary>
     public static long LogStartOffset(DataFile file)
     {
-        if (file.Partition is not { } partition || Path.GetDirectoryName(Path.GetDirectoryName(Path.GetFullPath(file.FilePath))) is not { } directory)
+        if (
+            file.Partition is not { } partition
+            || Path.GetDirectoryName(Path.GetDirectoryName(Path.GetFullPath(file.FilePath))) is not { } directory
+        )
             return 0;
-        return OffsetCheckpoint.Read(PosixDisk.Instance, Path.Combine(directory, OffsetCheckpoint.LogStartFile)).GetValueOrDefault(partition);
+        return OffsetCheckpoint
+            .Read(PosixDisk.Instance, Path.Combine(directory, OffsetCheckpoint.LogStartFile))
+            .GetValueOrDefault(partition);
     }
 }

@@ -6,8 +6,9 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Cli.Offline;
 
 /// <summary>
-/// Repairs a data directory that no node uses. It corrects headers, puts an empty batch into the place of damaged ones, so that all other records keep their offsets, and sets files aside
-/// that the next start rebuilds. The original of each file stays beside it as <c>NAME.damaged</c>. Used once.
+/// Repairs a data directory that no node uses. It corrects headers, puts an empty batch into the place of damaged ones, so that all other
+/// records keep their offsets, and sets files aside that the next start rebuilds. The original of each file stays beside it as
+/// <c>NAME.damaged</c>. Used once.
 /// </summary>
 /// <param name="executes">False to only say what it would do.</param>
 internal sealed class DirectoryRepair(string directory, bool executes)
@@ -26,11 +27,27 @@ internal sealed class DirectoryRepair(string directory, bool executes)
     {
         foreach (var partition in faults.GroupBy(fault => Path.GetDirectoryName(fault.FilePath)!, StringComparer.Ordinal))
         {
-            var files = partition.Select(fault => DataFile.Of(fault.FilePath)).DistinctBy(file => file.FilePath, StringComparer.Ordinal).ToList();
-            var isLog = PartitionDirectoryName.TryParse(Path.GetFileName(partition.Key), out var name) && name.Kind == PartitionDirectoryKind.Log && name.Partition.Topic != LogDirectory.MetadataTopic;
+            var files = partition
+                .Select(fault => DataFile.Of(fault.FilePath))
+                .DistinctBy(file => file.FilePath, StringComparer.Ordinal)
+                .ToList();
+            var isLog =
+                PartitionDirectoryName.TryParse(Path.GetFileName(partition.Key), out var name)
+                && name.Kind == PartitionDirectoryKind.Log
+                && name.Partition.Topic != LogDirectory.MetadataTopic;
             if (isLog && OldMessageSets.Find(PosixDisk.Instance, partition.Key, PosixDisk.Instance.ListFiles(partition.Key)) is { } old)
             {
-                _steps.Add(new RepairStep(Path.Combine(partition.Key, old), null, 0, "not damaged: it has messages of an old format (magic 0 or 1), which only Kafka can read") { IsLeft = true });
+                _steps.Add(
+                    new RepairStep(
+                        Path.Combine(partition.Key, old),
+                        null,
+                        0,
+                        "not damaged: it has messages of an old format (magic 0 or 1), which only Kafka can read"
+                    )
+                    {
+                        IsLeft = true,
+                    }
+                );
                 continue;
             }
 
@@ -39,19 +56,41 @@ internal sealed class DirectoryRepair(string directory, bool executes)
             foreach (var file in files.Where(file => file.Kind != DataFileKind.Segment || !isLog))
             {
                 // It lacked only the markers that the repaired segment has again.
-                if (file.Kind == DataFileKind.TransactionIndex && IndexEntries.TransactionsOf(file.FilePath) is not null && _steps.Exists(step => step.FilePath == Path.ChangeExtension(file.FilePath, SegmentFile.Log)))
+                if (
+                    file.Kind == DataFileKind.TransactionIndex
+                    && IndexEntries.TransactionsOf(file.FilePath) is not null
+                    && _steps.Exists(step => step.FilePath == Path.ChangeExtension(file.FilePath, SegmentFile.Log))
+                )
                     continue;
                 if (isLog && Rebuilt.Contains(file.Kind))
-                    SetAside(Indexes.Contains(file.Kind) ? [file.FilePath, .. IndexesOf(file)] : [file.FilePath], "set aside; the next start rebuilds it");
+                    SetAside(
+                        Indexes.Contains(file.Kind) ? [file.FilePath, .. IndexesOf(file)] : [file.FilePath],
+                        "set aside; the next start rebuilds it"
+                    );
                 else
-                    _steps.Add(new RepairStep(file.FilePath, null, 0, "cannot be repaired without a node: restore it from a backup, or remove the directory where other nodes have the same data") { IsLeft = true });
+                    _steps.Add(
+                        new RepairStep(
+                            file.FilePath,
+                            null,
+                            0,
+                            "cannot be repaired without a node: "
+                                + "restore it from a backup, or remove the directory where other nodes have the same data"
+                        )
+                        {
+                            IsLeft = true,
+                        }
+                    );
             }
         }
     }
 
     private void RepairSegments(string path, KnownLog log, CancellationToken cancellation)
     {
-        var segments = PosixDisk.Instance.ListFiles(path).Where(name => SegmentFile.TryParse(name, SegmentFile.Log, out _)).Select(name => DataFile.Of(Path.Combine(path, name))).ToList();
+        var segments = PosixDisk
+            .Instance.ListFiles(path)
+            .Where(name => SegmentFile.TryParse(name, SegmentFile.Log, out _))
+            .Select(name => DataFile.Of(Path.Combine(path, name)))
+            .ToList();
         for (var i = 0; i < segments.Count; i++)
         {
             cancellation.ThrowIfCancellationRequested();
@@ -96,9 +135,16 @@ internal sealed class DirectoryRepair(string directory, bool executes)
         PosixDisk.Instance.FlushDirectory(Path.GetDirectoryName(path)!);
     }
 
-    /// <summary>The indexes that the next start has to rebuild with this file. A readable transaction index stays, as it fits the repaired segment, too.</summary>
+    /// <summary>
+    /// The indexes that the next start has to rebuild with this file. A readable transaction index stays, as it fits the repaired segment,
+    /// too.
+    /// </summary>
     private static IEnumerable<string> IndexesOf(DataFile file) =>
-        SegmentFile.Extensions.Where(extension => extension != SegmentFile.Log && (extension != SegmentFile.TransactionIndex || IndexEntries.TransactionsOf(file.FilePath) is null))
+        SegmentFile
+            .Extensions.Where(extension =>
+                extension != SegmentFile.Log
+                && (extension != SegmentFile.TransactionIndex || IndexEntries.TransactionsOf(file.FilePath) is null)
+            )
             .Select(extension => Path.ChangeExtension(file.FilePath, extension));
 
     private void SetAside(IEnumerable<string> paths, string? what = null)
@@ -114,7 +160,9 @@ internal sealed class DirectoryRepair(string directory, bool executes)
         }
     }
 
-    /// <summary>Without the marker of a clean stop the next start checks the logs, and the controllers do not count on records that are gone.</summary>
+    /// <summary>
+    /// Without the marker of a clean stop the next start checks the logs, and the controllers do not count on records that are gone.
+    /// </summary>
     private void RemoveMarker() => CleanShutdownMarker.Delete(PosixDisk.Instance, directory);
 
     private static string NameAside(string path)

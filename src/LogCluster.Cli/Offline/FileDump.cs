@@ -103,12 +103,30 @@ internal sealed class FileDump(DumpOutput output, DumpOptions options)
         }
 
         using var rows = output.Rows(
-            file, "file", "producerId", "producerEpoch", "lastSequence", "lastOffset", "offsetDelta", "lastTimestamp", "coordinatorEpoch", "transactionFirstOffset");
+            file,
+            "file",
+            "producerId",
+            "producerEpoch",
+            "lastSequence",
+            "lastOffset",
+            "offsetDelta",
+            "lastTimestamp",
+            "coordinatorEpoch",
+            "transactionFirstOffset"
+        );
         foreach (var state in producers)
         {
             rows.Write(
-                file.ShortName, state.ProducerId, (int)state.Epoch, state.LastSequence, state.LastOffset, state.LastBatch?.OffsetDelta ?? 0, state.LastTimestampMs,
-                state.CoordinatorEpoch, state.TransactionFirstOffset);
+                file.ShortName,
+                state.ProducerId,
+                (int)state.Epoch,
+                state.LastSequence,
+                state.LastOffset,
+                state.LastBatch?.OffsetDelta ?? 0,
+                state.LastTimestampMs,
+                state.CoordinatorEpoch,
+                state.TransactionFirstOffset
+            );
         }
     }
 
@@ -144,7 +162,11 @@ internal sealed class FileDump(DumpOutput output, DumpOptions options)
             using var json = JsonDocument.Parse(Read(file));
             using var rows = output.Rows(file, "file", "name", "value");
             foreach (var field in json.RootElement.EnumerateObject())
-                rows.Write(file.ShortName, field.Name, field.Value.ValueKind == JsonValueKind.String ? field.Value.GetString() : field.Value.GetRawText());
+                rows.Write(
+                    file.ShortName,
+                    field.Name,
+                    field.Value.ValueKind == JsonValueKind.String ? field.Value.GetString() : field.Value.GetRawText()
+                );
         }
         catch (Exception damage) when (damage is JsonException or InvalidOperationException)
         {

@@ -54,7 +54,12 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
         foreach (var (offset, position) in IndexEntries.Offsets(bytes, segment.File.BaseOffset))
         {
             if (offset <= previousOffset || position <= previousPosition)
-                report.Add(path, $"the entry {offset} -> {position} is not higher than the one before, {previousOffset} -> {previousPosition}", at, offset);
+                report.Add(
+                    path,
+                    $"the entry {offset} -> {position} is not higher than the one before, {previousOffset} -> {previousPosition}",
+                    at,
+                    offset
+                );
             else if (!starts.TryGetValue(position, out var batch))
                 AddUnlessUnread(path, position, $"the entry {offset} -> {position} does not lead to a batch", at, offset);
             else if (batch.BaseOffset > offset)
@@ -81,11 +86,27 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
             while (next < segment.Batches.Count && segment.Batches[next].LastOffset <= entry.Offset)
                 largest = Math.Max(largest, segment.Batches[next++].MaxTimestampMs);
             if (entry.TimestampMs <= previous.TimestampMs || entry.Offset < previous.Offset)
-                report.Add(path, $"the entry {entry.TimestampMs} -> {entry.Offset} is not higher than the one before, {previous.TimestampMs} -> {previous.Offset}", at, entry.Offset);
+                report.Add(
+                    path,
+                    $"the entry {entry.TimestampMs} -> {entry.Offset} is not higher than the one before, "
+                        + $"{previous.TimestampMs} -> {previous.Offset}",
+                    at,
+                    entry.Offset
+                );
             else if (segment.IsWhole && entry.Offset > end)
-                report.Add(path, $"the entry {entry.TimestampMs} -> {entry.Offset} leads beyond the segment, which ends at {end}", at, entry.Offset);
+                report.Add(
+                    path,
+                    $"the entry {entry.TimestampMs} -> {entry.Offset} leads beyond the segment, which ends at {end}",
+                    at,
+                    entry.Offset
+                );
             else if (largest > entry.TimestampMs)
-                report.Add(path, $"the entry {entry.TimestampMs} -> {entry.Offset} is too low: a batch at or before that offset has {largest}", at, entry.Offset);
+                report.Add(
+                    path,
+                    $"the entry {entry.TimestampMs} -> {entry.Offset} is too low: a batch at or before that offset has {largest}",
+                    at,
+                    entry.Offset
+                );
             previous = entry;
             at += IndexEntries.TimeEntryBytes;
         }
@@ -94,8 +115,11 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
     private void CheckTransactions(string path)
     {
         // An aborted transaction without records leaves a marker but no entry.
-        var required = segment.Aborts.Where(abort => abort.Value && !isCompacted).Select(abort => abort.Key)
-            .OrderBy(abort => abort.MarkerOffset).ToList();
+        var required = segment
+            .Aborts.Where(abort => abort.Value && !isCompacted)
+            .Select(abort => abort.Key)
+            .OrderBy(abort => abort.MarkerOffset)
+            .ToList();
         if (!File.Exists(path))
         {
             if (required.Count > 0)
@@ -116,7 +140,12 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
             else if (aborted.FirstOffset > aborted.LastOffset || aborted.LastOffset <= previous)
                 report.Add(path, $"the entry {aborted.FirstOffset} to {aborted.LastOffset} is out of order", at, aborted.LastOffset);
             else if (!unindexed.Remove((aborted.ProducerId, aborted.LastOffset)) && segment.IsWhole && !isCompacted)
-                report.Add(path, $"the log has no abort marker of producer {aborted.ProducerId} at offset {aborted.LastOffset}", at, aborted.LastOffset);
+                report.Add(
+                    path,
+                    $"the log has no abort marker of producer {aborted.ProducerId} at offset {aborted.LastOffset}",
+                    at,
+                    aborted.LastOffset
+                );
             previous = entry?.LastOffset ?? previous;
             at += AbortedTransaction.EntryBytes;
         }
@@ -144,5 +173,6 @@ internal sealed record CheckedSegment(DataFile File, long SizeBytes)
 /// <summary>The parts of a batch that the indexes refer to.</summary>
 internal readonly record struct BatchPlace(int Position, long BaseOffset, long LastOffset, long MaxTimestampMs)
 {
-    public static BatchPlace Of(int position, in RecordBatchHeader header) => new(position, header.BaseOffset, header.LastOffset, header.MaxTimestampMs);
+    public static BatchPlace Of(int position, in RecordBatchHeader header) =>
+        new(position, header.BaseOffset, header.LastOffset, header.MaxTimestampMs);
 }

@@ -17,7 +17,10 @@ internal static class IndexEntries
     public static IEnumerable<(long Offset, int Position)> Offsets(byte[] file, long baseOffset)
     {
         for (var at = 0; at + OffsetEntryBytes <= UsedBytes(file, OffsetEntryBytes); at += OffsetEntryBytes)
-            yield return (baseOffset + BinaryPrimitives.ReadInt32BigEndian(file.AsSpan(at)), BinaryPrimitives.ReadInt32BigEndian(file.AsSpan(at + sizeof(int))));
+            yield return (
+                baseOffset + BinaryPrimitives.ReadInt32BigEndian(file.AsSpan(at)),
+                BinaryPrimitives.ReadInt32BigEndian(file.AsSpan(at + sizeof(int)))
+            );
     }
 
     public static IEnumerable<TimestampOffset> Times(byte[] file, long baseOffset)
@@ -25,7 +28,9 @@ internal static class IndexEntries
         for (var at = 0; at + TimeEntryBytes <= UsedBytes(file, TimeEntryBytes); at += TimeEntryBytes)
         {
             yield return new TimestampOffset(
-                BinaryPrimitives.ReadInt64BigEndian(file.AsSpan(at)), baseOffset + BinaryPrimitives.ReadInt32BigEndian(file.AsSpan(at + sizeof(long))));
+                BinaryPrimitives.ReadInt64BigEndian(file.AsSpan(at)),
+                baseOffset + BinaryPrimitives.ReadInt32BigEndian(file.AsSpan(at + sizeof(long)))
+            );
         }
     }
 

@@ -36,7 +36,9 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
     public void Run(CancellationToken cancellation)
     {
         var files = PosixDisk.Instance.ListFiles(directory).Select(name => DataFile.Of(Path.Combine(directory, name))).ToList();
-        var segments = files.Where(file => file.Kind == DataFileKind.Segment && file.FilePath.EndsWith(SegmentFile.Log, StringComparison.Ordinal)).ToList();
+        var segments = files
+            .Where(file => file.Kind == DataFileKind.Segment && file.FilePath.EndsWith(SegmentFile.Log, StringComparison.Ordinal))
+            .ToList();
         foreach (var snapshot in files.Where(file => file.FilePath.EndsWith(SegmentFile.Snapshot, StringComparison.Ordinal)))
         {
             _snapshots[snapshot.BaseOffset] = snapshot.FilePath;
@@ -64,9 +66,16 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
     private void CheckOrphans(List<DataFile> files, List<DataFile> segments)
     {
         var bases = segments.Select(segment => segment.BaseOffset).ToHashSet();
-        foreach (var file in files.Where(file => file.Kind is DataFileKind.OffsetIndex or DataFileKind.TimeIndex or DataFileKind.TransactionIndex))
+        foreach (
+            var file in files.Where(file =>
+                file.Kind is DataFileKind.OffsetIndex or DataFileKind.TimeIndex or DataFileKind.TransactionIndex
+            )
+        )
         {
-            if (!bases.Contains(file.BaseOffset) && SegmentFile.Extensions.Any(extension => file.FilePath.EndsWith(extension, StringComparison.Ordinal)))
+            if (
+                !bases.Contains(file.BaseOffset)
+                && SegmentFile.Extensions.Any(extension => file.FilePath.EndsWith(extension, StringComparison.Ordinal))
+            )
                 report.Add(file.FilePath, "has no segment");
         }
     }
@@ -90,7 +99,11 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
         }
 
         if (_nextOffset > file.BaseOffset)
-            report.Add(file.FilePath, $"starts at offset {file.BaseOffset}, but the segment before ends at {_nextOffset - 1}", offset: file.BaseOffset);
+            report.Add(
+                file.FilePath,
+                $"starts at offset {file.BaseOffset}, but the segment before ends at {_nextOffset - 1}",
+                offset: file.BaseOffset
+            );
         else if (_nextOffset >= 0 && _nextOffset < file.BaseOffset && !_isCompacted)
             report.Add(file.FilePath, $"offsets {_nextOffset} to {file.BaseOffset - 1} are missing before it", offset: _nextOffset);
         _nextOffset = Math.Max(_nextOffset, file.BaseOffset);
@@ -121,13 +134,28 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
         }
 
         if (header.BaseOffset < _nextOffset)
-            report.Add(path, $"the batch starts at offset {header.BaseOffset}, but the one before ends at {_nextOffset - 1}", reader.Position, header.BaseOffset);
+            report.Add(
+                path,
+                $"the batch starts at offset {header.BaseOffset}, but the one before ends at {_nextOffset - 1}",
+                reader.Position,
+                header.BaseOffset
+            );
         if (header.LastOffset >= nextBase)
-            report.Add(path, $"the batch ends at offset {header.LastOffset}, but the next segment starts at {nextBase}", reader.Position, header.BaseOffset);
+            report.Add(
+                path,
+                $"the batch ends at offset {header.LastOffset}, but the next segment starts at {nextBase}",
+                reader.Position,
+                header.BaseOffset
+            );
         CheckSnapshotsUpTo(header.BaseOffset);
         CheckRecords(segment, reader);
         if (header.BaseOffset > _nextOffset && !_isCompacted)
-            report.Add(path, $"offsets {_nextOffset} to {header.BaseOffset - 1} are missing before the batch", reader.Position, header.BaseOffset);
+            report.Add(
+                path,
+                $"offsets {_nextOffset} to {header.BaseOffset - 1} are missing before the batch",
+                reader.Position,
+                header.BaseOffset
+            );
         CheckEpoch(header);
         _producers.Add(header);
         _nextOffset = Math.Max(_nextOffset, header.NextOffset);
@@ -145,7 +173,12 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
             var record = records.Current;
             report.Records++;
             if (record.Offset <= previous || record.Offset > header.LastOffset)
-                report.Add(path, $"record {record.Offset} is out of order or outside its batch, which ends at {header.LastOffset}", reader.Position, record.Offset);
+                report.Add(
+                    path,
+                    $"record {record.Offset} is out of order or outside its batch, which ends at {header.LastOffset}",
+                    reader.Position,
+                    record.Offset
+                );
             previous = record.Offset;
             if (header.IsControl && EndTransactionMarker.TryRead(record, out var marker) && !marker.IsCommit)
                 segment.Aborts[(header.ProducerId, record.Offset)] = _producers.HasOpenTransaction(header.ProducerId);
@@ -163,7 +196,9 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
     {
         if (header.IsControl)
             return RecordDecoder.DecodeControl(record.Key.ToArray(), record.Value.ToArray()).Fault;
-        return RecordDecoder.Knows(partition.Topic) ? RecordDecoder.Decode(partition.Topic, record.Key.ToArray(), record.Value.ToArray()).Fault : null;
+        return RecordDecoder.Knows(partition.Topic)
+            ? RecordDecoder.Decode(partition.Topic, record.Key.ToArray(), record.Value.ToArray()).Fault
+            : null;
     }
 
     /// <summary>The epoch history must contain the epoch of each batch.</summary>
@@ -183,13 +218,19 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
         _hasEpochFault = true;
         report.Add(
             Path.Combine(directory, LeaderEpochCheckpoint.FileName),
-            $"has epoch {known} where the batch has {header.LeaderEpoch}", offset: header.BaseOffset);
+            $"has epoch {known} where the batch has {header.LeaderEpoch}",
+            offset: header.BaseOffset
+        );
     }
 
     private void CheckSnapshotExists(long offset)
     {
         if (!_snapshotOffsets.Contains(offset))
-            report.Add(Path.Combine(directory, $"{offset:D20}{SegmentFile.Snapshot}"), "is missing at the start of a segment", offset: offset);
+            report.Add(
+                Path.Combine(directory, $"{offset:D20}{SegmentFile.Snapshot}"),
+                "is missing at the start of a segment",
+                offset: offset
+            );
     }
 
     /// <summary>Checks the snapshots up to the offset, because the batches before it have been read.</summary>
@@ -214,7 +255,11 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
         foreach (var state in producers)
         {
             if (state.LastOffset >= offset)
-                report.Add(path, $"producer {state.ProducerId} has offset {state.LastOffset}, which is not before the snapshot", offset: state.LastOffset);
+                report.Add(
+                    path,
+                    $"producer {state.ProducerId} has offset {state.LastOffset}, which is not before the snapshot",
+                    offset: state.LastOffset
+                );
             else if (!_isCompacted && _producers.Difference(state) is { } difference)
                 report.Add(path, difference, offset: state.LastOffset);
         }
@@ -245,8 +290,13 @@ internal sealed class LastProducerBatches
             return null;
         if (state.Epoch != seen.Epoch)
             return $"producer {state.ProducerId} has epoch {state.Epoch}, in the log {seen.Epoch}";
-        if (!seen.IsMarker && state.LastBatch is not null && (state.LastOffset != seen.LastOffset || state.LastSequence != seen.LastSequence))
-            return $"producer {state.ProducerId} ends at offset {state.LastOffset} with sequence {state.LastSequence}, in the log at {seen.LastOffset} with {seen.LastSequence}";
+        if (
+            !seen.IsMarker
+            && state.LastBatch is not null
+            && (state.LastOffset != seen.LastOffset || state.LastSequence != seen.LastSequence)
+        )
+            return $"producer {state.ProducerId} ends at offset {state.LastOffset} with sequence {state.LastSequence}, "
+                + $"in the log at {seen.LastOffset} with {seen.LastSequence}";
         return null;
     }
 }

@@ -18,7 +18,8 @@ namespace LogCluster.Cli.Offline;
 /// <summary>Decodes control records and the records of internal topics.</summary>
 internal static class RecordDecoder
 {
-    public static bool Knows(string topic) => topic is LogDirectory.MetadataTopic or CoordinatorKind.GroupTopic or CoordinatorKind.TransactionTopic;
+    public static bool Knows(string topic) =>
+        topic is LogDirectory.MetadataTopic or CoordinatorKind.GroupTopic or CoordinatorKind.TransactionTopic;
 
     /// <summary>Decodes a data record of a topic that <see cref="Knows"/> accepts.</summary>
     public static DecodedRecord Decode(string topic, byte[]? key, byte[]? value)
@@ -37,7 +38,12 @@ internal static class RecordDecoder
         const string Type = "Transaction";
         if (key is null || VersionPrefixed<TransactionLogKey>(key).Message is not { } id)
             return new DecodedRecord("unknown") { Fault = "the key is not a transactional id" };
-        return value is null ? new DecodedRecord(Type) { Key = id } : Read(Type, value, VersionPrefixed<TransactionLogValue>) with { Key = id };
+        return value is null
+            ? new DecodedRecord(Type) { Key = id }
+            : Read(Type, value, VersionPrefixed<TransactionLogValue>) with
+            {
+                Key = id,
+            };
     }
 
     private static DecodedRecord DecodeGroup(byte[]? key, byte[]? value)
@@ -85,7 +91,12 @@ internal static class RecordDecoder
         if (value is null)
             return new DecodedRecord(type) { Fault = "the value is missing" };
         var (message, version, error) = read(value);
-        return new DecodedRecord(type) { Version = version, Value = message, Fault = message is null ? $"the value cannot be read: {error}" : null };
+        return new DecodedRecord(type)
+        {
+            Version = version,
+            Value = message,
+            Fault = message is null ? $"the value cannot be read: {error}" : null,
+        };
     }
 
     /// <summary>The value starts with an int16 version, followed by a message of that version.</summary>
@@ -163,7 +174,11 @@ internal sealed record DecodedRecord(string Type)
 /// </summary>
 internal static class MessageJson
 {
-    [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "DecodedRecords.xml keeps the properties of all messages that come here.")]
+    [UnconditionalSuppressMessage(
+        "Trimming",
+        "IL2075",
+        Justification = "DecodedRecords.xml keeps the properties of all messages that come here."
+    )]
     public static void Write(Utf8JsonWriter json, object message)
     {
         json.WriteStartObject();
@@ -198,7 +213,10 @@ internal static class MessageJson
                 json.WriteEndArray();
                 break;
             default:
-                if (value.GetType() is { IsClass: true } type && type.Namespace?.StartsWith("LogCluster.Protocol", StringComparison.Ordinal) == true)
+                if (
+                    value.GetType() is { IsClass: true } type
+                    && type.Namespace?.StartsWith("LogCluster.Protocol", StringComparison.Ordinal) == true
+                )
                     Write(json, value);
                 else
                     JsonText.WriteValue(json, value);

@@ -7,8 +7,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Cli.Offline;
 
 /// <summary>
-/// The content of a damaged segment after its repair: the sound batches, and an empty batch wherever others were lost. It holds positions in the damaged file instead of bytes, as segments
-/// may have gigabytes. The file must stay open.
+/// The content of a damaged segment after its repair: the sound batches, and an empty batch wherever others were lost. It holds positions
+/// in the damaged file instead of bytes, as segments may have gigabytes. The file must stay open.
 /// </summary>
 internal sealed class RepairedSegment
 {
@@ -94,7 +94,15 @@ internal sealed class RepairedSegment
             if (isChanged)
             {
                 _corrected.Add(change with { Position = _sizeBytes });
-                Steps.Add(new RepairStep(_file.FilePath, offset, 0, $"corrected: the batch had offset {change.FoundOffset} and epoch {change.FoundEpoch} instead of {change.Offset} and {change.Epoch}"));
+                Steps.Add(
+                    new RepairStep(
+                        _file.FilePath,
+                        offset,
+                        0,
+                        $"corrected: the batch had offset {change.FoundOffset} and epoch {change.FoundEpoch} instead of "
+                            + $"{change.Offset} and {change.Epoch}"
+                    )
+                );
             }
 
             Add(new SegmentPart(reader.Position, reader.NextPosition, null));
@@ -110,7 +118,10 @@ internal sealed class RepairedSegment
         return position;
     }
 
-    /// <summary>The marker that differs from these bytes by one bit and has the right checksum; null without one. No field of a damaged batch can be trusted otherwise.</summary>
+    /// <summary>
+    /// The marker that differs from these bytes by one bit and has the right checksum; null without one. No field of a damaged batch can be
+    /// trusted otherwise.
+    /// </summary>
     private static (RecordBatchHeader Header, bool IsCommit)? CorrectMarker(ReadOnlySpan<byte> damaged)
     {
         for (var bit = RecordBatchLayout.CrcAt * 8; damaged.Length == MarkerBytes && bit < MarkerBytes * 8; bit++)
@@ -128,7 +139,9 @@ internal sealed class RepairedSegment
         return null;
     }
 
-    /// <summary>Replaces what was lost before an offset. Without its marker, a transaction would end as the next one of its producer does.</summary>
+    /// <summary>
+    /// Replaces what was lost before an offset. Without its marker, a transaction would end as the next one of its producer does.
+    /// </summary>
     private void Replace(long until)
     {
         foreach (var (offset, (producerId, isCommit)) in _markers.Where(known => known.Key >= _nextOffset && known.Key < until).ToList())
@@ -136,7 +149,12 @@ internal sealed class RepairedSegment
             AddEmpty(offset);
             AddStep(0, $"written again: the marker that {(isCommit ? "commits" : "aborts")} a transaction of producer {producerId}");
             using var marker = new RecordBatchBuilder { BaseOffset = _nextOffset, LeaderEpoch = EpochOfNext };
-            new EndTransactionMarker(isCommit, CoordinatorEpoch: 0).AppendTo(marker, producerId, _log.ProducerEpochs.GetValueOrDefault(producerId), _timestampMs);
+            new EndTransactionMarker(isCommit, CoordinatorEpoch: 0).AppendTo(
+                marker,
+                producerId,
+                _log.ProducerEpochs.GetValueOrDefault(producerId),
+                _timestampMs
+            );
             _log.OpenTransactions.Remove(producerId);
             Add(SegmentPart.Of(marker));
             _nextOffset++;
@@ -149,15 +167,26 @@ internal sealed class RepairedSegment
     {
         if (until <= _nextOffset)
             return;
-        AddStep(until - _nextOffset, _log.OpenTransactions.Count == 0
-            ? "replaced by an empty batch"
-            : $"replaced by an empty batch. If it ended a transaction of producer {string.Join(" or ", _log.OpenTransactions)}, that now ends as the producer's next one does");
-        using var empty = new RecordBatchBuilder { BaseOffset = _nextOffset, LastOffset = until - 1, LeaderEpoch = EpochOfNext, MaxTimestampMs = _timestampMs };
+        AddStep(
+            until - _nextOffset,
+            _log.OpenTransactions.Count == 0
+                ? "replaced by an empty batch"
+                : $"replaced by an empty batch. If it ended a transaction of producer {string.Join(" or ", _log.OpenTransactions)}, "
+                    + "that now ends as the producer's next one does"
+        );
+        using var empty = new RecordBatchBuilder
+        {
+            BaseOffset = _nextOffset,
+            LastOffset = until - 1,
+            LeaderEpoch = EpochOfNext,
+            MaxTimestampMs = _timestampMs,
+        };
         Add(SegmentPart.Of(empty));
         _nextOffset = until;
     }
 
-    private LeaderEpoch EpochOfNext => _log.Epochs.LastOrDefault(epoch => epoch.StartOffset <= _nextOffset, new EpochStart(LeaderEpoch.None, 0)).Epoch;
+    private LeaderEpoch EpochOfNext =>
+        _log.Epochs.LastOrDefault(epoch => epoch.StartOffset <= _nextOffset, new EpochStart(LeaderEpoch.None, 0)).Epoch;
 
     private void Add(SegmentPart part)
     {
@@ -197,8 +226,13 @@ internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset
     {
         var epochs = LeaderEpochCheckpoint.Read(PosixDisk.Instance, Path.Combine(directory, partition.ToString())) ?? [];
         var endOffset = Math.Max(OffsetIn(OffsetCheckpoint.RecoveryPointFile) ?? 0, OffsetIn(OffsetCheckpoint.HighWatermarkFile) ?? 0);
-        return new KnownLog(epochs, endOffset, OffsetIn(OffsetCheckpoint.CleanerFile) is not null || partition.Topic.StartsWith("__", StringComparison.Ordinal));
+        return new KnownLog(
+            epochs,
+            endOffset,
+            OffsetIn(OffsetCheckpoint.CleanerFile) is not null || partition.Topic.StartsWith("__", StringComparison.Ordinal)
+        );
 
-        long? OffsetIn(string file) => OffsetCheckpoint.Read(PosixDisk.Instance, Path.Combine(directory, file)).TryGetValue(partition, out var offset) ? offset : null;
+        long? OffsetIn(string file) =>
+            OffsetCheckpoint.Read(PosixDisk.Instance, Path.Combine(directory, file)).TryGetValue(partition, out var offset) ? offset : null;
     }
 }

@@ -12,8 +12,22 @@ internal sealed class SegmentDump(DumpOutput output, DumpOptions options)
 {
     private static readonly string[] BatchColumns =
     [
-        "file", "position", "bytes", "baseOffset", "lastOffset", "records", "leaderEpoch", "codec", "timestampType", "maxTimestamp",
-        "producerId", "producerEpoch", "baseSequence", "transactional", "control", "crc",
+        "file",
+        "position",
+        "bytes",
+        "baseOffset",
+        "lastOffset",
+        "records",
+        "leaderEpoch",
+        "codec",
+        "timestampType",
+        "maxTimestamp",
+        "producerId",
+        "producerEpoch",
+        "baseSequence",
+        "transactional",
+        "control",
+        "crc",
     ];
 
     private static readonly string[] RecordColumns = ["file", "offset", "time", "key", "value", "headers"];
@@ -35,7 +49,9 @@ internal sealed class SegmentDump(DumpOutput output, DumpOptions options)
         if (!options.WithRecords)
             DumpBatches(file, reader);
         else if (output.Format is OutputFormat.Json or OutputFormat.Jsonl)
-            DumpRecords(file, reader, logStartOffset, (record, decoded) => output.WriteRecord(record, options.WithDecoded ? decoded : null, options.Bytes));
+            DumpRecords(file, reader, logStartOffset, (record, decoded) =>
+                output.WriteRecord(record, options.WithDecoded ? decoded : null, options.Bytes)
+            );
         else
             DumpRecordRows(file, reader, logStartOffset);
         if (reader.Status != BatchReadStatus.Complete)
@@ -50,9 +66,23 @@ internal sealed class SegmentDump(DumpOutput output, DumpOptions options)
             var header = reader.Header;
             var isValid = reader.IsCrcValid;
             rows.Write(
-                file.ShortName, reader.Position, header.SizeBytes, header.BaseOffset, header.LastOffset, header.RecordCount, header.LeaderEpoch.Value,
-                header.Codec.ToString(), header.TimestampType.ToString(), header.MaxTimestampMs, header.ProducerId, (int)header.ProducerEpoch,
-                header.BaseSequence, header.IsTransactional, header.IsControl, isValid ? "ok" : "WRONG");
+                file.ShortName,
+                reader.Position,
+                header.SizeBytes,
+                header.BaseOffset,
+                header.LastOffset,
+                header.RecordCount,
+                header.LeaderEpoch.Value,
+                header.Codec.ToString(),
+                header.TimestampType.ToString(),
+                header.MaxTimestampMs,
+                header.ProducerId,
+                (int)header.ProducerEpoch,
+                header.BaseSequence,
+                header.IsTransactional,
+                header.IsControl,
+                isValid ? "ok" : "WRONG"
+            );
             if (!isValid)
                 output.Fault(file, $"position {reader.Position}, batch of offset {header.BaseOffset}", "the checksum is wrong");
         }
@@ -61,18 +91,22 @@ internal sealed class SegmentDump(DumpOutput output, DumpOptions options)
     private void DumpRecordRows(DataFile file, BatchReader reader, long logStartOffset)
     {
         using var rows = output.Rows(file, RecordColumns);
-        DumpRecords(file, reader, logStartOffset, (record, decoded) => rows.Write(
-            file.ShortName,
-            record.Offset,
-            TimeText.ToIso(record.TimestampMs),
-            decoded is null ? Text(record.Key) : "",
-            decoded?.ToString() ?? Text(record.Value),
-            record.Headers.Select(header => $"{header.Key}={Text(header.Value)}")));
+        DumpRecords(file, reader, logStartOffset, (record, decoded) =>
+            rows.Write(
+                file.ShortName,
+                record.Offset,
+                TimeText.ToIso(record.TimestampMs),
+                decoded is null ? Text(record.Key) : "",
+                decoded?.ToString() ?? Text(record.Value),
+                record.Headers.Select(header => $"{header.Key}={Text(header.Value)}")
+            )
+        );
     }
 
     private void DumpRecords(DataFile file, BatchReader reader, long logStartOffset, Action<ConsumedRecord, DecodedRecord?> show)
     {
-        var partition = file.Partition ?? (file.Kind == DataFileKind.MetadataSnapshot ? MetadataPartition : new TopicPartition(file.ShortName, 0));
+        var partition = file.Partition
+            ?? (file.Kind == DataFileKind.MetadataSnapshot ? MetadataPartition : new TopicPartition(file.ShortName, 0));
         while (reader.MoveNext())
         {
             if (!reader.IsCrcValid)
@@ -87,7 +121,13 @@ internal sealed class SegmentDump(DumpOutput output, DumpOptions options)
         }
     }
 
-    private void DumpBatch(DataFile file, TopicPartition partition, BatchReader reader, long logStartOffset, Action<ConsumedRecord, DecodedRecord?> show)
+    private void DumpBatch(
+        DataFile file,
+        TopicPartition partition,
+        BatchReader reader,
+        long logStartOffset,
+        Action<ConsumedRecord, DecodedRecord?> show
+    )
     {
         using var records = new RecordReader(reader.View);
         while (records.MoveNext())
@@ -95,7 +135,8 @@ internal sealed class SegmentDump(DumpOutput output, DumpOptions options)
             if (records.Current.Offset < logStartOffset && !options.WithAll)
                 continue;
             var record = ConsumedRecord.From(partition, reader.Header, records.Current);
-            var decoded = reader.Header.IsControl ? RecordDecoder.DecodeControl(record.Key, record.Value)
+            var decoded =
+                reader.Header.IsControl ? RecordDecoder.DecodeControl(record.Key, record.Value)
                 : RecordDecoder.Knows(partition.Topic) ? RecordDecoder.Decode(partition.Topic, record.Key, record.Value)
                 : null;
             show(record, decoded);

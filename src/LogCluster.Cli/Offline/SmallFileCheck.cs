@@ -44,8 +44,10 @@ internal static class SmallFileCheck
         var text = PosixDisk.Instance.TryReadText(path) ?? "";
         if (text.Length == 0)
             return [];
-        if (CheckpointText.TryParse(text, 3) is not { } entries ||
-            entries.Exists(entry => !CheckpointText.TryParseNumber(entry[1], out _) || !CheckpointText.TryParseNumber(entry[2], out _)))
+        if (
+            CheckpointText.TryParse(text, 3) is not { } entries
+            || entries.Exists(entry => !CheckpointText.TryParseNumber(entry[1], out _) || !CheckpointText.TryParseNumber(entry[2], out _))
+        )
         {
             report.Add(path, "is not a valid checkpoint: its version, its count or a line is wrong");
             return [];
@@ -100,7 +102,11 @@ internal static class MetadataSnapshotCheck
 
         if (reader.Status != BatchReadStatus.Complete)
             report.Add(file.FilePath, BatchFaults.Describe(opened, reader), reader.NextPosition);
-        else if (types.Count == 0 || types[0] != nameof(ControlRecordType.SnapshotHeader) || types[^1] != nameof(ControlRecordType.SnapshotFooter))
+        else if (
+            types.Count == 0
+            || types[0] != nameof(ControlRecordType.SnapshotHeader)
+            || types[^1] != nameof(ControlRecordType.SnapshotFooter)
+        )
             report.Add(file.FilePath, "has no header or no footer: it is incomplete");
     }
 
@@ -111,7 +117,9 @@ internal static class MetadataSnapshotCheck
         {
             report.Records++;
             var (key, value) = (records.Current.Key.ToArray(), records.Current.Value.ToArray());
-            var decoded = reader.Header.IsControl ? RecordDecoder.DecodeControl(key, value) : RecordDecoder.Decode(Storage.Directories.LogDirectory.MetadataTopic, key, value);
+            var decoded = reader.Header.IsControl
+                ? RecordDecoder.DecodeControl(key, value)
+                : RecordDecoder.Decode(Storage.Directories.LogDirectory.MetadataTopic, key, value);
             types.Add(decoded.Type);
             if (decoded.Fault is { } fault)
                 report.Add(file.FilePath, fault, reader.Position, records.Current.Offset);

@@ -35,7 +35,9 @@ internal static class OutputFormats
             case "csv":
                 return OutputFormat.Csv;
             default:
-                result.AddError($"--output {result.Tokens[0].Value}: valid formats are {Names.Replace("|", ", ", StringComparison.Ordinal)}.");
+                result.AddError(
+                    $"--output {result.Tokens[0].Value}: valid formats are {Names.Replace("|", ", ", StringComparison.Ordinal)}."
+                );
                 return default;
         }
     }

@@ -37,7 +37,9 @@ internal sealed class Progress : IDisposable
         _shown = true;
         var count = Interlocked.Read(ref _count);
         var rate = count / Math.Max(Stopwatch.GetElapsedTime(_started).TotalSeconds, 0.001);
-        var share = _total is > 0 ? string.Create(CultureInfo.InvariantCulture, $" of {_total:N0} ({100.0 * count / _total.Value:0} %)") : "";
+        var share = _total is > 0
+            ? string.Create(CultureInfo.InvariantCulture, $" of {_total:N0} ({100.0 * count / _total.Value:0} %)")
+            : "";
         Console.Error.Write(string.Create(CultureInfo.InvariantCulture, $"\r\u001b[K{count:N0}{share} {_unit}, {rate:N0}/s"));
     }
 

@@ -6,7 +6,8 @@ namespace LogCluster.Cli.Output;
 
 /// <summary>
 /// Prints rows with the same columns in one of the formats. Values are strings, numbers, booleans, lists of them, null, or <see
-/// cref="Shown"/>. Dispose ends the output. A table appears only then, because its column widths depend on all rows. Belongs to one command.
+/// cref="Shown"/>. Dispose ends the output. A table appears only then, because its column widths depend on all rows. Belongs to one
+/// command.
 /// </summary>
 internal abstract class RowWriter : IDisposable
 {
@@ -32,7 +33,9 @@ internal abstract class RowWriter : IDisposable
     public abstract void Dispose();
 }
 
-/// <summary>A readable table with numbers aligned to the right. It is as wide as necessary: a terminal wraps whole lines, not each cell.</summary>
+/// <summary>
+/// A readable table with numbers aligned to the right. It is as wide as necessary: a terminal wraps whole lines, not each cell.
+/// </summary>
 internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowWriter
 {
     private const int WidthMax = 10_000;
@@ -54,7 +57,11 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
         table.ShowHeaders = true;
         for (var i = 0; i < columns.Length; i++)
         {
-            var column = new TableColumn(new Text(Title(columns[i]))) { NoWrap = true, Padding = new Padding(0, 0, i + 1 < columns.Length ? 2 : 0, 0) };
+            var column = new TableColumn(new Text(Title(columns[i])))
+            {
+                NoWrap = true,
+                Padding = new Padding(0, 0, i + 1 < columns.Length ? 2 : 0, 0),
+            };
             if (_rows.TrueForAll(row => Shown.ValueOf(row[i]) is null or int or long or double))
                 column.Alignment = Justify.Right;
             table.AddColumn(column);
@@ -63,13 +70,15 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
         foreach (var row in _rows)
             table.AddRow(row.Select(Cell));
         using var text = new StringWriter();
-        var console = AnsiConsole.Create(new AnsiConsoleSettings
-        {
-            Out = new AnsiConsoleOutput(text),
-            Ansi = Terminal.HasColours ? AnsiSupport.Yes : AnsiSupport.No,
-            ColorSystem = Terminal.HasColours ? ColorSystemSupport.Standard : ColorSystemSupport.NoColors,
-            Interactive = InteractionSupport.No,
-        });
+        var console = AnsiConsole.Create(
+            new AnsiConsoleSettings
+            {
+                Out = new AnsiConsoleOutput(text),
+                Ansi = Terminal.HasColours ? AnsiSupport.Yes : AnsiSupport.No,
+                ColorSystem = Terminal.HasColours ? ColorSystemSupport.Standard : ColorSystemSupport.NoColors,
+                Interactive = InteractionSupport.No,
+            }
+        );
         console.Profile.Width = WidthMax;
         console.Write(table);
         foreach (var line in text.ToString().Split('\n', StringSplitOptions.RemoveEmptyEntries))
@@ -77,13 +86,19 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
         output.Flush();
     }
 
-    private static Text Cell(object? value) => value is not Shown shown ? new Text(CellText.Of(value)) : new Text(shown.Text ?? CellText.Of(shown.Value), shown.Tone switch
-    {
-        Tone.Good => new Style(Color.Green),
-        Tone.Warning => new Style(Color.Yellow),
-        Tone.Bad => new Style(Color.Red),
-        _ => Style.Plain,
-    });
+    private static Text Cell(object? value) =>
+        value is not Shown shown
+            ? new Text(CellText.Of(value))
+            : new Text(
+                shown.Text ?? CellText.Of(shown.Value),
+                shown.Tone switch
+                {
+                    Tone.Good => new Style(Color.Green),
+                    Tone.Warning => new Style(Color.Yellow),
+                    Tone.Bad => new Style(Color.Red),
+                    _ => Style.Plain,
+                }
+            );
 
     /// <summary><c>logStartOffset</c> becomes <c>LOG START OFFSET</c>.</summary>
     private static string Title(string column)

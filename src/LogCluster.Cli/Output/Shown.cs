@@ -32,7 +32,8 @@ internal sealed record Shown(object? Value, string? Text = null, Tone Tone = Ton
     /// <summary>The value without its text and colour.</summary>
     public static object? ValueOf(object? value) => value is Shown shown ? shown.Value : value;
 
-    public static Shown Seconds(double? seconds, Tone tone = Tone.Plain) => new(seconds is null ? null : Math.Round(seconds.Value, 3), seconds is null ? null : Duration(seconds.Value), tone);
+    public static Shown Seconds(double? seconds, Tone tone = Tone.Plain) =>
+        new(seconds is null ? null : Math.Round(seconds.Value, 3), seconds is null ? null : Duration(seconds.Value), tone);
 
     public static Shown Bytes(long? bytes, Tone tone = Tone.Plain) => new(bytes, bytes is null ? null : Size(bytes.Value), tone);
 
@@ -71,7 +72,9 @@ internal sealed record Shown(object? Value, string? Text = null, Tone Tone = Ton
     {
         var unit = Array.FindLastIndex(ByteUnits, unit => text.EndsWith(unit, StringComparison.OrdinalIgnoreCase));
         var number = unit < 0 ? text : text[..^ByteUnits[unit].Length];
-        return double.TryParse(number.TrimEnd(), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var value) ? (long)(value * Math.Pow(1000, Math.Max(unit, 0))) : null;
+        return double.TryParse(number.TrimEnd(), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var value)
+            ? (long)(value * Math.Pow(1000, Math.Max(unit, 0)))
+            : null;
     }
 
     /// <summary>One decimal below ten, none above.</summary>
@@ -83,5 +86,7 @@ internal static class Terminal
 {
     /// <summary>False for pipes, for TERM=dumb, and when the user wants none (https://no-color.org).</summary>
     public static bool HasColours { get; } =
-        !Console.IsOutputRedirected && string.IsNullOrEmpty(Environment.GetEnvironmentVariable("NO_COLOR")) && Environment.GetEnvironmentVariable("TERM") is not (null or "" or "dumb");
+        !Console.IsOutputRedirected
+        && string.IsNullOrEmpty(Environment.GetEnvironmentVariable("NO_COLOR"))
+        && Environment.GetEnvironmentVariable("TERM") is not (null or "" or "dumb");
 }

@@ -11,12 +11,21 @@ internal static partial class TimeText
     {
         if (long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var milliseconds))
             return milliseconds;
-        return IsoTime().IsMatch(text) &&
-            DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal, out var time)
-            ? time.ToUnixTimeMilliseconds() : null;
+        return
+            IsoTime().IsMatch(text)
+            && DateTimeOffset.TryParse(
+                text,
+                CultureInfo.InvariantCulture,
+                DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal,
+                out var time
+            )
+            ? time.ToUnixTimeMilliseconds()
+            : null;
     }
 
-    /// <summary>Parses <c>90s</c>, <c>15m</c>, <c>2h30m</c>, <c>7d</c> or <c>500ms</c>, and <c>P1DT2H</c> as in ISO 8601; otherwise returns null.</summary>
+    /// <summary>
+    /// Parses <c>90s</c>, <c>15m</c>, <c>2h30m</c>, <c>7d</c> or <c>500ms</c>, and <c>P1DT2H</c> as in ISO 8601; otherwise returns null.
+    /// </summary>
     public static TimeSpan? TryParseDuration(string text)
     {
         var match = text.StartsWith('P') ? IsoDuration().Match(text) : DurationText().Match(text);
@@ -25,14 +34,16 @@ internal static partial class TimeText
         var total = 0d;
         for (var i = 0; i < match.Groups["number"].Captures.Count; i++)
         {
-            total += double.Parse(match.Groups["number"].Captures[i].ValueSpan, CultureInfo.InvariantCulture) * match.Groups["unit"].Captures[i].Value.ToLowerInvariant() switch
-            {
-                "ms" => 1,
-                "s" => 1_000,
-                "m" => 60_000,
-                "h" => 3_600_000,
-                _ => 86_400_000,
-            };
+            total +=
+                double.Parse(match.Groups["number"].Captures[i].ValueSpan, CultureInfo.InvariantCulture)
+                * match.Groups["unit"].Captures[i].Value.ToLowerInvariant() switch
+                {
+                    "ms" => 1,
+                    "s" => 1_000,
+                    "m" => 60_000,
+                    "h" => 3_600_000,
+                    _ => 86_400_000,
+                };
         }
 
         // A longer duration before now would lie before the year 1.
@@ -47,7 +58,10 @@ internal static partial class TimeText
     [GeneratedRegex(@"^\d{4}-\d{2}-\d{2}([T ]\d{2}:\d{2}(:\d{2}(\.\d{1,7})?)?(Z|[+-]\d{2}:\d{2})?)?$", RegexOptions.ExplicitCapture)]
     private static partial Regex IsoTime();
 
-    [GeneratedRegex(@"^P(?=.)((?<number>\d{1,12})(?<unit>D))?(T(?=.)((?<number>\d{1,12})(?<unit>H))?((?<number>\d{1,12})(?<unit>M))?((?<number>\d{1,12}(\.\d{1,6})?)(?<unit>S))?)?$", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(
+        @"^P(?=.)((?<number>\d{1,12})(?<unit>D))?(T(?=.)((?<number>\d{1,12})(?<unit>H))?((?<number>\d{1,12})(?<unit>M))?((?<number>\d{1,12}(\.\d{1,6})?)(?<unit>S))?)?$",
+        RegexOptions.ExplicitCapture
+    )]
     private static partial Regex IsoDuration();
 
     [GeneratedRegex(@"^((?<number>\d{1,12}(\.\d{1,6})?)(?<unit>ms|s|m|h|d))+$", RegexOptions.ExplicitCapture)]

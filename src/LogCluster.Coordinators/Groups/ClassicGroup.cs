@@ -20,7 +20,10 @@ internal sealed class ClassicGroup(string id)
         (ClassicGroupState.CompletingRebalance, [ClassicGroupState.PreparingRebalance]),
         (ClassicGroupState.Stable, [ClassicGroupState.CompletingRebalance, ClassicGroupState.Empty]),
         (ClassicGroupState.Empty, [ClassicGroupState.PreparingRebalance, ClassicGroupState.Stable]),
-        (ClassicGroupState.Dead, [ClassicGroupState.Empty, ClassicGroupState.PreparingRebalance, ClassicGroupState.CompletingRebalance, ClassicGroupState.Stable]),
+        (
+            ClassicGroupState.Dead,
+            [ClassicGroupState.Empty, ClassicGroupState.PreparingRebalance, ClassicGroupState.CompletingRebalance, ClassicGroupState.Stable]
+        ),
     ];
 
     private readonly OrderedDictionary<string, ClassicMember> _members = new(StringComparer.Ordinal);
@@ -111,9 +114,10 @@ internal sealed class ClassicGroup(string id)
         return Find(memberId) is null ? ErrorCode.UnknownMemberId : ErrorCode.None;
     }
 
-    public bool SupportsAnyOf(string protocolType, IReadOnlyList<MemberProtocol> protocols) => State == ClassicGroupState.Empty
-        ? protocolType.Length > 0 && protocols.Count > 0
-        : ProtocolType == protocolType && protocols.Any(protocol => _members.Values.All(member => member.Supports(protocol.Name)));
+    public bool SupportsAnyOf(string protocolType, IReadOnlyList<MemberProtocol> protocols) =>
+        State == ClassicGroupState.Empty
+            ? protocolType.Length > 0 && protocols.Count > 0
+            : ProtocolType == protocolType && protocols.Any(protocol => _members.Values.All(member => member.Supports(protocol.Name)));
 
     public void Add(ClassicMember member)
     {
@@ -141,7 +145,9 @@ internal sealed class ClassicGroup(string id)
     /// <summary>A static member returned with another id and takes the place of the old one.</summary>
     public void Replace(ClassicMember old, ClassicMember replacement)
     {
-        Invariant.Check(old.PendingJoin is null && old.PendingSync is null && old.InstanceId is not null && old.InstanceId == replacement.InstanceId);
+        Invariant.Check(
+            old.PendingJoin is null && old.PendingSync is null && old.InstanceId is not null && old.InstanceId == replacement.InstanceId
+        );
         old.Session?.Cancel();
         var at = _members.IndexOf(old.Id);
         _members.RemoveAt(at);
@@ -169,7 +175,11 @@ internal sealed class ClassicGroup(string id)
     {
         var ids = new HashSet<string>(StringComparer.Ordinal);
         var instances = new HashSet<string>(StringComparer.Ordinal);
-        if (!record.Members.TrueForAll(member => ids.Add(member.MemberId) && (member.GroupInstanceId is not { } instance || instances.Add(instance))))
+        if (
+            !record.Members.TrueForAll(member =>
+                ids.Add(member.MemberId) && (member.GroupInstanceId is not { } instance || instances.Add(instance))
+            )
+        )
             throw new InvalidDataException("Two members have the same id.");
         if (record.Members.Count > 0 && record.Protocol is null)
             throw new InvalidDataException("The group has members and no protocol.");
@@ -205,19 +215,20 @@ internal sealed class ClassicGroup(string id)
         StateTimestampMs = record.CurrentStateTimestamp == -1 ? null : record.CurrentStateTimestamp;
     }
 
-    private static ClassicMember Member(GroupMetadataValue.MemberMetadata recorded, GroupMetadataValue record) => new()
-    {
-        Id = recorded.MemberId,
-        InstanceId = recorded.GroupInstanceId,
-        ClientId = recorded.ClientId,
-        ClientHost = recorded.ClientHost,
-        SessionTimeoutMs = recorded.SessionTimeout,
-        // Version 0 had no rebalance timeout and used the session timeout for both.
-        RebalanceTimeoutMs = recorded.RebalanceTimeout == -1 ? recorded.SessionTimeout : recorded.RebalanceTimeout,
-        ProtocolType = record.ProtocolType.Length > 0 ? record.ProtocolType : "consumer",
-        Protocols = record.Protocol is { } protocol ? [new MemberProtocol(protocol, recorded.Subscription)] : [],
-        Assignment = recorded.Assignment,
-    };
+    private static ClassicMember Member(GroupMetadataValue.MemberMetadata recorded, GroupMetadataValue record) =>
+        new()
+        {
+            Id = recorded.MemberId,
+            InstanceId = recorded.GroupInstanceId,
+            ClientId = recorded.ClientId,
+            ClientHost = recorded.ClientHost,
+            SessionTimeoutMs = recorded.SessionTimeout,
+            // Version 0 had no rebalance timeout and used the session timeout for both.
+            RebalanceTimeoutMs = recorded.RebalanceTimeout == -1 ? recorded.SessionTimeout : recorded.RebalanceTimeout,
+            ProtocolType = record.ProtocolType.Length > 0 ? record.ProtocolType : "consumer",
+            Protocols = record.Protocol is { } protocol ? [new MemberProtocol(protocol, recorded.Subscription)] : [],
+            Assignment = recorded.Assignment,
+        };
 
     /// <summary>Deletes the group. No member may have a pending request.</summary>
     public void Delete(long nowMs)

@@ -46,19 +46,20 @@ internal sealed class ClassicMember
     public bool IsExcusedFromHeartbeat => !IsNew && (PendingJoin is not null || PendingSync is not null);
 
     /// <summary>The same member with another id and without pending requests.</summary>
-    public ClassicMember WithId(string id) => new()
-    {
-        Id = id,
-        InstanceId = InstanceId,
-        ClientId = ClientId,
-        ClientHost = ClientHost,
-        SessionTimeoutMs = SessionTimeoutMs,
-        RebalanceTimeoutMs = RebalanceTimeoutMs,
-        ProtocolType = ProtocolType,
-        Protocols = Protocols,
-        Assignment = Assignment,
-        IsSyncPending = IsSyncPending,
-    };
+    public ClassicMember WithId(string id) =>
+        new()
+        {
+            Id = id,
+            InstanceId = InstanceId,
+            ClientId = ClientId,
+            ClientHost = ClientHost,
+            SessionTimeoutMs = SessionTimeoutMs,
+            RebalanceTimeoutMs = RebalanceTimeoutMs,
+            ProtocolType = ProtocolType,
+            Protocols = Protocols,
+            Assignment = Assignment,
+            IsSyncPending = IsSyncPending,
+        };
 
     /// <summary>
     /// Takes over what a record says about this member. A record has only the chosen protocol, so a longer list may stay.

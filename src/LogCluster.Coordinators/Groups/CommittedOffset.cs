@@ -10,23 +10,31 @@ namespace LogCluster.Coordinators.Groups;
 /// <param name="ExpireTimestampMs">Set by old clients; null where the retention of the broker applies.</param>
 /// <param name="TopicId">Zero when unknown. A new topic with the same name does not inherit the offset (KIP-848).</param>
 internal sealed record CommittedOffset(
-    long Offset, LeaderEpoch LeaderEpoch, string Metadata, long CommitTimestampMs, long? ExpireTimestampMs, Uuid TopicId)
+    long Offset,
+    LeaderEpoch LeaderEpoch,
+    string Metadata,
+    long CommitTimestampMs,
+    long? ExpireTimestampMs,
+    Uuid TopicId
+)
 {
     /// <summary>
     /// The offset of its record in the log. The later record of two commits counts, regardless of when their transactions ended.
     /// </summary>
     public long RecordOffset { get; init; } = -1;
 
-    public static CommittedOffset From(OffsetCommitValue value, long recordOffset) => new(
-        value.Offset,
-        new LeaderEpoch(value.LeaderEpoch),
-        value.Metadata,
-        value.CommitTimestamp,
-        value.ExpireTimestamp == -1 ? null : value.ExpireTimestamp,
-        value.TopicId)
-    {
-        RecordOffset = recordOffset,
-    };
+    public static CommittedOffset From(OffsetCommitValue value, long recordOffset) =>
+        new(
+            value.Offset,
+            new LeaderEpoch(value.LeaderEpoch),
+            value.Metadata,
+            value.CommitTimestamp,
+            value.ExpireTimestamp == -1 ? null : value.ExpireTimestamp,
+            value.TopicId
+        )
+        {
+            RecordOffset = recordOffset,
+        };
 
     public bool BelongsToOtherTopic(Uuid topicId) => !TopicId.IsZero && !topicId.IsZero && TopicId != topicId;
 
@@ -50,7 +58,8 @@ internal sealed class OffsetTable
         from partition in topic.Value
         select (topic.Key, partition.Key, partition.Value);
 
-    public IEnumerable<KeyValuePair<int, CommittedOffset>> Of(string topic) => _byTopic.TryGetValue(topic, out var partitions) ? partitions : [];
+    public IEnumerable<KeyValuePair<int, CommittedOffset>> Of(string topic) =>
+        _byTopic.TryGetValue(topic, out var partitions) ? partitions : [];
 
     public CommittedOffset? Find(string topic, int partition) =>
         _byTopic.TryGetValue(topic, out var partitions) ? partitions.GetValueOrDefault(partition) : null;
@@ -88,13 +97,14 @@ internal sealed class PendingOffsets
     /// <summary>
     /// The pending offsets of a group in the order of their keys. If several producers committed the same key, only the newest is included.
     /// </summary>
-    public IEnumerable<KeyValuePair<OffsetKey, CommittedOffset>> Of(string groupId) => _byProducer.Values
-        .SelectMany(offsets => offsets)
-        .Where(offset => offset.Key.GroupId == groupId)
-        .OrderBy(offset => offset.Key)
-        .ThenByDescending(offset => offset.Value.RecordOffset)
-        .DistinctBy(offset => offset.Key)
-        .ToList();
+    public IEnumerable<KeyValuePair<OffsetKey, CommittedOffset>> Of(string groupId) =>
+        _byProducer
+            .Values.SelectMany(offsets => offsets)
+            .Where(offset => offset.Key.GroupId == groupId)
+            .OrderBy(offset => offset.Key)
+            .ThenByDescending(offset => offset.Value.RecordOffset)
+            .DistinctBy(offset => offset.Key)
+            .ToList();
 
     /// <summary>A tombstone also removes pending offsets.</summary>
     public void Remove(OffsetKey key)

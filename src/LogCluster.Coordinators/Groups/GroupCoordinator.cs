@@ -8,17 +8,20 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
-/// The group coordinator of a node: the groups of the partitions of <c>__consumer_offsets</c> that it leads. Thread-safe. It copies what it needs from a request, so
-/// pending commands hold no request memory.
+/// The group coordinator of a node: the groups of the partitions of <c>__consumer_offsets</c> that it leads. Thread-safe. It copies what it
+/// needs from a request, so pending commands hold no request memory.
 /// </summary>
 /// <param name="report">Receives every unexpected failure, with the partition of the shard. Only that shard is affected, and it recovers by
 /// itself.</param>
-public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, Random random, Action<TopicPartition, Exception> report) : ICoordinator
+public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, Random random, Action<TopicPartition, Exception> report)
+    : ICoordinator
 {
     /// <summary>Kafka's group coordinators write this base sequence, although their batches have no producer id.</summary>
     private const int BaseSequence = 0;
 
-    private readonly CoordinatorShards<GroupStateMachine> _shards = new(log => Open(log, settings, time, reason => report(log.TopicPartition, reason)));
+    private readonly CoordinatorShards<GroupStateMachine> _shards = new(log =>
+        Open(log, settings, time, reason => report(log.TopicPartition, reason))
+    );
 
     public int PartitionCount
     {
@@ -35,8 +38,19 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
     /// <summary>For the simulator.</summary>
     internal IEnumerable<Shard<GroupStateMachine>> Shards => _shards.All;
 
-    private static StateMachineHost<GroupStateMachine> Open(IReplicatedLog log, GroupSettings settings, TimeProvider time, Action<Exception> report) =>
-        new(log, new GroupStateMachine(settings, report), time) { FailureReport = report, SkipsDamage = true, BaseSequence = BaseSequence, Rules = settings.HostRules };
+    private static StateMachineHost<GroupStateMachine> Open(
+        IReplicatedLog log,
+        GroupSettings settings,
+        TimeProvider time,
+        Action<Exception> report
+    ) =>
+        new(log, new GroupStateMachine(settings, report), time)
+        {
+            FailureReport = report,
+            SkipsDamage = true,
+            BaseSequence = BaseSequence,
+            Rules = settings.HostRules,
+        };
 
     public void Lead(int partition, IReplicatedLog log) => _shards.Lead(partition, log);
 
@@ -73,7 +87,11 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
             return JoinReplies.Rejected(request.MemberId, ErrorCode.InvalidSessionTimeout);
         var join = JoinCommand.From(request, version, client, UniqueId());
         return await _shards.RunAsync(
-            request.GroupId, machine => machine.Join(join), error => JoinReplies.Rejected(join.MemberId, error), timeout: null);
+            request.GroupId,
+            machine => machine.Join(join),
+            error => JoinReplies.Rejected(join.MemberId, error),
+            timeout: null
+        );
     }
 
     public async Task<SyncGroupResponse> SyncAsync(SyncGroupRequest request)
@@ -89,7 +107,8 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
             {
                 ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.RebalanceInProgress : error,
             },
-            timeout: null);
+            timeout: null
+        );
     }
 
     public async Task<HeartbeatResponse> HeartbeatAsync(HeartbeatRequest request)
@@ -102,7 +121,8 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
             machine => machine.Heartbeat(request),
             error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.None : error },
             settings.CommitTimeout,
-            mayWrite: false);
+            mayWrite: false
+        );
     }
 
     public async Task<LeaveGroupResponse> LeaveAsync(LeaveGroupRequest request)
@@ -110,59 +130,91 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
         if (request.GroupId.Length == 0)
             return new LeaveGroupResponse { ErrorCode = ErrorCode.InvalidGroupId };
         return await _shards.RunAsync(
-            request.GroupId, machine => machine.Leave(request), error => new LeaveGroupResponse { ErrorCode = error }, settings.CommitTimeout);
+            request.GroupId,
+            machine => machine.Leave(request),
+            error => new LeaveGroupResponse { ErrorCode = error },
+            settings.CommitTimeout
+        );
     }
 
     /// <summary>The caller has resolved both name and id of every topic.</summary>
-    public Task<OffsetCommitResponse> CommitOffsetsAsync(OffsetCommitRequest request, short version) => _shards.RunAsync(
-        request.GroupId,
-        machine => machine.CommitOffsets(request, version),
-        error => OffsetCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
-        settings.CommitTimeout);
+    public Task<OffsetCommitResponse> CommitOffsetsAsync(OffsetCommitRequest request, short version) =>
+        _shards.RunAsync(
+            request.GroupId,
+            machine => machine.CommitOffsets(request, version),
+            error => OffsetCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
+            settings.CommitTimeout
+        );
 
     /// <summary>
-    /// Null when the group's partition knows the transaction already, or is led elsewhere. Otherwise the coordinator of the transaction has to confirm it before
-    /// <see cref="CommitOffsetsAsync(TxnOffsetCommitRequest, TransactionGuard?, Func{string, Uuid})"/>.
+    /// Null when the group's partition knows the transaction already, or is led elsewhere. Otherwise the coordinator of the transaction has
+    /// to confirm it before <see cref="CommitOffsetsAsync(TxnOffsetCommitRequest, TransactionGuard?, Func{string, Uuid})"/>.
     /// </summary>
     public TransactionGuard? GuardUnknownTransaction(TxnOffsetCommitRequest request) =>
         _shards.Find(request.GroupId)?.Log.Transactions?.GuardUnknown(request.ProducerId, request.ProducerEpoch);
 
     /// <summary>Commits offsets as part of a transaction: they count once the transaction has committed (KIP-98).</summary>
     /// <param name="topicIdOf">The current id of a topic. A later topic of the same name does not get its offsets.</param>
-    public Task<TxnOffsetCommitResponse> CommitOffsetsAsync(TxnOffsetCommitRequest request, TransactionGuard? confirmed, Func<string, Uuid> topicIdOf)
+    public Task<TxnOffsetCommitResponse> CommitOffsetsAsync(
+        TxnOffsetCommitRequest request,
+        TransactionGuard? confirmed,
+        Func<string, Uuid> topicIdOf
+    )
     {
         return _shards.RunAsync(
             _shards.PartitionOf(request.GroupId),
-            (machine, log) => machine.CommitOffsets(
-                request, log.Transactions?.Admit(request.ProducerId, request.ProducerEpoch, confirmed) ?? ErrorCode.None, topicIdOf),
-            error => TransactionalCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
+            (machine, log) =>
+                machine.CommitOffsets(
+                    request,
+                    log.Transactions?.Admit(request.ProducerId, request.ProducerEpoch, confirmed) ?? ErrorCode.None,
+                    topicIdOf
+                ),
+            error =>
+                TransactionalCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
             settings.CommitTimeout,
-            hasOwnBatch: true);
+            hasOwnBatch: true
+        );
     }
 
-    /// <summary>Ends a transaction in a partition of <c>__consumer_offsets</c>. Completes when its offsets can be read, or are dropped.</summary>
-    public Task<ErrorCode> EndTransactionAsync(int partition, TransactionMarker marker) => _shards.RunAsync(
-        partition,
-        (_, log) => GroupStateMachine.EndTransaction(marker, log.Transactions?.Check(marker) ?? ErrorCode.None),
-        error => error,
-        settings.CommitTimeout,
-        hasOwnBatch: true);
+    /// <summary>
+    /// Ends a transaction in a partition of <c>__consumer_offsets</c>. Completes when its offsets can be read, or are dropped.
+    /// </summary>
+    public Task<ErrorCode> EndTransactionAsync(int partition, TransactionMarker marker) =>
+        _shards.RunAsync(
+            partition,
+            (_, log) => GroupStateMachine.EndTransaction(marker, log.Transactions?.Check(marker) ?? ErrorCode.None),
+            error => error,
+            settings.CommitTimeout,
+            hasOwnBatch: true
+        );
 
     /// <param name="topics">The topics with their names and known ids; null for all topics of the group.</param>
-    /// <param name="requireStable">The reader must not get an offset below one that was committed. A coordinator that is cut off from the others cannot promise that.</param>
+    /// <param name="requireStable">
+    /// The reader must not get an offset below one that was committed. A coordinator that is cut off from the others cannot promise that.
+    /// </param>
     public Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchOffsetsAsync(
-        string groupId, IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics, bool requireStable)
+        string groupId,
+        IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
+        bool requireStable
+    )
     {
         return requireStable && _shards.Find(groupId)?.Log.HasFollowerContact == false
             ? Task.FromResult(Rejected(ErrorCode.CoordinatorLoadInProgress))
-            : _shards.RunAsync(groupId, machine => machine.FetchOffsets(groupId, topics, requireStable), Rejected, settings.CommitTimeout, mayWrite: false);
+            : _shards.RunAsync(
+                groupId,
+                machine => machine.FetchOffsets(groupId, topics, requireStable),
+                Rejected,
+                settings.CommitTimeout,
+                mayWrite: false
+            );
 
         // A consumer of librdkafka retries only COORDINATOR_LOAD_IN_PROGRESS. After the other errors it reads nothing.
-        OffsetFetchResponse.OffsetFetchResponseGroup Rejected(ErrorCode error) => new()
-        {
-            GroupId = groupId,
-            ErrorCode = error == ErrorCode.CoordinatorNotAvailable ? ErrorCode.CoordinatorLoadInProgress : error,
-        };
+        OffsetFetchResponse.OffsetFetchResponseGroup Rejected(ErrorCode error) =>
+            new()
+            {
+                GroupId = groupId,
+                ErrorCode = error == ErrorCode.CoordinatorNotAvailable ? ErrorCode.CoordinatorLoadInProgress : error,
+            };
     }
 
     public async Task<OffsetDeleteResponse> DeleteOffsetsAsync(OffsetDeleteRequest request)
@@ -170,7 +222,11 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
         if (request.GroupId.Length == 0)
             return new OffsetDeleteResponse { ErrorCode = ErrorCode.InvalidGroupId };
         return await _shards.RunAsync(
-            request.GroupId, machine => machine.DeleteOffsets(request), error => new OffsetDeleteResponse { ErrorCode = error }, settings.CommitTimeout);
+            request.GroupId,
+            machine => machine.DeleteOffsets(request),
+            error => new OffsetDeleteResponse { ErrorCode = error },
+            settings.CommitTimeout
+        );
     }
 
     /// <summary>Deletes each group separately. The results have the order of the request.</summary>
@@ -183,11 +239,13 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
         return response;
     }
 
-    private Task<DeleteGroupsResponse.DeletableGroupResult> DeleteGroupAsync(string groupId) => _shards.RunAsync(
-        groupId,
-        machine => machine.DeleteGroup(groupId),
-        error => new DeleteGroupsResponse.DeletableGroupResult { GroupId = groupId, ErrorCode = error },
-        settings.CommitTimeout);
+    private Task<DeleteGroupsResponse.DeletableGroupResult> DeleteGroupAsync(string groupId) =>
+        _shards.RunAsync(
+            groupId,
+            machine => machine.DeleteGroup(groupId),
+            error => new DeleteGroupsResponse.DeletableGroupResult { GroupId = groupId, ErrorCode = error },
+            settings.CommitTimeout
+        );
 
     /// <summary>
     /// Describes each group, in the order of the request. A repeated group is described once: its name takes a few bytes of the request,
@@ -195,12 +253,18 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
     /// </summary>
     public async Task<DescribeGroupsResponse> DescribeGroupsAsync(DescribeGroupsRequest request, short version)
     {
-        var running = request.Groups.Distinct(StringComparer.Ordinal).Select(groupId => _shards.RunAsync(
-            groupId,
-            machine => machine.Describe(groupId, version),
-            error => new DescribeGroupsResponse.DescribedGroup { GroupId = groupId, ErrorCode = error },
-            settings.CommitTimeout,
-            mayWrite: false)).ToList();
+        var running = request
+            .Groups.Distinct(StringComparer.Ordinal)
+            .Select(groupId =>
+                _shards.RunAsync(
+                    groupId,
+                    machine => machine.Describe(groupId, version),
+                    error => new DescribeGroupsResponse.DescribedGroup { GroupId = groupId, ErrorCode = error },
+                    settings.CommitTimeout,
+                    mayWrite: false
+                )
+            )
+            .ToList();
         var response = new DescribeGroupsResponse();
         foreach (var group in running)
             response.Groups.Add(await group);
@@ -210,8 +274,17 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>
     public async Task<ListGroupsResponse> ListGroupsAsync(ListGroupsRequest request)
     {
-        var running = _shards.Partitions.Select(index => _shards.RunAsync<(ErrorCode Error, List<ListGroupsResponse.ListedGroup> Groups)>(
-            index, (machine, _) => machine.List(request), error => (error, []), settings.CommitTimeout, mayWrite: false)).ToList();
+        var running = _shards
+            .Partitions.Select(index =>
+                _shards.RunAsync<(ErrorCode Error, List<ListGroupsResponse.ListedGroup> Groups)>(
+                    index,
+                    (machine, _) => machine.List(request),
+                    error => (error, []),
+                    settings.CommitTimeout,
+                    mayWrite: false
+                )
+            )
+            .ToList();
         var groups = new List<ListGroupsResponse.ListedGroup>();
         foreach (var task in running)
         {

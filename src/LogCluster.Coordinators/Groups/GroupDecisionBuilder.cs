@@ -62,7 +62,12 @@ internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings sett
 
     /// <summary>The reply comes later, unless this decision has resolved it already.</summary>
     public Decision<TReply> Defer<TReply>(DeferredReply<TReply> waiting) =>
-        new(_records, default!) { DependsOnOffset = dependsOn, Resolved = _resolved, Deferred = waiting };
+        new(_records, default!)
+        {
+            DependsOnOffset = dependsOn,
+            Resolved = _resolved,
+            Deferred = waiting,
+        };
 }
 
 /// <summary>A task over all groups of a shard. It handles a limited number in each decision, so that it does not block commands.</summary>
@@ -79,14 +84,23 @@ internal static class GroupSweep
     /// <summary>
     /// Calls <paramref name="work"/> for each id, in order, from the next decision on, and <paramref name="atEnd"/> after the last one.
     /// </summary>
-    public static void Start(IEnumerable<string> groupIds, GroupDecisionBuilder decision, Action<string, GroupDecisionBuilder> work, Action<GroupDecisionBuilder>? atEnd = null)
+    public static void Start(
+        IEnumerable<string> groupIds,
+        GroupDecisionBuilder decision,
+        Action<string, GroupDecisionBuilder> work,
+        Action<GroupDecisionBuilder>? atEnd = null
+    )
     {
         var waiting = new Queue<string>(groupIds);
         decision.Schedule(PauseMs, () => 0, Continue);
 
         void Continue(GroupDecisionBuilder later)
         {
-            for (var i = 0; i < GroupsPerTurnMax && later.RecordCount < RecordsPerTurnMax && !later.IsFull && waiting.TryDequeue(out var groupId); i++)
+            for (
+                var i = 0;
+                i < GroupsPerTurnMax && later.RecordCount < RecordsPerTurnMax && !later.IsFull && waiting.TryDequeue(out var groupId);
+                i++
+            )
                 work(groupId, later);
             if (waiting.Count > 0)
                 later.Schedule(PauseMs, () => 0, Continue);

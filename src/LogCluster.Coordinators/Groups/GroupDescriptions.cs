@@ -11,18 +11,25 @@ internal static class GroupDescriptions
     /// <summary>The first version in which an unknown group is an error (KIP-1043).</summary>
     private const short GroupNotFoundVersion = 6;
 
-    public static ListGroupsResponse.ListedGroup? Listed(GroupEntry entry) => (entry.Classic, entry.Modern) switch
-    {
-        (_, { } modern) => new() { GroupId = entry.Id, ProtocolType = modern.ProtocolType, GroupState = modern.State, GroupType = modern.Type },
-        ({ } group, _) => new()
+    public static ListGroupsResponse.ListedGroup? Listed(GroupEntry entry) =>
+        (entry.Classic, entry.Modern) switch
         {
-            GroupId = entry.Id,
-            ProtocolType = group.ProtocolType ?? "",
-            GroupState = group.State.ToString(),
-            GroupType = ClassicType,
-        },
-        _ => null,
-    };
+            (_, { } modern) => new()
+            {
+                GroupId = entry.Id,
+                ProtocolType = modern.ProtocolType,
+                GroupState = modern.State,
+                GroupType = modern.Type,
+            },
+            ({ } group, _) => new()
+            {
+                GroupId = entry.Id,
+                ProtocolType = group.ProtocolType ?? "",
+                GroupState = group.State.ToString(),
+                GroupType = ClassicType,
+            },
+            _ => null,
+        };
 
     /// <summary>Filters ignore case. An empty filter accepts everything.</summary>
     public static bool Matches(ListGroupsResponse.ListedGroup group, ListGroupsRequest request) =>

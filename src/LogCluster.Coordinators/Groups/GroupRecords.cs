@@ -38,7 +38,8 @@ internal static class GroupRecords
         return new StateRecord(OffsetKey(groupId, topic, partition), Value(value, version));
     }
 
-    public static StateRecord OffsetTombstone(string groupId, string topic, int partition) => new(OffsetKey(groupId, topic, partition), null);
+    public static StateRecord OffsetTombstone(string groupId, string topic, int partition) =>
+        new(OffsetKey(groupId, topic, partition), null);
 
     /// <summary>The new state of the group. <paramref name="assignments"/> returns the assignment of each member.</summary>
     public static StateRecord Group(ClassicGroup group, long nowMs, Func<ClassicMember, ReadOnlyMemory<byte>> assignments)
@@ -50,17 +51,20 @@ internal static class GroupRecords
             Protocol = group.Protocol,
             Leader = group.LeaderId,
             CurrentStateTimestamp = nowMs,
-            Members = [.. group.Members.Select(member => new GroupMetadataValue.MemberMetadata
-            {
-                MemberId = member.Id,
-                GroupInstanceId = member.InstanceId,
-                ClientId = member.ClientId,
-                ClientHost = member.ClientHost,
-                RebalanceTimeout = member.RebalanceTimeoutMs,
-                SessionTimeout = member.SessionTimeoutMs,
-                Subscription = member.MetadataOf(group.Protocol),
-                Assignment = assignments(member),
-            })],
+            Members =
+            [
+                .. group.Members.Select(member => new GroupMetadataValue.MemberMetadata
+                {
+                    MemberId = member.Id,
+                    GroupInstanceId = member.InstanceId,
+                    ClientId = member.ClientId,
+                    ClientHost = member.ClientHost,
+                    RebalanceTimeout = member.RebalanceTimeoutMs,
+                    SessionTimeout = member.SessionTimeoutMs,
+                    Subscription = member.MetadataOf(group.Protocol),
+                    Assignment = assignments(member),
+                }),
+            ],
         };
         return new StateRecord(Key(new GroupMetadataKey { Group = group.Id }), Value(value, GroupMetadataVersion));
     }
@@ -68,7 +72,14 @@ internal static class GroupRecords
     public static StateRecord GroupTombstone(string groupId) => new(Key(new GroupMetadataKey { Group = groupId }), null);
 
     private static ReadOnlyMemory<byte> OffsetKey(string groupId, string topic, int partition) =>
-        Key(new OffsetCommitKey { Group = groupId, Topic = topic, Partition = partition });
+        Key(
+            new OffsetCommitKey
+            {
+                Group = groupId,
+                Topic = topic,
+                Partition = partition,
+            }
+        );
 
     private static ReadOnlyMemory<byte> Key(IGroupRecordKey key)
     {

@@ -42,22 +42,30 @@ public sealed record GroupSettings
     /// <summary>The rules of the hosts that run the shards.</summary>
     internal HostRules HostRules { get; init; } = HostRules.Right;
 
-    public static GroupSettings From(NodeConfig config) => new()
-    {
-        SizeMax = config.Int("group.max.size"),
-        SessionTimeoutMinMs = config.Int("group.min.session.timeout.ms"),
-        SessionTimeoutMaxMs = config.Int("group.max.session.timeout.ms"),
-        InitialRebalanceDelayMs = config.Int("group.initial.rebalance.delay.ms"),
-        OffsetMetadataLengthMax = config.Int("offset.metadata.max.bytes"),
-        OffsetsRetentionMs = config.Int("offsets.retention.minutes") * 60_000L,
-        RetentionCheckIntervalMs = config.Long("offsets.retention.check.interval.ms"),
-        CommitTimeout = config.Milliseconds("offsets.commit.timeout.ms"),
-    };
+    public static GroupSettings From(NodeConfig config) =>
+        new()
+        {
+            SizeMax = config.Int("group.max.size"),
+            SessionTimeoutMinMs = config.Int("group.min.session.timeout.ms"),
+            SessionTimeoutMaxMs = config.Int("group.max.session.timeout.ms"),
+            InitialRebalanceDelayMs = config.Int("group.initial.rebalance.delay.ms"),
+            OffsetMetadataLengthMax = config.Int("offset.metadata.max.bytes"),
+            OffsetsRetentionMs = config.Int("offsets.retention.minutes") * 60_000L,
+            RetentionCheckIntervalMs = config.Long("offsets.retention.check.interval.ms"),
+            CommitTimeout = config.Milliseconds("offsets.commit.timeout.ms"),
+        };
 }
 
 /// <summary>A rebalance that has ended: the members know their assignments, or the last one has left.</summary>
 /// <param name="Missing">The members that did not join again, and are removed.</param>
-public readonly record struct GroupRebalance(string GroupId, int Generation, int MemberCount, RebalanceReason Reason, TimeSpan Duration, IReadOnlyList<string> Missing);
+public readonly record struct GroupRebalance(
+    string GroupId,
+    int Generation,
+    int MemberCount,
+    RebalanceReason Reason,
+    TimeSpan Duration,
+    IReadOnlyList<string> Missing
+);
 
 /// <summary>A rebalance that waits for members to join again.</summary>
 /// <param name="Missing">Each with its client and address.</param>

@@ -38,9 +38,7 @@ internal sealed class GroupStateMachine(GroupSettings settings, Action<Exception
 
     public void ApplyTransactionEnd(TransactionEnd end) => _table.ApplyTransactionEnd(end);
 
-    public void OnApplied(long nextOffset)
-    {
-    }
+    public void OnApplied(long nextOffset) { }
 
     public void Reset()
     {
@@ -68,19 +66,33 @@ internal sealed class GroupStateMachine(GroupSettings settings, Action<Exception
             Sessions.Restart(group, member, settings.Rules.SessionAfterLoadingMs(member), decision);
         if (group.Members.Count <= settings.SizeMax)
             return;
-        decision.Schedule(0, () => group.GroupEndOffset, later =>
-        {
-            if (group.State == ClassicGroupState.Stable)
-                Rebalances.Prepare(group, new(RebalanceCause.GroupTooLarge, "the group has more members than group.max.size"), later);
-        });
+        decision.Schedule(
+            0,
+            () => group.GroupEndOffset,
+            later =>
+            {
+                if (group.State == ClassicGroupState.Stable)
+                    Rebalances.Prepare(group, new(RebalanceCause.GroupTooLarge, "the group has more members than group.max.size"), later);
+            }
+        );
     }
 
-    private void ScheduleExpiry(GroupDecisionBuilder decision) => decision.Schedule(settings.RetentionCheckIntervalMs, () => 0, later =>
-        GroupSweep.Start([.. _table.All.Select(entry => entry.Id)], later, (groupId, step) =>
-        {
-            if (_table.Find(groupId) is { } entry)
-                OffsetExpiry.Sweep(entry, _table.Pending, step);
-        }, ScheduleExpiry));
+    private void ScheduleExpiry(GroupDecisionBuilder decision) =>
+        decision.Schedule(
+            settings.RetentionCheckIntervalMs,
+            () => 0,
+            later =>
+                GroupSweep.Start(
+                    [.. _table.All.Select(entry => entry.Id)],
+                    later,
+                    (groupId, step) =>
+                    {
+                        if (_table.Find(groupId) is { } entry)
+                            OffsetExpiry.Sweep(entry, _table.Pending, step);
+                    },
+                    ScheduleExpiry
+                )
+        );
 
     public Decision<JoinGroupResponse> Join(JoinCommand join)
     {
@@ -132,20 +144,32 @@ internal sealed class GroupStateMachine(GroupSettings settings, Action<Exception
         var entry = _table.Find(request.GroupId);
         var decision = DecisionFor(entry);
         var response = TransactionalCommits.Decide(entry, request, refusal, topicIdOf, decision);
-        return decision.RecordCount == 0 ? decision.Reply(response) : decision.Reply(response) with { Transaction = new TransactionPart(request.ProducerId, request.ProducerEpoch) };
+        return decision.RecordCount == 0
+            ? decision.Reply(response)
+            : decision.Reply(response) with
+            {
+                Transaction = new TransactionPart(request.ProducerId, request.ProducerEpoch),
+            };
     }
 
     /// <param name="refusal">What the log says to the marker.</param>
-    public static Decision<ErrorCode> EndTransaction(TransactionMarker marker, ErrorCode refusal) => refusal switch
-    {
-        ErrorCode.None => new Decision<ErrorCode>([], ErrorCode.None) { Transaction = new TransactionPart(marker.ProducerId, marker.ProducerEpoch, marker.End) },
-        // The log has the marker already. Without an offset the reply waits until everything in the log is committed.
-        ErrorCode.DuplicateSequenceNumber => ErrorCode.None,
-        _ => refusal,
-    };
+    public static Decision<ErrorCode> EndTransaction(TransactionMarker marker, ErrorCode refusal) =>
+        refusal switch
+        {
+            ErrorCode.None => new Decision<ErrorCode>([], ErrorCode.None)
+            {
+                Transaction = new TransactionPart(marker.ProducerId, marker.ProducerEpoch, marker.End),
+            },
+            // The log has the marker already. Without an offset the reply waits until everything in the log is committed.
+            ErrorCode.DuplicateSequenceNumber => ErrorCode.None,
+            _ => refusal,
+        };
 
     public Decision<OffsetFetchResponse.OffsetFetchResponseGroup> FetchOffsets(
-        string groupId, IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics, bool requireStable)
+        string groupId,
+        IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
+        bool requireStable
+    )
     {
         var entry = _table.Find(groupId);
         var dependsOn = Math.Max(entry?.CommitsEndOffset ?? 0, _table.RemovalEndOffset);

@@ -27,7 +27,10 @@ internal sealed class GroupTable
     /// <summary>Undoes <see cref="AddClassic"/> if no member joined.</summary>
     public void RemoveIfUnused(string groupId)
     {
-        if (Find(groupId) is { Modern: null, Offsets.IsEmpty: true, Classic: { State: ClassicGroupState.Empty, GroupEndOffset: 0, PendingMemberCount: 0 } })
+        if (
+            Find(groupId) is
+            { Modern: null, Offsets.IsEmpty: true, Classic: { State: ClassicGroupState.Empty, GroupEndOffset: 0, PendingMemberCount: 0 } }
+        )
             _groups.Remove(groupId);
     }
 
@@ -88,9 +91,15 @@ internal sealed class GroupTable
         }
     }
 
-    private static OffsetCommitValue? Upgrade(LegacyOffsetCommitValue? value) => value is null
-        ? null
-        : new OffsetCommitValue { Offset = value.Offset, Metadata = value.Metadata, CommitTimestamp = value.CommitTimestamp };
+    private static OffsetCommitValue? Upgrade(LegacyOffsetCommitValue? value) =>
+        value is null
+            ? null
+            : new OffsetCommitValue
+            {
+                Offset = value.Offset,
+                Metadata = value.Metadata,
+                CommitTimestamp = value.CommitTimestamp,
+            };
 
     private void ApplyOffset(OffsetKey key, OffsetCommitValue? value, AppliedRecord record)
     {

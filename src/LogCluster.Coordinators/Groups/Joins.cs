@@ -27,12 +27,14 @@ internal static class Joins
     /// <summary>
     /// During a rebalance only members that have joined again count. If the limit was lowered, the last ones to rejoin are rejected.
     /// </summary>
-    private static bool HasRoomFor(ClassicGroup group, string memberId, int sizeMax) => group.State switch
-    {
-        ClassicGroupState.PreparingRebalance => group.Find(memberId)?.PendingJoin is not null || group.JoiningCount < sizeMax,
-        ClassicGroupState.CompletingRebalance or ClassicGroupState.Stable => group.Find(memberId) is not null || group.Members.Count < sizeMax,
-        _ => true,
-    };
+    private static bool HasRoomFor(ClassicGroup group, string memberId, int sizeMax) =>
+        group.State switch
+        {
+            ClassicGroupState.PreparingRebalance => group.Find(memberId)?.PendingJoin is not null || group.JoiningCount < sizeMax,
+            ClassicGroupState.CompletingRebalance or ClassicGroupState.Stable => group.Find(memberId) is not null
+                || group.Members.Count < sizeMax,
+            _ => true,
+        };
 
     private static Decision<JoinGroupResponse> JoinNew(ClassicGroup group, JoinCommand join, GroupDecisionBuilder decision)
     {
@@ -47,7 +49,10 @@ internal static class Joins
             return Add(group, join, join.NewMemberId, decision);
         // The new member receives its id before it counts as a member. A client that misses this reply leaves no member behind (KIP-394).
         var memberId = join.NewMemberId;
-        group.AddPendingMember(memberId, decision.Schedule(join.SessionTimeoutMs, () => group.GroupEndOffset, later => ExpirePending(group, memberId, later)));
+        group.AddPendingMember(
+            memberId,
+            decision.Schedule(join.SessionTimeoutMs, () => group.GroupEndOffset, later => ExpirePending(group, memberId, later))
+        );
         return decision.Reply(JoinReplies.Rejected(memberId, ErrorCode.MemberIdRequired));
     }
 
@@ -77,16 +82,24 @@ internal static class Joins
         {
             ClassicGroupState.PreparingRebalance => Rejoin(group, member, join, decision),
             // The member may have missed the last reply, so it gets the same one without a rebalance.
-            ClassicGroupState.CompletingRebalance when member.HasSameProtocols(join.Protocols) => decision.Reply(JoinReplies.Accepted(group, member.Id)),
+            ClassicGroupState.CompletingRebalance when member.HasSameProtocols(join.Protocols) => decision.Reply(
+                JoinReplies.Accepted(group, member.Id)
+            ),
             // A leader that joins again wants a new assignment, even if its own protocols are the same.
-            ClassicGroupState.Stable when !group.IsLeader(member.Id) && member.HasSameProtocols(join.Protocols) =>
-                decision.Reply(JoinReplies.Accepted(group, member.Id)),
+            ClassicGroupState.Stable when !group.IsLeader(member.Id) && member.HasSameProtocols(join.Protocols) => decision.Reply(
+                JoinReplies.Accepted(group, member.Id)
+            ),
             ClassicGroupState.CompletingRebalance or ClassicGroupState.Stable => Rejoin(group, member, join, decision),
             _ => decision.Reply(JoinReplies.Rejected(join.MemberId, ErrorCode.UnknownMemberId)),
         };
     }
 
-    private static Decision<JoinGroupResponse> Rejoin(ClassicGroup group, ClassicMember member, JoinCommand join, GroupDecisionBuilder decision)
+    private static Decision<JoinGroupResponse> Rejoin(
+        ClassicGroup group,
+        ClassicMember member,
+        JoinCommand join,
+        GroupDecisionBuilder decision
+    )
     {
         var waiting = Update(member, join, decision);
         Rebalances.PrepareOrComplete(group, new(RebalanceCause.MemberJoinedAgain, $"member {member.Id} joined again"), decision);
@@ -119,17 +132,18 @@ internal static class Joins
         return decision.Defer(waiting);
     }
 
-    private static ClassicMember NewMember(JoinCommand join, string memberId) => new()
-    {
-        Id = memberId,
-        InstanceId = join.InstanceId,
-        ClientId = join.Client.ClientId,
-        ClientHost = join.Client.Host,
-        SessionTimeoutMs = join.SessionTimeoutMs,
-        RebalanceTimeoutMs = join.RebalanceTimeoutMs,
-        ProtocolType = join.ProtocolType,
-        Protocols = join.Protocols,
-    };
+    private static ClassicMember NewMember(JoinCommand join, string memberId) =>
+        new()
+        {
+            Id = memberId,
+            InstanceId = join.InstanceId,
+            ClientId = join.Client.ClientId,
+            ClientHost = join.Client.Host,
+            SessionTimeoutMs = join.SessionTimeoutMs,
+            RebalanceTimeoutMs = join.RebalanceTimeoutMs,
+            ProtocolType = join.ProtocolType,
+            Protocols = join.Protocols,
+        };
 }
 
 /// <summary>The content of a JoinGroup request, copied out of the request's buffer.</summary>
@@ -196,26 +210,33 @@ internal sealed record JoinCommand
 internal static class JoinReplies
 {
     /// <summary>The current generation. The response to the leader also lists all members.</summary>
-    public static JoinGroupResponse Accepted(ClassicGroup group, string memberId, bool skipAssignment = false) => new()
-    {
-        MemberId = memberId,
-        GenerationId = group.Generation,
-        ProtocolType = group.ProtocolType,
-        ProtocolName = group.Protocol,
-        Leader = group.LeaderId ?? "",
-        SkipAssignment = skipAssignment,
-        Members = group.IsLeader(memberId) ? MembersOf(group) : [],
-    };
+    public static JoinGroupResponse Accepted(ClassicGroup group, string memberId, bool skipAssignment = false) =>
+        new()
+        {
+            MemberId = memberId,
+            GenerationId = group.Generation,
+            ProtocolType = group.ProtocolType,
+            ProtocolName = group.Protocol,
+            Leader = group.LeaderId ?? "",
+            SkipAssignment = skipAssignment,
+            Members = group.IsLeader(memberId) ? MembersOf(group) : [],
+        };
 
-    public static JoinGroupResponse Rejected(string memberId, ErrorCode error) => new() { MemberId = memberId, ErrorCode = error, ProtocolName = null };
+    public static JoinGroupResponse Rejected(string memberId, ErrorCode error) =>
+        new()
+        {
+            MemberId = memberId,
+            ErrorCode = error,
+            ProtocolName = null,
+        };
 
     private static List<JoinGroupResponse.JoinGroupResponseMember> MembersOf(ClassicGroup group) =>
-    [
-        .. group.Members.Select(member => new JoinGroupResponse.JoinGroupResponseMember
-        {
-            MemberId = member.Id,
-            GroupInstanceId = member.InstanceId,
-            Metadata = member.MetadataOf(group.Protocol),
-        }),
-    ];
+        [
+            .. group.Members.Select(member => new JoinGroupResponse.JoinGroupResponseMember
+            {
+                MemberId = member.Id,
+                GroupInstanceId = member.InstanceId,
+                Metadata = member.MetadataOf(group.Protocol),
+            }),
+        ];
 }

@@ -13,18 +13,24 @@ internal static class Leaves
         var response = new LeaveGroupResponse();
         foreach (var member in request.Members)
         {
-            response.Members.Add(new LeaveGroupResponse.MemberResponse
-            {
-                MemberId = member.MemberId,
-                GroupInstanceId = member.GroupInstanceId,
-                ErrorCode = Leave(group, member.MemberId, member.GroupInstanceId, decision),
-            });
+            response.Members.Add(
+                new LeaveGroupResponse.MemberResponse
+                {
+                    MemberId = member.MemberId,
+                    GroupInstanceId = member.GroupInstanceId,
+                    ErrorCode = Leave(group, member.MemberId, member.GroupInstanceId, decision),
+                }
+            );
         }
 
         if (response.Members.Find(member => member.ErrorCode == ErrorCode.None) is { } left)
         {
             if (group.State is ClassicGroupState.Stable or ClassicGroupState.CompletingRebalance)
-                Rebalances.PrepareOrComplete(group, new(RebalanceCause.MemberLeft, $"member {(left.MemberId.Length > 0 ? left.MemberId : left.GroupInstanceId)} left"), decision);
+                Rebalances.PrepareOrComplete(
+                    group,
+                    new(RebalanceCause.MemberLeft, $"member {(left.MemberId.Length > 0 ? left.MemberId : left.GroupInstanceId)} left"),
+                    decision
+                );
             else
                 Rebalances.CompleteJoinIfAll(group, decision);
         }
@@ -32,18 +38,19 @@ internal static class Leaves
         return response;
     }
 
-    public static LeaveGroupResponse NoGroup(LeaveGroupRequest request) => new()
-    {
-        Members =
-        [
-            .. request.Members.Select(member => new LeaveGroupResponse.MemberResponse
-            {
-                MemberId = member.MemberId,
-                GroupInstanceId = member.GroupInstanceId,
-                ErrorCode = ErrorCode.UnknownMemberId,
-            }),
-        ],
-    };
+    public static LeaveGroupResponse NoGroup(LeaveGroupRequest request) =>
+        new()
+        {
+            Members =
+            [
+                .. request.Members.Select(member => new LeaveGroupResponse.MemberResponse
+                {
+                    MemberId = member.MemberId,
+                    GroupInstanceId = member.GroupInstanceId,
+                    ErrorCode = ErrorCode.UnknownMemberId,
+                }),
+            ],
+        };
 
     private static ErrorCode Leave(ClassicGroup group, string memberId, string? instanceId, GroupDecisionBuilder decision)
     {

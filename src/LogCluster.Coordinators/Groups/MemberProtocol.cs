@@ -18,7 +18,9 @@ internal static class ProtocolSelection
     {
         Invariant.Check(members.Count > 0);
         var support = new Dictionary<string, int>(StringComparer.Ordinal);
-        foreach (var name in members.SelectMany(member => member.Protocols.Select(protocol => protocol.Name).Distinct(StringComparer.Ordinal)))
+        foreach (
+            var name in members.SelectMany(member => member.Protocols.Select(protocol => protocol.Name).Distinct(StringComparer.Ordinal))
+        )
             support[name] = support.GetValueOrDefault(name) + 1;
         var votes = new OrderedDictionary<string, int>(StringComparer.Ordinal);
         foreach (var member in members)
@@ -64,5 +66,6 @@ internal static class GroupSubscriptions
     }
 
     /// <summary>Also true when the subscriptions of a consumer group are unknown: keeping an offset too long does no harm.</summary>
-    public static bool IsSubscribed(this ClassicGroup group, string topic) => group.SubscribedTopics?.Contains(topic) ?? group.IsConsumerGroup;
+    public static bool IsSubscribed(this ClassicGroup group, string topic) =>
+        group.SubscribedTopics?.Contains(topic) ?? group.IsConsumerGroup;
 }

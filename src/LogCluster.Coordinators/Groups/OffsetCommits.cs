@@ -22,13 +22,16 @@ internal static class OffsetCommits
         return new OffsetCommitResponse { Topics = [.. request.Topics.Select(topic => Commit(request, topic, decision))] };
     }
 
-    public static OffsetCommitResponse Rejected(OffsetCommitRequest request, ErrorCode error) => new()
-    {
-        Topics =
-        [
-            .. request.Topics.Select(topic => Topic(topic, topic.Partitions.Select(partition => Partition(partition.PartitionIndex, error)))),
-        ],
-    };
+    public static OffsetCommitResponse Rejected(OffsetCommitRequest request, ErrorCode error) =>
+        new()
+        {
+            Topics =
+            [
+                .. request.Topics.Select(topic =>
+                    Topic(topic, topic.Partitions.Select(partition => Partition(partition.PartitionIndex, error)))
+                ),
+            ],
+        };
 
     private static ErrorCode Check(GroupEntry? entry, OffsetCommitRequest request, short version, GroupRules rules)
     {
@@ -36,7 +39,9 @@ internal static class OffsetCommits
             return ErrorCode.UnknownMemberId;
         var isMember = request.GenerationIdOrMemberEpoch >= 0;
         if (entry?.Classic is not { } group)
-            return !isMember ? ErrorCode.None : version >= GroupNotFoundVersion ? ErrorCode.GroupIdNotFound : ErrorCode.IllegalGeneration;
+            return !isMember ? ErrorCode.None
+                : version >= GroupNotFoundVersion ? ErrorCode.GroupIdNotFound
+                : ErrorCode.IllegalGeneration;
         if (!isMember && rules.MayCommitAsNonMember(group.State))
             return ErrorCode.None;
         if (!isMember && request.MemberId.Length == 0 && request.GroupInstanceId is null)
@@ -56,11 +61,21 @@ internal static class OffsetCommits
     }
 
     private static OffsetCommitResponse.OffsetCommitResponseTopic Commit(
-        OffsetCommitRequest request, OffsetCommitRequest.OffsetCommitRequestTopic topic, GroupDecisionBuilder decision) =>
-        Topic(topic, topic.Partitions.Select(partition => Partition(partition.PartitionIndex, Commit(request, topic, partition, decision))));
+        OffsetCommitRequest request,
+        OffsetCommitRequest.OffsetCommitRequestTopic topic,
+        GroupDecisionBuilder decision
+    ) =>
+        Topic(
+            topic,
+            topic.Partitions.Select(partition => Partition(partition.PartitionIndex, Commit(request, topic, partition, decision)))
+        );
 
     private static ErrorCode Commit(
-        OffsetCommitRequest request, OffsetCommitRequest.OffsetCommitRequestTopic topic, OffsetCommitRequest.OffsetCommitRequestPartition partition, GroupDecisionBuilder decision)
+        OffsetCommitRequest request,
+        OffsetCommitRequest.OffsetCommitRequestTopic topic,
+        OffsetCommitRequest.OffsetCommitRequestPartition partition,
+        GroupDecisionBuilder decision
+    )
     {
         var metadata = partition.CommittedMetadata ?? "";
         if (metadata.Length > decision.Settings.OffsetMetadataLengthMax)
@@ -69,14 +84,27 @@ internal static class OffsetCommits
         var retentionMs = Math.Min(request.RetentionTimeMs, long.MaxValue - decision.NowMs);
         long? expireMs = retentionMs == NoRetention ? null : decision.NowMs + retentionMs;
         var offset = new CommittedOffset(
-            partition.CommittedOffset, new LeaderEpoch(partition.CommittedLeaderEpoch), metadata, decision.NowMs, expireMs, topic.TopicId);
+            partition.CommittedOffset,
+            new LeaderEpoch(partition.CommittedLeaderEpoch),
+            metadata,
+            decision.NowMs,
+            expireMs,
+            topic.TopicId
+        );
         decision.Write(GroupRecords.Offset(request.GroupId, topic.Name, partition.PartitionIndex, offset));
         return ErrorCode.None;
     }
 
     private static OffsetCommitResponse.OffsetCommitResponseTopic Topic(
-        OffsetCommitRequest.OffsetCommitRequestTopic topic, IEnumerable<OffsetCommitResponse.OffsetCommitResponsePartition> partitions) =>
-        new() { Name = topic.Name, TopicId = topic.TopicId, Partitions = [.. partitions] };
+        OffsetCommitRequest.OffsetCommitRequestTopic topic,
+        IEnumerable<OffsetCommitResponse.OffsetCommitResponsePartition> partitions
+    ) =>
+        new()
+        {
+            Name = topic.Name,
+            TopicId = topic.TopicId,
+            Partitions = [.. partitions],
+        };
 
     private static OffsetCommitResponse.OffsetCommitResponsePartition Partition(int index, ErrorCode error) =>
         new() { PartitionIndex = index, ErrorCode = error };

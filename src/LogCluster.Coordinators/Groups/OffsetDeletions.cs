@@ -6,7 +6,12 @@ namespace LogCluster.Coordinators.Groups;
 /// <summary>Decides OffsetDelete (KIP-496): deletes offsets of topics that no member subscribes to.</summary>
 internal static class OffsetDeletions
 {
-    public static OffsetDeleteResponse Decide(GroupEntry? entry, PendingOffsets pending, OffsetDeleteRequest request, GroupDecisionBuilder decision)
+    public static OffsetDeleteResponse Decide(
+        GroupEntry? entry,
+        PendingOffsets pending,
+        OffsetDeleteRequest request,
+        GroupDecisionBuilder decision
+    )
     {
         if (entry?.Classic is not { } group)
             return new OffsetDeleteResponse { ErrorCode = ErrorCode.GroupIdNotFound };
@@ -19,13 +24,15 @@ internal static class OffsetDeletions
             var result = new OffsetDeleteResponse.OffsetDeleteResponseTopic { Name = topic.Name };
             foreach (var partition in topic.Partitions)
             {
-                result.Partitions.Add(new()
-                {
-                    PartitionIndex = partition.PartitionIndex,
-                    ErrorCode = decision.Rules.MayDeleteOffset(group.IsSubscribed(topic.Name))
-                        ? Delete(entry, pending, topic.Name, partition.PartitionIndex, decision)
-                        : ErrorCode.GroupSubscribedToTopic,
-                });
+                result.Partitions.Add(
+                    new()
+                    {
+                        PartitionIndex = partition.PartitionIndex,
+                        ErrorCode = decision.Rules.MayDeleteOffset(group.IsSubscribed(topic.Name))
+                            ? Delete(entry, pending, topic.Name, partition.PartitionIndex, decision)
+                            : ErrorCode.GroupSubscribedToTopic,
+                    }
+                );
             }
 
             response.Topics.Add(result);
@@ -52,7 +59,13 @@ internal static class OffsetDeletions
     }
 
     /// <summary>Deletes the offsets of deleted topics whose records come before <paramref name="beforeOffset"/>.</summary>
-    public static void DeleteTopics(GroupEntry entry, PendingOffsets pending, DeletedTopics topics, long beforeOffset, GroupDecisionBuilder decision)
+    public static void DeleteTopics(
+        GroupEntry entry,
+        PendingOffsets pending,
+        DeletedTopics topics,
+        long beforeOffset,
+        GroupDecisionBuilder decision
+    )
     {
         var open = pending.Of(entry.Id);
         // A tombstone would also remove what an open transaction has committed for a new topic of the same name.
@@ -70,7 +83,8 @@ internal static class OffsetDeletions
                 decision.Write(GroupRecords.OffsetTombstone(entry.Id, key.Topic, key.Partition));
         }
 
-        bool IsDeleted(string topic, CommittedOffset offset) => offset.RecordOffset < beforeOffset && decision.Rules.IsDeleted(topic, offset.TopicId, topics);
+        bool IsDeleted(string topic, CommittedOffset offset) =>
+            offset.RecordOffset < beforeOffset && decision.Rules.IsDeleted(topic, offset.TopicId, topics);
     }
 
     private static ErrorCode Delete(GroupEntry entry, PendingOffsets pending, string topic, int partition, GroupDecisionBuilder decision)
@@ -84,7 +98,12 @@ internal static class OffsetDeletions
 /// <summary>Decides DeleteGroups: deletes a group without members and its offsets.</summary>
 internal static class GroupDeletions
 {
-    public static DeleteGroupsResponse.DeletableGroupResult Decide(string groupId, GroupEntry? entry, PendingOffsets pending, GroupDecisionBuilder decision)
+    public static DeleteGroupsResponse.DeletableGroupResult Decide(
+        string groupId,
+        GroupEntry? entry,
+        PendingOffsets pending,
+        GroupDecisionBuilder decision
+    )
     {
         var error = entry?.Classic?.State switch
         {

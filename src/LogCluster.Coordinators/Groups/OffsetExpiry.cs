@@ -15,7 +15,11 @@ internal static class OffsetExpiry
         foreach (var (topic, partition, offset) in entry.Offsets.All)
         {
             // The next sweep deletes what does not fit into this decision.
-            if (!decision.IsFull && IsExpired(group, topic, offset, decision) && decision.Rules.MayExpireBeside(pending.Has(new OffsetKey(entry.Id, topic, partition))))
+            if (
+                !decision.IsFull
+                && IsExpired(group, topic, offset, decision)
+                && decision.Rules.MayExpireBeside(pending.Has(new OffsetKey(entry.Id, topic, partition)))
+            )
                 decision.Write(GroupRecords.OffsetTombstone(entry.Id, topic, partition));
             else
                 allExpired = false;
@@ -29,7 +33,8 @@ internal static class OffsetExpiry
     {
         if (!decision.Rules.MayExpire(group.ProtocolType is not null && group.IsSubscribed(topic)))
             return false;
-        return RetentionStartMs(group, offset) is { } sinceMs && offset.IsExpired(decision.NowMs, sinceMs, decision.Rules.RetentionMs(decision.Settings.OffsetsRetentionMs));
+        return RetentionStartMs(group, offset) is { } sinceMs
+            && offset.IsExpired(decision.NowMs, sinceMs, decision.Rules.RetentionMs(decision.Settings.OffsetsRetentionMs));
     }
 
     /// <summary>Null while no offset of the group may expire.</summary>
@@ -39,6 +44,8 @@ internal static class OffsetExpiry
             return offset.CommitTimestampMs;
         if (group.State == ClassicGroupState.Empty)
             return group.StateTimestampMs ?? offset.CommitTimestampMs;
-        return group.State == ClassicGroupState.Stable && group.IsConsumerGroup && group.SubscribedTopics is not null ? offset.CommitTimestampMs : null;
+        return group.State == ClassicGroupState.Stable && group.IsConsumerGroup && group.SubscribedTopics is not null
+            ? offset.CommitTimestampMs
+            : null;
     }
 }

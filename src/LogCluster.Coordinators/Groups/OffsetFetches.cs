@@ -17,22 +17,32 @@ internal static class OffsetFetches
         GroupEntry? entry,
         PendingOffsets pending,
         IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
-        bool requireStable)
+        bool requireStable
+    )
     {
         var reading = new Reading(groupId, entry, pending, requireStable);
         var found = topics is not null
             ? topics.Select(topic => reading.Topic(topic.Name, topic.TopicId, topic.PartitionIndexes))
-            : entry?.Offsets.Topics.Select(topic => reading.Topic(topic, LatestId(entry.Offsets.Of(topic)), entry.Offsets.Of(topic).Select(offset => offset.Key))) ?? [];
+            : entry?.Offsets.Topics.Select(topic =>
+                reading.Topic(topic, LatestId(entry.Offsets.Of(topic)), entry.Offsets.Of(topic).Select(offset => offset.Key))
+            )
+                ?? [];
         return new OffsetFetchResponse.OffsetFetchResponseGroup { GroupId = groupId, Topics = [.. found] };
     }
 
     /// <summary>Some offsets may belong to a former topic of the same name; the newest one does not.</summary>
-    private static Uuid LatestId(IEnumerable<KeyValuePair<int, CommittedOffset>> offsets) => offsets.MaxBy(offset => offset.Value.RecordOffset).Value.TopicId;
+    private static Uuid LatestId(IEnumerable<KeyValuePair<int, CommittedOffset>> offsets) =>
+        offsets.MaxBy(offset => offset.Value.RecordOffset).Value.TopicId;
 
     private sealed record Reading(string GroupId, GroupEntry? Entry, PendingOffsets Pending, bool RequireStable)
     {
         public OffsetFetchResponse.OffsetFetchResponseTopics Topic(string name, Uuid id, IEnumerable<int> partitions) =>
-            new() { Name = name, TopicId = id, Partitions = [.. partitions.Select(partition => Partition(name, id, partition))] };
+            new()
+            {
+                Name = name,
+                TopicId = id,
+                Partitions = [.. partitions.Select(partition => Partition(name, id, partition))],
+            };
 
         private OffsetFetchResponse.OffsetFetchResponsePartitions Partition(string topic, Uuid id, int partition)
         {

@@ -46,19 +46,33 @@ internal static class Rebalances
         }
     }
 
-    private static void ReportWait(ClassicGroup group, RebalanceStart rebalance, GroupDecisionBuilder decision) => decision.Schedule(ReportedWaitMs, () => 0, later =>
-    {
-        if (group.State != ClassicGroupState.PreparingRebalance || group.RebalanceStart != rebalance)
-            return;
-        var missing = group.Members.Where(member => member.PendingJoin is null).Select(member => $"{member.Id} ({member.ClientId} at {member.ClientHost.TrimStart('/')})").ToList();
-        if (missing.Count > 0)
-            later.Settings.Waiting?.Invoke(new GroupWait(group.Id, missing, TimeSpan.FromMilliseconds(later.Timers.ElapsedMs - rebalance.AtMs)));
-    });
+    private static void ReportWait(ClassicGroup group, RebalanceStart rebalance, GroupDecisionBuilder decision) =>
+        decision.Schedule(
+            ReportedWaitMs,
+            () => 0,
+            later =>
+            {
+                if (group.State != ClassicGroupState.PreparingRebalance || group.RebalanceStart != rebalance)
+                    return;
+                var missing = group
+                    .Members.Where(member => member.PendingJoin is null)
+                    .Select(member => $"{member.Id} ({member.ClientId} at {member.ClientHost.TrimStart('/')})")
+                    .ToList();
+                if (missing.Count > 0)
+                    later.Settings.Waiting?.Invoke(
+                        new GroupWait(group.Id, missing, TimeSpan.FromMilliseconds(later.Timers.ElapsedMs - rebalance.AtMs))
+                    );
+            }
+        );
 
     /// <summary>Completes the join phase when every member has joined. An initial rebalance always waits for its delay.</summary>
     public static void CompleteJoinIfAll(ClassicGroup group, GroupDecisionBuilder decision)
     {
-        if (group.State == ClassicGroupState.PreparingRebalance && group.PreviousState != ClassicGroupState.Empty && decision.Rules.MayStartGeneration(group.HaveAllJoined))
+        if (
+            group.State == ClassicGroupState.PreparingRebalance
+            && group.PreviousState != ClassicGroupState.Empty
+            && decision.Rules.MayStartGeneration(group.HaveAllJoined)
+        )
             CompleteJoin(group, decision);
     }
 
@@ -84,25 +98,38 @@ internal static class Rebalances
     {
         group.JoinTimer?.Cancel();
         group.MemberJoinedInitially = false;
-        group.JoinTimer = decision.Schedule(delayMs, () => group.GroupEndOffset, later =>
-        {
-            if (group.State != ClassicGroupState.PreparingRebalance)
-                return;
-            if (group.MemberJoinedInitially && remainingMs != 0)
-                WaitInitially(group, Math.Min(later.Settings.InitialRebalanceDelayMs, remainingMs), Math.Max(remainingMs - delayMs, 0), later);
-            else
-                CompleteJoin(group, later);
-        });
+        group.JoinTimer = decision.Schedule(
+            delayMs,
+            () => group.GroupEndOffset,
+            later =>
+            {
+                if (group.State != ClassicGroupState.PreparingRebalance)
+                    return;
+                if (group.MemberJoinedInitially && remainingMs != 0)
+                    WaitInitially(
+                        group,
+                        Math.Min(later.Settings.InitialRebalanceDelayMs, remainingMs),
+                        Math.Max(remainingMs - delayMs, 0),
+                        later
+                    );
+                else
+                    CompleteJoin(group, later);
+            }
+        );
     }
 
     private static void WaitForMembers(ClassicGroup group, GroupDecisionBuilder decision)
     {
         group.JoinTimer?.Cancel();
-        group.JoinTimer = decision.Schedule(group.RebalanceTimeoutMs, () => group.GroupEndOffset, later =>
-        {
-            if (group.State == ClassicGroupState.PreparingRebalance)
-                CompleteJoin(group, later);
-        });
+        group.JoinTimer = decision.Schedule(
+            group.RebalanceTimeoutMs,
+            () => group.GroupEndOffset,
+            later =>
+            {
+                if (group.State == ClassicGroupState.PreparingRebalance)
+                    CompleteJoin(group, later);
+            }
+        );
     }
 
     /// <summary>Replaces a static leader that has not joined by a member that has. False when no member has joined.</summary>
@@ -131,7 +158,9 @@ internal static class Rebalances
         if (group.RebalanceStart is { } start)
         {
             var duration = TimeSpan.FromMilliseconds(decision.Timers.ElapsedMs - start.AtMs);
-            decision.Settings.Rebalanced?.Invoke(new GroupRebalance(group.Id, group.Generation, group.Members.Count, start.Reason, duration, start.Missing));
+            decision.Settings.Rebalanced?.Invoke(
+                new GroupRebalance(group.Id, group.Generation, group.Members.Count, start.Reason, duration, start.Missing)
+            );
         }
 
         group.RebalanceStart = null;

@@ -5,7 +5,13 @@ namespace LogCluster.Coordinators.Groups;
 /// <summary>Decides Heartbeat, and removes members whose session expires.</summary>
 internal static class Sessions
 {
-    public static ErrorCode Heartbeat(ClassicGroup group, string memberId, string? instanceId, int generation, GroupDecisionBuilder decision)
+    public static ErrorCode Heartbeat(
+        ClassicGroup group,
+        string memberId,
+        string? instanceId,
+        int generation,
+        GroupDecisionBuilder decision
+    )
     {
         if (group.State == ClassicGroupState.Dead)
             return ErrorCode.CoordinatorNotAvailable;

@@ -41,7 +41,13 @@ internal static class StaticRejoins
         return decision.Defer(waiting);
     }
 
-    private static void KeepGeneration(ClassicGroup group, ClassicMember member, JoinCommand join, string leaderBefore, GroupDecisionBuilder decision)
+    private static void KeepGeneration(
+        ClassicGroup group,
+        ClassicMember member,
+        JoinCommand join,
+        string leaderBefore,
+        GroupDecisionBuilder decision
+    )
     {
         decision.Write(GroupRecords.Group(group, decision.NowMs, other => other.Assignment));
         var reply = JoinReplies.Accepted(group, member.Id, skipAssignment: group.IsLeader(member.Id));

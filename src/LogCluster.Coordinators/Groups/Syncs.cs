@@ -41,7 +41,12 @@ internal static class Syncs
     /// <summary>Versions before 5 do not send these fields.</summary>
     private static bool Differs(string? requested, string? known) => requested is not null && known is not null && requested != known;
 
-    private static Decision<SyncGroupResponse> Wait(ClassicGroup group, ClassicMember member, SyncCommand sync, GroupDecisionBuilder decision)
+    private static Decision<SyncGroupResponse> Wait(
+        ClassicGroup group,
+        ClassicMember member,
+        SyncCommand sync,
+        GroupDecisionBuilder decision
+    )
     {
         // The client has sent a new request, so it no longer waits for the earlier one.
         PendingRequests.ReplyToSync(member, new SyncGroupResponse { ErrorCode = ErrorCode.RebalanceInProgress }, decision);
@@ -61,7 +66,11 @@ internal static class Syncs
     }
 
     /// <summary>A member that the leader omits gets an empty assignment.</summary>
-    private static void Distribute(ClassicGroup group, IReadOnlyDictionary<string, ReadOnlyMemory<byte>> assignments, GroupDecisionBuilder decision)
+    private static void Distribute(
+        ClassicGroup group,
+        IReadOnlyDictionary<string, ReadOnlyMemory<byte>> assignments,
+        GroupDecisionBuilder decision
+    )
     {
         foreach (var member in group.Members)
         {
@@ -71,12 +80,13 @@ internal static class Syncs
         }
     }
 
-    private static SyncGroupResponse Assigned(ClassicGroup group, ReadOnlyMemory<byte> assignment) => new()
-    {
-        ProtocolType = group.ProtocolType,
-        ProtocolName = group.Protocol,
-        Assignment = assignment,
-    };
+    private static SyncGroupResponse Assigned(ClassicGroup group, ReadOnlyMemory<byte> assignment) =>
+        new()
+        {
+            ProtocolType = group.ProtocolType,
+            ProtocolName = group.Protocol,
+            Assignment = assignment,
+        };
 
     /// <summary>A new rebalance interrupts the generation: members that wait for their assignment have to join again.</summary>
     public static void Interrupt(ClassicGroup group, ErrorCode error, GroupDecisionBuilder decision)
@@ -96,11 +106,15 @@ internal static class Syncs
     {
         var generation = group.Generation;
         group.SyncTimer?.Cancel();
-        group.SyncTimer = decision.Schedule(group.RebalanceTimeoutMs, () => group.GroupEndOffset, later =>
-        {
-            if (group.Generation == generation && group.State is ClassicGroupState.CompletingRebalance or ClassicGroupState.Stable)
-                RemoveMissing(group, later);
-        });
+        group.SyncTimer = decision.Schedule(
+            group.RebalanceTimeoutMs,
+            () => group.GroupEndOffset,
+            later =>
+            {
+                if (group.Generation == generation && group.State is ClassicGroupState.CompletingRebalance or ClassicGroupState.Stable)
+                    RemoveMissing(group, later);
+            }
+        );
     }
 
     private static void RemoveMissing(ClassicGroup group, GroupDecisionBuilder decision)
@@ -110,7 +124,11 @@ internal static class Syncs
             return;
         foreach (var member in missing)
             PendingRequests.Remove(group, member, decision);
-        Rebalances.Prepare(group, new(RebalanceCause.AssignmentNotFetched, $"member {missing[0].Id} did not ask for its assignment in time"), decision);
+        Rebalances.Prepare(
+            group,
+            new(RebalanceCause.AssignmentNotFetched, $"member {missing[0].Id} did not ask for its assignment in time"),
+            decision
+        );
     }
 
     private static void MarkSynced(ClassicGroup group, ClassicMember member)
@@ -129,7 +147,14 @@ internal static class Syncs
 }
 
 /// <summary>The content of a SyncGroup request, copied out of the request's buffer.</summary>
-internal sealed record SyncCommand(string GroupId, int Generation, string MemberId, string? InstanceId, string? ProtocolType, string? ProtocolName)
+internal sealed record SyncCommand(
+    string GroupId,
+    int Generation,
+    string MemberId,
+    string? InstanceId,
+    string? ProtocolType,
+    string? ProtocolName
+)
 {
     /// <summary>By member id. If a member occurs twice, the last assignment counts.</summary>
     public required IReadOnlyDictionary<string, ReadOnlyMemory<byte>> Assignments { get; init; }
@@ -140,7 +165,13 @@ internal sealed record SyncCommand(string GroupId, int Generation, string Member
         foreach (var assignment in request.Assignments)
             assignments[assignment.MemberId] = assignment.Assignment.ToArray();
         return new SyncCommand(
-            request.GroupId, request.GenerationId, request.MemberId, request.GroupInstanceId, request.ProtocolType, request.ProtocolName)
+            request.GroupId,
+            request.GenerationId,
+            request.MemberId,
+            request.GroupInstanceId,
+            request.ProtocolType,
+            request.ProtocolName
+        )
         {
             Assignments = assignments,
         };

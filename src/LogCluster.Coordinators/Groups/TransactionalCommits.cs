@@ -4,19 +4,26 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
-/// Decides TxnOffsetCommit (KIP-98): the offsets stay pending until their transaction ends. From version 3 on a member commits in its generation (KIP-447). Older
-/// producers do not tell who they are, so a group with members accepts them, too.
+/// Decides TxnOffsetCommit (KIP-98): the offsets stay pending until their transaction ends. From version 3 on a member commits in its
+/// generation (KIP-447). Older producers do not tell who they are, so a group with members accepts them, too.
 /// </summary>
 internal static class TransactionalCommits
 {
     /// <param name="refusal">What the log says to a part of this transaction.</param>
     /// <param name="topicIdOf">The request has only names.</param>
     public static TxnOffsetCommitResponse Decide(
-        GroupEntry? entry, TxnOffsetCommitRequest request, ErrorCode refusal, Func<string, Uuid> topicIdOf, GroupDecisionBuilder decision)
+        GroupEntry? entry,
+        TxnOffsetCommitRequest request,
+        ErrorCode refusal,
+        Func<string, Uuid> topicIdOf,
+        GroupDecisionBuilder decision
+    )
     {
         if (refusal == ErrorCode.None)
             refusal = Check(entry, request, decision.Rules);
-        return refusal == ErrorCode.None ? Respond(request, partition => Commit(request, partition.Topic, partition.Offset, topicIdOf, decision)) : Rejected(request, refusal);
+        return refusal == ErrorCode.None
+            ? Respond(request, partition => Commit(request, partition.Topic, partition.Offset, topicIdOf, decision))
+            : Rejected(request, refusal);
     }
 
     public static TxnOffsetCommitResponse Rejected(TxnOffsetCommitRequest request, ErrorCode error) => Respond(request, _ => error);
@@ -37,27 +44,48 @@ internal static class TransactionalCommits
     }
 
     private static ErrorCode Commit(
-        TxnOffsetCommitRequest request, string topic, TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition partition, Func<string, Uuid> topicIdOf, GroupDecisionBuilder decision)
+        TxnOffsetCommitRequest request,
+        string topic,
+        TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition partition,
+        Func<string, Uuid> topicIdOf,
+        GroupDecisionBuilder decision
+    )
     {
         var metadata = partition.CommittedMetadata ?? "";
         if (metadata.Length > decision.Settings.OffsetMetadataLengthMax)
             return ErrorCode.OffsetMetadataTooLarge;
-        var offset = new CommittedOffset(partition.CommittedOffset, new LeaderEpoch(partition.CommittedLeaderEpoch), metadata, decision.NowMs, null, topicIdOf(topic));
+        var offset = new CommittedOffset(
+            partition.CommittedOffset,
+            new LeaderEpoch(partition.CommittedLeaderEpoch),
+            metadata,
+            decision.NowMs,
+            null,
+            topicIdOf(topic)
+        );
         decision.Write(GroupRecords.Offset(request.GroupId, topic, partition.PartitionIndex, offset));
         return ErrorCode.None;
     }
 
     private static TxnOffsetCommitResponse Respond(
-        TxnOffsetCommitRequest request, Func<(string Topic, TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition Offset), ErrorCode> errorOf) => new()
+        TxnOffsetCommitRequest request,
+        Func<(string Topic, TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition Offset), ErrorCode> errorOf
+    ) =>
+        new()
         {
-            Topics = [.. request.Topics.Select(topic => new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
-        {
-            Name = topic.Name,
-            Partitions = [.. topic.Partitions.Select(partition => new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
-            {
-                PartitionIndex = partition.PartitionIndex,
-                ErrorCode = errorOf((topic.Name, partition)),
-            })],
-        })],
+            Topics =
+            [
+                .. request.Topics.Select(topic => new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
+                {
+                    Name = topic.Name,
+                    Partitions =
+                    [
+                        .. topic.Partitions.Select(partition => new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
+                        {
+                            PartitionIndex = partition.PartitionIndex,
+                            ErrorCode = errorOf((topic.Name, partition)),
+                        }),
+                    ],
+                }),
+            ],
         };
 }

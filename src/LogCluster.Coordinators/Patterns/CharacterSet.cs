@@ -8,7 +8,8 @@ namespace LogCluster.Coordinators.Patterns;
 internal sealed record CharacterSet(Func<int, bool> Contains, int Steps = 1)
 {
     /// <summary>In the order of <see cref="UnicodeCategory"/>.</summary>
-    private static readonly string[] CategoryNames = "Lu Ll Lt Lm Lo Mn Mc Me Nd Nl No Zs Zl Zp Cc Cf Cs Co Pc Pd Ps Pe Pi Pf Po Sm Sc Sk So".Split(' ');
+    private static readonly string[] CategoryNames =
+        "Lu Ll Lt Lm Lo Mn Mc Me Nd Nl No Zs Zl Zp Cc Cf Cs Co Pc Pd Ps Pe Pi Pf Po Sm Sc Sk So".Split(' ');
 
     public static CharacterSet Any { get; } = new(_ => true);
 
@@ -20,7 +21,8 @@ internal sealed record CharacterSet(Func<int, bool> Contains, int Steps = 1)
 
     public static CharacterSet Word { get; } = new(IsWordCharacter, Steps: 2);
 
-    public static bool IsWordCharacter(int character) => character is (>= 'a' and <= 'z') or (>= 'A' and <= 'Z') or (>= '0' and <= '9') or '_';
+    public static bool IsWordCharacter(int character) =>
+        character is (>= 'a' and <= 'z') or (>= 'A' and <= 'Z') or (>= '0' and <= '9') or '_';
 
     public static CharacterSet Of(int character) => Range(character, character);
 
@@ -43,24 +45,25 @@ internal sealed record CharacterSet(Func<int, bool> Contains, int Steps = 1)
     }
 
     /// <summary>The class <c>[:name:]</c>; null for an unknown name.</summary>
-    public static CharacterSet? Posix(string name) => name switch
-    {
-        "alnum" => Ranges("09AZaz"),
-        "alpha" => Ranges("AZaz"),
-        "ascii" => Ranges("\0\x7f"),
-        "blank" => Ranges("\t\t  "),
-        "cntrl" => Ranges("\0\x1f\x7f\x7f"),
-        "digit" => Digit,
-        "graph" => Ranges("!~"),
-        "lower" => Ranges("az"),
-        "print" => Ranges(" ~"),
-        "punct" => Ranges("!/:@[`{~"),
-        "space" => Ranges("\t\r  "),
-        "upper" => Ranges("AZ"),
-        "word" => Word,
-        "xdigit" => Ranges("09AFaf"),
-        _ => null,
-    };
+    public static CharacterSet? Posix(string name) =>
+        name switch
+        {
+            "alnum" => Ranges("09AZaz"),
+            "alpha" => Ranges("AZaz"),
+            "ascii" => Ranges("\0\x7f"),
+            "blank" => Ranges("\t\t  "),
+            "cntrl" => Ranges("\0\x1f\x7f\x7f"),
+            "digit" => Digit,
+            "graph" => Ranges("!~"),
+            "lower" => Ranges("az"),
+            "print" => Ranges(" ~"),
+            "punct" => Ranges("!/:@[`{~"),
+            "space" => Ranges("\t\r  "),
+            "upper" => Ranges("AZ"),
+            "word" => Word,
+            "xdigit" => Ranges("09AFaf"),
+            _ => null,
+        };
 
     /// <summary>The class <c>\p{name}</c> for a Unicode general category such as Lu or L; null for an unknown name.</summary>
     public static CharacterSet? Unicode(string name)
@@ -68,14 +71,21 @@ internal sealed record CharacterSet(Func<int, bool> Contains, int Steps = 1)
         if (name == "Any")
             return Any;
         var categories = CategoryNames.Select((category, index) => category == name || category[..1] == name ? 1 << index : 0).Sum();
-        return categories == 0 ? null : new CharacterSet(character => (categories & (1 << (int)CharUnicodeInfo.GetUnicodeCategory(character))) != 0, Steps: 2);
+        return categories == 0
+            ? null
+            : new CharacterSet(character => (categories & (1 << (int)CharUnicodeInfo.GetUnicodeCategory(character))) != 0, Steps: 2);
     }
 
     public CharacterSet Negated() => new(character => !Contains(character), Steps + 1);
 
-    public CharacterSet IgnoringCase() => new(
-        character => Contains(character) || Contains(Rune.ToLowerInvariant(new Rune(character)).Value) || Contains(Rune.ToUpperInvariant(new Rune(character)).Value),
-        3 * (Steps + 1));
+    public CharacterSet IgnoringCase() =>
+        new(
+            character =>
+                Contains(character)
+                || Contains(Rune.ToLowerInvariant(new Rune(character)).Value)
+                || Contains(Rune.ToUpperInvariant(new Rune(character)).Value),
+            3 * (Steps + 1)
+        );
 
     /// <param name="pairs">The first and the last character of each range.</param>
     private static CharacterSet Ranges(string pairs) => Union([.. pairs.Chunk(2).Select(pair => Range(pair[0], pair[1]))]);

@@ -2,7 +2,9 @@ using System.Globalization;
 
 namespace LogCluster.Coordinators.Patterns;
 
-/// <summary>Reads the parts of a pattern that stand for one character: <c>a</c>, <c>\x41</c>, <c>\d</c>, <c>\p{Lu}</c> or <c>[^a-z]</c>.</summary>
+/// <summary>
+/// Reads the parts of a pattern that stand for one character: <c>a</c>, <c>\x41</c>, <c>\d</c>, <c>\p{Lu}</c> or <c>[^a-z]</c>.
+/// </summary>
 internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCase)
 {
     private const int CodePointMax = 0x10FFFF;
@@ -16,8 +18,7 @@ internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCa
     {
         var isNegated = reader.Skip("^");
         var sets = new List<CharacterSet>();
-        do
-            sets.Add(Posix() ?? ClassEscape() ?? Range());
+        do sets.Add(Posix() ?? ClassEscape() ?? Range());
         while (!reader.Skip("]"));
         var union = CharacterSet.Union([.. sets]);
         return isNegated ? union.Negated() : union;
@@ -45,7 +46,12 @@ internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCa
         var letter = reader.Read(2)[1];
         var isNegated = char.IsAsciiLetterUpper(letter);
         if (letter is not ('p' or 'P'))
-            return Folded(letter is 'd' or 'D' ? CharacterSet.Digit : letter is 's' or 'S' ? CharacterSet.Space : CharacterSet.Word, isNegated);
+            return Folded(
+                letter is 'd' or 'D' ? CharacterSet.Digit
+                    : letter is 's' or 'S' ? CharacterSet.Space
+                    : CharacterSet.Word,
+                isNegated
+            );
         var hasCaret = reader.Skip("{^");
         var name = hasCaret || reader.Skip("{") ? reader.ReadUntil("}") : reader.Read(1);
         return Folded(CharacterSet.Unicode(name) ?? throw reader.Invalid(), isNegated != hasCaret);
@@ -89,7 +95,9 @@ internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCa
     }
 
     private int Hexadecimal(string digits) =>
-        digits.All(char.IsAsciiHexDigit) && uint.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out var value) && value <= CodePointMax
+        digits.All(char.IsAsciiHexDigit)
+        && uint.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out var value)
+        && value <= CodePointMax
             ? (int)value
             : throw reader.Invalid();
 }

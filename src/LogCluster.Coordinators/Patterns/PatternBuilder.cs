@@ -1,12 +1,14 @@
 namespace LogCluster.Coordinators.Patterns;
 
 /// <summary>
-/// Builds the states of one part of a pattern, and returns its start state. The automaton is built backwards: <paramref name="next"/> is the state that follows the part.
-/// A repetition calls this once for each copy.
+/// Builds the states of one part of a pattern, and returns its start state. The automaton is built backwards: <paramref name="next"/> is
+/// the state that follows the part. A repetition calls this once for each copy.
 /// </summary>
 internal delegate PatternState PatternPart(PatternState next);
 
-/// <summary>Thompson's construction of an automaton. Every part creates a state, so the limit on states also limits the time of the construction.</summary>
+/// <summary>
+/// Thompson's construction of an automaton. Every part creates a state, so the limit on states also limits the time of the construction.
+/// </summary>
 internal sealed class PatternBuilder
 {
     private const int StatesMax = 10_000;
@@ -21,23 +23,28 @@ internal sealed class PatternBuilder
 
     /// <summary>An empty sequence must create a state too, or <c>((){1000}){1000}</c> would escape the limit.</summary>
     public PatternPart Sequence(IReadOnlyList<PatternPart> parts) =>
-        parts.Count == 1 ? parts[0] : next => Counted(new PatternState { Next = parts.Reverse().Aggregate(next, (rest, part) => part(rest)) });
+        parts.Count == 1
+            ? parts[0]
+            : next => Counted(new PatternState { Next = parts.Reverse().Aggregate(next, (rest, part) => part(rest)) });
 
     /// <param name="max">Null for no limit.</param>
-    public PatternPart Repeated(PatternPart part, int min, int? max) => next =>
-    {
-        // Without a maximum, this state is the head of the loop; otherwise it only leads to next.
-        var first = Fork(null, next);
-        if (max is null)
-            first.Next = part(first);
-        for (var optional = min; optional < max; optional++)
-            first = Fork(part(first), next);
-        for (var required = 0; required < min; required++)
-            first = part(first);
-        return first;
-    };
+    public PatternPart Repeated(PatternPart part, int min, int? max) =>
+        next =>
+        {
+            // Without a maximum, this state is the head of the loop; otherwise it only leads to next.
+            var first = Fork(null, next);
+            if (max is null)
+                first.Next = part(first);
+            for (var optional = min; optional < max; optional++)
+                first = Fork(part(first), next);
+            for (var required = 0; required < min; required++)
+                first = part(first);
+            return first;
+        };
 
-    private PatternState Fork(PatternState? next, PatternState alternative) => Counted(new PatternState { Next = next, Alternative = alternative });
+    private PatternState Fork(PatternState? next, PatternState alternative) =>
+        Counted(new PatternState { Next = next, Alternative = alternative });
 
-    private PatternState Counted(PatternState state) => ++_states <= StatesMax ? state : throw new FormatException($"The pattern needs more than {StatesMax} states.");
+    private PatternState Counted(PatternState state) =>
+        ++_states <= StatesMax ? state : throw new FormatException($"The pattern needs more than {StatesMax} states.");
 }

@@ -1,8 +1,8 @@
 namespace LogCluster.Coordinators.Patterns;
 
 /// <summary>
-/// Matches whole texts against a client's regular expression in RE2's syntax. It counts its steps, so no pattern and no text costs more than the caller allows.
-/// Decision 0017 says why this is not <c>Regex</c>. Not thread-safe.
+/// Matches whole texts against a client's regular expression in RE2's syntax. It counts its steps, so no pattern and no text costs more
+/// than the caller allows. Decision 0017 says why this is not <c>Regex</c>. Not thread-safe.
 /// </summary>
 internal sealed class PatternMatcher
 {
@@ -50,7 +50,9 @@ internal sealed class PatternMatcher
         return TryAdvance(before, PatternState.NoCharacter) && _accepting.LastVisitedPass == _pass;
     }
 
-    /// <summary>Visits each state that the text reaches at this position, once, and keeps the successors of those that consume the character.</summary>
+    /// <summary>
+    /// Visits each state that the text reaches at this position, once, and keeps the successors of those that consume the character.
+    /// </summary>
     private bool TryAdvance(int before, int character)
     {
         IsOutOfSteps = _stepsLeft <= 0;

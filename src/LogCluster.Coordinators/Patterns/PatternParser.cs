@@ -3,7 +3,10 @@ using static LogCluster.Coordinators.Patterns.PatternState;
 
 namespace LogCluster.Coordinators.Patterns;
 
-/// <summary>Reads the structure of a pattern: alternatives, groups, flags, repetitions and anchors. Throws <see cref="FormatException"/> for a syntax error.</summary>
+/// <summary>
+/// Reads the structure of a pattern: alternatives, groups, flags, repetitions and anchors. Throws <see cref="FormatException"/> for a
+/// syntax error.
+/// </summary>
 internal sealed class PatternParser(string pattern)
 {
     private const int RepetitionsMax = 1_000;
@@ -69,7 +72,11 @@ internal sealed class PatternParser(string pattern)
         return _builder.Sequence(parts);
     }
 
-    private (int Min, int? Max)? Repetition() => _reader.Skip("*") ? (0, null) : _reader.Skip("+") ? (1, null) : _reader.Skip("?") ? (0, 1) : Counts();
+    private (int Min, int? Max)? Repetition() =>
+        _reader.Skip("*") ? (0, null)
+        : _reader.Skip("+") ? (1, null)
+        : _reader.Skip("?") ? (0, 1)
+        : Counts();
 
     /// <summary>Reads <c>{2}</c>, <c>{2,}</c> or <c>{2,5}</c>. Any other brace stands for itself.</summary>
     private (int Min, int? Max)? Counts()
@@ -85,7 +92,8 @@ internal sealed class PatternParser(string pattern)
 
         static bool IsCount(string text) => text is "0" or [not '0', ..] && text.All(char.IsAsciiDigit);
 
-        int Count(string text) => int.TryParse(text, CultureInfo.InvariantCulture, out var count) && count <= RepetitionsMax ? count : throw _reader.Invalid();
+        int Count(string text) =>
+            int.TryParse(text, CultureInfo.InvariantCulture, out var count) && count <= RepetitionsMax ? count : throw _reader.Invalid();
     }
 
     /// <summary>Null for <c>(?i)</c>, which only sets flags.</summary>
@@ -143,12 +151,13 @@ internal sealed class PatternParser(string pattern)
         var letters = _reader.Read(_reader.Rest.IndexOfAnyExcept("imsU"));
         if (letters.Length == 0 && !mayBeEmpty)
             throw _reader.Invalid();
-        return letters.Aggregate(Flags.None, (flags, letter) => flags | letter switch
-        {
-            'i' => Flags.IgnoreCase,
-            'm' => Flags.AnchorLines,
-            's' => Flags.DotMatchesNewline,
-            _ => Flags.None,
-        });
+        return letters.Aggregate(Flags.None, (flags, letter) => flags
+            | letter switch
+            {
+                'i' => Flags.IgnoreCase,
+                'm' => Flags.AnchorLines,
+                's' => Flags.DotMatchesNewline,
+                _ => Flags.None,
+            });
     }
 }

@@ -4,8 +4,8 @@ namespace LogCluster.Coordinators.Patterns;
 internal delegate bool PatternAnchor(int before, int after);
 
 /// <summary>
-/// A state of a nondeterministic automaton. A state with <see cref="Characters"/> consumes one matching character. Any other state continues to <see cref="Next"/> and
-/// <see cref="Alternative"/> without consuming one, unless its <see cref="Anchor"/> fails.
+/// A state of a nondeterministic automaton. A state with <see cref="Characters"/> consumes one matching character. Any other state
+/// continues to <see cref="Next"/> and <see cref="Alternative"/> without consuming one, unless its <see cref="Anchor"/> fails.
 /// </summary>
 internal sealed class PatternState
 {

@@ -5,7 +5,9 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Shards;
 
-/// <summary>A coordinator that keeps its state in an internal topic. The metadata decides which partitions of the topic this node leads.</summary>
+/// <summary>
+/// A coordinator that keeps its state in an internal topic. The metadata decides which partitions of the topic this node leads.
+/// </summary>
 public interface ICoordinator
 {
     /// <summary>The number of partitions of the topic; 0 while it does not exist.</summary>
@@ -17,19 +19,25 @@ public interface ICoordinator
     /// </summary>
     Func<int, bool> IsAssigned { get; set; }
 
-    /// <summary>This node leads the partition in a new epoch. The shard serves requests as soon as it has loaded its state from the log.</summary>
+    /// <summary>
+    /// This node leads the partition in a new epoch. The shard serves requests as soon as it has loaded its state from the log.
+    /// </summary>
     void Lead(int partition, IReplicatedLog log);
 
-    /// <summary>This node no longer leads the partition. It drops the state, and waiting clients have to find the new coordinator.</summary>
+    /// <summary>
+    /// This node no longer leads the partition. It drops the state, and waiting clients have to find the new coordinator.
+    /// </summary>
     void Resign(int partition);
 
-    /// <summary>Completes when a partition is loaded, with the number of its objects; null if this node does not lead it any more.</summary>
+    /// <summary>
+    /// Completes when a partition is loaded, with the number of its objects; null if this node does not lead it any more.
+    /// </summary>
     Task<int?> CountLoadedAsync(int partition);
 }
 
 /// <summary>
-/// The shards of a coordinator on this node, one for each partition that it leads. Finds the shard of a key, runs a command there, and returns Kafka's error code if that
-/// fails. Thread-safe.
+/// The shards of a coordinator on this node, one for each partition that it leads. Finds the shard of a key, runs a command there, and
+/// returns Kafka's error code if that fails. Thread-safe.
 /// </summary>
 /// <param name="open">Creates the state machine of a partition and its host.</param>
 internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMachineHost<TMachine>> open)
@@ -95,7 +103,10 @@ internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMach
             return null;
         try
         {
-            return await shard.Host.ExecuteAsync((machine, _) => new Decision<int>([], count(machine)) { DependsOnOffset = 0 }, mayWrite: false);
+            return await shard.Host.ExecuteAsync(
+                (machine, _) => new Decision<int>([], count(machine)) { DependsOnOffset = 0 },
+                mayWrite: false
+            );
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException or CommandFailedException)
         {
@@ -104,8 +115,12 @@ internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMach
     }
 
     public Task<TReply> RunAsync<TReply>(
-        string key, Func<TMachine, Decision<TReply>> command, Func<ErrorCode, TReply> reject, TimeSpan? timeout, bool mayWrite = true) =>
-        RunAsync(PartitionOf(key), (machine, _) => command(machine), reject, timeout, mayWrite);
+        string key,
+        Func<TMachine, Decision<TReply>> command,
+        Func<ErrorCode, TReply> reject,
+        TimeSpan? timeout,
+        bool mayWrite = true
+    ) => RunAsync(PartitionOf(key), (machine, _) => command(machine), reject, timeout, mayWrite);
 
     /// <param name="timeout">Null where the reply waits for a later command.</param>
     /// <param name="hasOwnBatch">True for a command that may write a part of a transaction.</param>
@@ -115,7 +130,8 @@ internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMach
         Func<ErrorCode, TReply> reject,
         TimeSpan? timeout,
         bool mayWrite = true,
-        bool hasOwnBatch = false)
+        bool hasOwnBatch = false
+    )
     {
         if (At(partition) is not { } shard)
             return reject(NotLeading(partition));

@@ -2,41 +2,64 @@ using LogCluster.Core;
 
 namespace LogCluster.Coordinators.Transactions;
 
-/// <summary>Rules of InitProducerId for a known transactional id. A producer that names its id and epoch wants to go on after an error (KIP-360).</summary>
+/// <summary>
+/// Rules of InitProducerId for a known transactional id. A producer that names its id and epoch wants to go on after an error (KIP-360).
+/// </summary>
 internal static class ProducerInits
 {
     /// <summary>Only the newest producer may go on.</summary>
     public static ErrorCode Check(TransactionEntry entry, ProducerInit init) =>
         init.Known is not { } known || Names(entry.Transaction, known) || IsRetry(entry, init) ? ErrorCode.None : ErrorCode.ProducerFenced;
 
-    /// <summary>The producer asked with this epoch before, and did not get the response. Another producer would have erased that epoch.</summary>
+    /// <summary>
+    /// The producer asked with this epoch before, and did not get the response. Another producer would have erased that epoch.
+    /// </summary>
     public static bool IsRetry(TransactionEntry entry, ProducerInit init)
     {
         var current = entry.Transaction;
-        if (init.Known is not { } known || known.ProducerEpoch != entry.ReplacedEpoch || Names(current, known) || current.State == TransactionState.Ongoing)
+        if (
+            init.Known is not { } known
+            || known.ProducerEpoch != entry.ReplacedEpoch
+            || Names(current, known)
+            || current.State == TransactionState.Ongoing
+        )
             return false;
-        return known.ProducerId == current.ProducerId || (known.ProducerId == current.PreviousProducerId && known.ProducerEpoch >= Transaction.EpochMax);
+        return known.ProducerId == current.ProducerId
+            || (known.ProducerId == current.PreviousProducerId && known.ProducerEpoch >= Transaction.EpochMax);
     }
 
-    private static bool Names(Transaction current, (long ProducerId, short ProducerEpoch) known) => known == (current.ProducerId, current.ProducerEpoch);
+    private static bool Names(Transaction current, (long ProducerId, short ProducerEpoch) known) =>
+        known == (current.ProducerId, current.ProducerEpoch);
 
     /// <summary>The next epoch, or epoch 0 of a fresh id.</summary>
-    public static Transaction Next(Transaction current, long? freshProducerId, int timeoutMs, long nowMs) => Same(current, timeoutMs, nowMs) with
-    {
-        ProducerId = freshProducerId ?? current.ProducerId,
-        PreviousProducerId = current.ProducerId,
-        ProducerEpoch = freshProducerId is null ? (short)(current.ProducerEpoch + 1) : (short)0,
-    };
+    public static Transaction Next(Transaction current, long? freshProducerId, int timeoutMs, long nowMs) =>
+        Same(current, timeoutMs, nowMs) with
+        {
+            ProducerId = freshProducerId ?? current.ProducerId,
+            PreviousProducerId = current.ProducerId,
+            ProducerEpoch = freshProducerId is null ? (short)(current.ProducerEpoch + 1) : (short)0,
+        };
 
     /// <summary>The epoch that the producer did not learn yet.</summary>
     public static Transaction Same(Transaction current, int timeoutMs, long nowMs) =>
-        current with { State = TransactionState.Empty, TimeoutMs = timeoutMs, StartedMs = -1, UpdatedMs = nowMs };
+        current with
+        {
+            State = TransactionState.Empty,
+            TimeoutMs = timeoutMs,
+            StartedMs = -1,
+            UpdatedMs = nowMs,
+        };
 }
 
 /// <summary>A request for a producer id and epoch.</summary>
 /// <param name="Known">The producer id and epoch that the client has; null for a new client.</param>
 /// <param name="FreshProducerId">Set after the command has said that it needs one.</param>
-internal sealed record ProducerInit(string TransactionalId, int TimeoutMs, (long ProducerId, short ProducerEpoch)? Known, long? FreshProducerId);
+internal sealed record ProducerInit(
+    string TransactionalId,
+    int TimeoutMs,
+    (long ProducerId, short ProducerEpoch)? Known,
+    long? FreshProducerId
+);
 
 /// <summary>The producer id and epoch that a client uses from now on, or why it gets none.</summary>
 internal readonly record struct ProducerGrant(ErrorCode Error, long ProducerId, short ProducerEpoch)
@@ -46,5 +69,6 @@ internal readonly record struct ProducerGrant(ErrorCode Error, long ProducerId, 
 
     public static ProducerGrant Rejected(ErrorCode error) => new(error, Transaction.NoProducerId, Transaction.NoEpoch);
 
-    public static ProducerGrant OfNext(Transaction transaction) => new(ErrorCode.None, transaction.NextProducer.ProducerId, transaction.NextProducer.ProducerEpoch);
+    public static ProducerGrant OfNext(Transaction transaction) =>
+        new(ErrorCode.None, transaction.NextProducer.ProducerId, transaction.NextProducer.ProducerEpoch);
 }

@@ -7,8 +7,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// A transactional id with its producer and its current or last transaction, as its newest record in <c>__transaction_state</c> has it. Immutable. Each change is a new
-/// record.
+/// A transactional id with its producer and its current or last transaction, as its newest record in <c>__transaction_state</c> has it.
+/// Immutable. Each change is a new record.
 /// </summary>
 internal sealed record Transaction(string Id)
 {
@@ -26,10 +26,14 @@ internal sealed record Transaction(string Id)
 
     public short ProducerEpoch { get; init; } = NoEpoch;
 
-    /// <summary>The producer id before the last change. It differs from <see cref="ProducerId"/> after the epochs of that id were used up.</summary>
+    /// <summary>
+    /// The producer id before the last change. It differs from <see cref="ProducerId"/> after the epochs of that id were used up.
+    /// </summary>
     public long PreviousProducerId { get; init; } = NoProducerId;
 
-    /// <summary>The producer id that replaces this one at the end of the transaction, because its epochs are used up; -1 otherwise.</summary>
+    /// <summary>
+    /// The producer id that replaces this one at the end of the transaction, because its epochs are used up; -1 otherwise.
+    /// </summary>
     public long NextProducerId { get; init; } = NoProducerId;
 
     public int TimeoutMs { get; init; }
@@ -53,10 +57,17 @@ internal sealed record Transaction(string Id)
     public bool IsCommitting => State is TransactionState.PrepareCommit or TransactionState.CompleteCommit;
 
     /// <summary>The producer and the epoch of the next transaction, which a client learns when this one ends.</summary>
-    public (long ProducerId, short ProducerEpoch) NextProducer => NextProducerId == NoProducerId ? (ProducerId, ProducerEpoch) : (NextProducerId, (short)0);
+    public (long ProducerId, short ProducerEpoch) NextProducer =>
+        NextProducerId == NoProducerId ? (ProducerId, ProducerEpoch) : (NextProducerId, (short)0);
 
     /// <summary>The next state of this id, written at a time.</summary>
-    public Transaction To(TransactionState state, long nowMs) => this with { State = state, PreviousProducerId = ProducerId, UpdatedMs = nowMs };
+    public Transaction To(TransactionState state, long nowMs) =>
+        this with
+        {
+            State = state,
+            PreviousProducerId = ProducerId,
+            UpdatedMs = nowMs,
+        };
 
     /// <summary>Every partition has its marker.</summary>
     public Transaction Completed(long nowMs)
@@ -100,9 +111,19 @@ internal static class TransactionRecords
             ProducerEpoch = transaction.ProducerEpoch,
             TransactionTimeoutMs = transaction.TimeoutMs,
             TransactionStatus = (sbyte)transaction.State,
-            TransactionPartitions = transaction.State == TransactionState.Empty ? null : [.. transaction.Partitions
-                .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                .Select(topic => new TransactionLogValue.PartitionsSchema { Topic = topic.Key, PartitionIds = [.. topic.Select(partition => partition.Partition)] })],
+            TransactionPartitions =
+                transaction.State == TransactionState.Empty
+                    ? null
+                    :
+                    [
+                        .. transaction
+                            .Partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new TransactionLogValue.PartitionsSchema
+                            {
+                                Topic = topic.Key,
+                                PartitionIds = [.. topic.Select(partition => partition.Partition)],
+                            }),
+                    ],
             TransactionLastUpdateTimestampMs = transaction.UpdatedMs,
             TransactionStartTimestampMs = transaction.StartedMs,
         };
@@ -127,7 +148,9 @@ internal static class TransactionRecords
         return writer.WrittenSpan.ToArray();
     }
 
-    /// <summary>The value is null for a tombstone. Throws <see cref="InvalidDataException"/> for a record that no coordinator writes.</summary>
+    /// <summary>
+    /// The value is null for a tombstone. Throws <see cref="InvalidDataException"/> for a record that no coordinator writes.
+    /// </summary>
     public static (string Id, Transaction? Transaction) Read(in AppliedRecord record)
     {
         if (record.Key is not { } key)
@@ -138,19 +161,27 @@ internal static class TransactionRecords
         var value = Read<TransactionLogValue>(bytes);
         if (!Enum.IsDefined((TransactionState)value.TransactionStatus))
             throw new InvalidDataException($"The state {value.TransactionStatus} is unknown.");
-        return (id, new Transaction(id)
-        {
-            ProducerId = value.ProducerId,
-            ProducerEpoch = value.ProducerEpoch,
-            PreviousProducerId = value.PreviousProducerId,
-            NextProducerId = value.NextProducerId,
-            TimeoutMs = value.TransactionTimeoutMs,
-            State = (TransactionState)value.TransactionStatus,
-            Partitions = [.. from topic in value.TransactionPartitions ?? [] from partition in topic.PartitionIds select new TopicPartition(topic.Topic, partition)],
-            StartedMs = value.TransactionStartTimestampMs,
-            UpdatedMs = value.TransactionLastUpdateTimestampMs,
-            ClientVersion = value.ClientTransactionVersion,
-        });
+        return (
+            id,
+            new Transaction(id)
+            {
+                ProducerId = value.ProducerId,
+                ProducerEpoch = value.ProducerEpoch,
+                PreviousProducerId = value.PreviousProducerId,
+                NextProducerId = value.NextProducerId,
+                TimeoutMs = value.TransactionTimeoutMs,
+                State = (TransactionState)value.TransactionStatus,
+                Partitions =
+                [
+                    .. from topic in value.TransactionPartitions ?? []
+                    from partition in topic.PartitionIds
+                    select new TopicPartition(topic.Topic, partition),
+                ],
+                StartedMs = value.TransactionStartTimestampMs,
+                UpdatedMs = value.TransactionLastUpdateTimestampMs,
+                ClientVersion = value.ClientTransactionVersion,
+            }
+        );
     }
 
     private static T Read<T>(ReadOnlyMemory<byte> bytes)

@@ -8,11 +8,18 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Transactions;
 
-/// <summary>The transaction coordinator of a node: the transactional ids of the partitions of <c>__transaction_state</c> that it leads. Thread-safe.</summary>
-/// <param name="report">Receives every unexpected failure, with the partition of the shard. Only that shard is affected, and it recovers by itself.</param>
-public sealed class TransactionCoordinator(TransactionSettings settings, TimeProvider time, Action<TopicPartition, Exception> report) : ICoordinator
+/// <summary>
+/// The transaction coordinator of a node: the transactional ids of the partitions of <c>__transaction_state</c> that it leads. Thread-safe.
+/// </summary>
+/// <param name="report">
+/// Receives every unexpected failure, with the partition of the shard. Only that shard is affected, and it recovers by itself.
+/// </param>
+public sealed class TransactionCoordinator(TransactionSettings settings, TimeProvider time, Action<TopicPartition, Exception> report)
+    : ICoordinator
 {
-    private readonly CoordinatorShards<TransactionStateMachine> _shards = new(log => Open(log, settings, time, reason => report(log.TopicPartition, reason)));
+    private readonly CoordinatorShards<TransactionStateMachine> _shards = new(log =>
+        Open(log, settings, time, reason => report(log.TopicPartition, reason))
+    );
     private readonly AsyncLock _patternLock = new();
 
     public int PartitionCount
@@ -30,8 +37,18 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     /// <summary>For the simulator.</summary>
     internal IEnumerable<Shard<TransactionStateMachine>> Shards => _shards.All;
 
-    private static StateMachineHost<TransactionStateMachine> Open(IReplicatedLog log, TransactionSettings settings, TimeProvider time, Action<Exception> report) =>
-        new(log, new TransactionStateMachine(log.TopicPartition.Partition, log.LeaderEpoch, settings, report), time) { FailureReport = report, SkipsDamage = true, Rules = settings.HostRules };
+    private static StateMachineHost<TransactionStateMachine> Open(
+        IReplicatedLog log,
+        TransactionSettings settings,
+        TimeProvider time,
+        Action<Exception> report
+    ) =>
+        new(log, new TransactionStateMachine(log.TopicPartition.Partition, log.LeaderEpoch, settings, report), time)
+        {
+            FailureReport = report,
+            SkipsDamage = true,
+            Rules = settings.HostRules,
+        };
 
     public void Lead(int partition, IReplicatedLog log) => _shards.Lead(partition, log);
 
@@ -41,37 +58,67 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
 
     public Task StopAsync() => _shards.StopAsync();
 
-    /// <summary>Fences earlier producers of the transactional id, aborts their open transaction, and returns the producer id and epoch to use from now on.</summary>
+    /// <summary>
+    /// Fences earlier producers of the transactional id, aborts their open transaction, and returns the producer id and epoch to use from
+    /// now on.
+    /// </summary>
     public async Task<InitProducerIdResponse> InitProducerAsync(InitProducerIdRequest request)
     {
         Invariant.Check(request.TransactionalId is not null);
-        if (request.TransactionalId.Length == 0 || (request.ProducerId == Transaction.NoProducerId) != (request.ProducerEpoch == Transaction.NoEpoch))
+        if (
+            request.TransactionalId.Length == 0
+            || (request.ProducerId == Transaction.NoProducerId) != (request.ProducerEpoch == Transaction.NoEpoch)
+        )
             return Response(ProducerGrant.Rejected(ErrorCode.InvalidRequest));
         if (request.TransactionTimeoutMs <= 0 || request.TransactionTimeoutMs > settings.TimeoutMsMax)
             return Response(ProducerGrant.Rejected(ErrorCode.InvalidTransactionTimeout));
         var init = new ProducerInit(
-            request.TransactionalId, request.TransactionTimeoutMs, request.ProducerId == Transaction.NoProducerId ? null : (request.ProducerId, request.ProducerEpoch), null);
-        return Response(await AfterEndAsync(
-            init.TransactionalId,
-            () => GrantAsync(init.TransactionalId, (machine, freshId) => machine.InitProducer(init with { FreshProducerId = freshId })),
-            grant => grant.Error));
+            request.TransactionalId,
+            request.TransactionTimeoutMs,
+            request.ProducerId == Transaction.NoProducerId ? null : (request.ProducerId, request.ProducerEpoch),
+            null
+        );
+        return Response(
+            await AfterEndAsync(
+                init.TransactionalId,
+                () => GrantAsync(init.TransactionalId, (machine, freshId) => machine.InitProducer(init with { FreshProducerId = freshId })),
+                grant => grant.Error
+            )
+        );
 
-        static InitProducerIdResponse Response(ProducerGrant grant) => new() { ErrorCode = grant.Error, ProducerId = grant.ProducerId, ProducerEpoch = grant.ProducerEpoch };
+        static InitProducerIdResponse Response(ProducerGrant grant) =>
+            new()
+            {
+                ErrorCode = grant.Error,
+                ProducerId = grant.ProducerId,
+                ProducerEpoch = grant.ProducerEpoch,
+            };
     }
 
     /// <summary>Adds partitions to the open transaction of a producer, or begins one.</summary>
     /// <param name="hasOwnEpoch">The producer adds partitions by producing to them (KIP-890).</param>
     /// <param name="waits">
-    /// True to wait a moment for the end of the last transaction. Other brokers must not wait here, as their requests for all producers share a connection.
+    /// True to wait a moment for the end of the last transaction. Other brokers must not wait here, as their requests for all producers
+    /// share a connection.
     /// </param>
-    public Task<ErrorCode> AddPartitionsAsync(TransactionalProducer producer, IReadOnlyCollection<TopicPartition> partitions, bool hasOwnEpoch, bool waits)
+    public Task<ErrorCode> AddPartitionsAsync(
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool hasOwnEpoch,
+        bool waits
+    )
     {
         if (producer.TransactionalId.Length == 0)
             return Task.FromResult(ErrorCode.InvalidRequest);
         return waits ? AfterEndAsync(producer.TransactionalId, AddAsync, error => error) : AddAsync();
 
-        Task<ErrorCode> AddAsync() => _shards.RunAsync(
-            producer.TransactionalId, machine => machine.AddPartitions(producer, partitions, hasOwnEpoch ? Transaction.OwnEpochVersion : (short)0), error => error, settings.CommitTimeout);
+        Task<ErrorCode> AddAsync() =>
+            _shards.RunAsync(
+                producer.TransactionalId,
+                machine => machine.AddPartitions(producer, partitions, hasOwnEpoch ? Transaction.OwnEpochVersion : (short)0),
+                error => error,
+                settings.CommitTimeout
+            );
     }
 
     /// <summary>The partitions of the open transaction of a producer.</summary>
@@ -79,13 +126,20 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     {
         return producer.TransactionalId.Length == 0
             ? Task.FromResult(Rejected(ErrorCode.InvalidRequest))
-            : _shards.RunAsync(producer.TransactionalId, machine => machine.VerifyPartitions(producer), Rejected, settings.CommitTimeout, mayWrite: false);
+            : _shards.RunAsync(
+                producer.TransactionalId,
+                machine => machine.VerifyPartitions(producer),
+                Rejected,
+                settings.CommitTimeout,
+                mayWrite: false
+            );
 
         static (ErrorCode Error, ImmutableSortedSet<TopicPartition> Added) Rejected(ErrorCode error) => (error, []);
     }
 
     /// <summary>
-    /// Commits or aborts a transaction. The response says that the outcome is decided for good. The markers follow; the next transaction waits for them.
+    /// Commits or aborts a transaction. The response says that the outcome is decided for good. The markers follow; the next transaction
+    /// waits for them.
     /// </summary>
     /// <param name="hasOwnEpoch">The response has the epoch of the next transaction (KIP-890).</param>
     public async Task<EndTxnResponse> EndAsync(EndTxnRequest request, bool hasOwnEpoch)
@@ -95,21 +149,34 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
         var next = await AfterEndAsync(
             producer.TransactionalId,
-            () => GrantAsync(producer.TransactionalId, (machine, freshId) => machine.End(new TransactionEnding(producer, request.Committed, hasOwnEpoch, freshId))),
-            grant => grant.Error);
-        return new EndTxnResponse { ErrorCode = next.Error, ProducerId = next.ProducerId, ProducerEpoch = next.ProducerEpoch };
+            () =>
+                GrantAsync(producer.TransactionalId, (machine, freshId) =>
+                    machine.End(new TransactionEnding(producer, request.Committed, hasOwnEpoch, freshId))
+                ),
+            grant => grant.Error
+        );
+        return new EndTxnResponse
+        {
+            ErrorCode = next.Error,
+            ProducerId = next.ProducerId,
+            ProducerEpoch = next.ProducerEpoch,
+        };
     }
 
     /// <summary>
-    /// Some partitions of a transaction have their marker, or were deleted. NOT_COORDINATOR when another coordinator takes care of the transaction; after other errors the caller reports
-    /// them again.
+    /// Some partitions of a transaction have their marker, or were deleted. NOT_COORDINATOR when another coordinator takes care of the
+    /// transaction; after other errors the caller reports them again.
     /// </summary>
     public async Task<ErrorCode> OnMarkersWrittenAsync(EndingTransaction ended, IReadOnlyCollection<TopicPartition> partitions)
     {
         if (_shards.At(ended.Shard)?.Log.LeaderEpoch.Value != ended.CoordinatorEpoch)
             return ErrorCode.NotCoordinator;
         var error = await _shards.RunAsync(
-            ended.Shard, (machine, _) => machine.OnMarkersWritten(ended, partitions), error => error, settings.CommitTimeout);
+            ended.Shard,
+            (machine, _) => machine.OnMarkersWritten(ended, partitions),
+            error => error,
+            settings.CommitTimeout
+        );
         // While this node has the shard, no other coordinator takes care of the transaction.
         return error == ErrorCode.NotCoordinator ? ErrorCode.CoordinatorNotAvailable : error;
     }
@@ -117,16 +184,29 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     /// <summary>Describes each id, in the order of the request.</summary>
     public async Task<DescribeTransactionsResponse> DescribeAsync(DescribeTransactionsRequest request)
     {
-        var running = request.TransactionalIds.Distinct(StringComparer.Ordinal).Select(id => id.Length == 0
-            ? Task.FromResult(TransactionDescriptions.Rejected(id, ErrorCode.InvalidRequest))
-            : _shards.RunAsync(id, machine => machine.Describe(id), error => TransactionDescriptions.Rejected(id, error), settings.CommitTimeout, mayWrite: false)).ToList();
+        var running = request
+            .TransactionalIds.Distinct(StringComparer.Ordinal)
+            .Select(id =>
+                id.Length == 0
+                    ? Task.FromResult(TransactionDescriptions.Rejected(id, ErrorCode.InvalidRequest))
+                    : _shards.RunAsync(
+                        id,
+                        machine => machine.Describe(id),
+                        error => TransactionDescriptions.Rejected(id, error),
+                        settings.CommitTimeout,
+                        mayWrite: false
+                    )
+            )
+            .ToList();
         var response = new DescribeTransactionsResponse();
         foreach (var described in running)
             response.TransactionStates.Add(await described);
         return response;
     }
 
-    /// <summary>Lists the transactional ids of all shards of this node. If one shard is not ready, the whole response is an error.</summary>
+    /// <summary>
+    /// Lists the transactional ids of all shards of this node. If one shard is not ready, the whole response is an error.
+    /// </summary>
     public async Task<ListTransactionsResponse> ListAsync(ListTransactionsRequest request)
     {
         TransactionFilter filter;
@@ -139,9 +219,17 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
             return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
         }
 
-        var running = _shards.Partitions.Select(
-            index => _shards.RunAsync<(ErrorCode Error, List<ListTransactionsResponse.ListedTransaction> States)>(
-                index, (machine, _) => machine.List(filter), error => (error, []), settings.CommitTimeout, mayWrite: false)).ToList();
+        var running = _shards
+            .Partitions.Select(index =>
+                _shards.RunAsync<(ErrorCode Error, List<ListTransactionsResponse.ListedTransaction> States)>(
+                    index,
+                    (machine, _) => machine.List(filter),
+                    error => (error, []),
+                    settings.CommitTimeout,
+                    mayWrite: false
+                )
+            )
+            .ToList();
         var response = new ListTransactionsResponse { UnknownStateFilters = filter.UnknownStates };
         foreach (var task in running)
         {
@@ -162,9 +250,17 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     public async Task<TransactionFigures?> CountAsync()
     {
         var none = TransactionFigures.Of([], 0);
-        var running = _shards.Partitions.Select(index => _shards.RunAsync(
-            index, (machine, _) => machine.Count(), error => error == ErrorCode.NotCoordinator ? none : null, settings.CommitTimeout,
-            mayWrite: false)).ToList();
+        var running = _shards
+            .Partitions.Select(index =>
+                _shards.RunAsync(
+                    index,
+                    (machine, _) => machine.Count(),
+                    error => error == ErrorCode.NotCoordinator ? none : null,
+                    settings.CommitTimeout,
+                    mayWrite: false
+                )
+            )
+            .ToList();
         var sum = none;
         foreach (var task in running)
             sum = await task is { } figures ? sum?.With(figures) : null;
@@ -172,18 +268,25 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     }
 
     /// <summary>Runs a command, and once more with a fresh producer id if it needs one.</summary>
-    private async Task<ProducerGrant> GrantAsync(string transactionalId, Func<TransactionStateMachine, long?, Decision<ProducerGrant>> command)
+    private async Task<ProducerGrant> GrantAsync(
+        string transactionalId,
+        Func<TransactionStateMachine, long?, Decision<ProducerGrant>> command
+    )
     {
         var grant = await RunAsync(null);
         if (grant != ProducerGrant.NeedsProducerId)
             return grant;
-        return await settings.NextProducerIdAsync() is { } freshId ? await RunAsync(freshId) : ProducerGrant.Rejected(ErrorCode.CoordinatorNotAvailable);
+        return await settings.NextProducerIdAsync() is { } freshId
+            ? await RunAsync(freshId)
+            : ProducerGrant.Rejected(ErrorCode.CoordinatorNotAvailable);
 
-        Task<ProducerGrant> RunAsync(long? freshId) => _shards.RunAsync(transactionalId, machine => command(machine, freshId), ProducerGrant.Rejected, settings.CommitTimeout);
+        Task<ProducerGrant> RunAsync(long? freshId) =>
+            _shards.RunAsync(transactionalId, machine => command(machine, freshId), ProducerGrant.Rejected, settings.CommitTimeout);
     }
 
     /// <summary>
-    /// Tries again while the last transaction of the id ends. Kafka returns CONCURRENT_TRANSACTIONS at once, and its clients then pause for longer than the markers usually need.
+    /// Tries again while the last transaction of the id ends. Kafka returns CONCURRENT_TRANSACTIONS at once, and its clients then pause for
+    /// longer than the markers usually need.
     /// </summary>
     private async Task<TReply> AfterEndAsync<TReply>(string transactionalId, Func<Task<TReply>> attempt, Func<TReply, ErrorCode> errorOf)
     {

@@ -20,15 +20,29 @@ internal static class TransactionDescriptions
             TransactionStartTimeMs = transaction.StartedMs,
             ProducerId = transaction.ProducerId,
             ProducerEpoch = transaction.ProducerEpoch,
-            Topics = [.. partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                .Select(topic => new DescribeTransactionsResponse.TopicData { Topic = topic.Key, Partitions = [.. topic.Select(partition => partition.Partition)] })],
+            Topics =
+            [
+                .. partitions
+                    .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                    .Select(topic => new DescribeTransactionsResponse.TopicData
+                    {
+                        Topic = topic.Key,
+                        Partitions = [.. topic.Select(partition => partition.Partition)],
+                    }),
+            ],
         };
     }
 
-    public static DescribeTransactionsResponse.DescribedTransaction Rejected(string id, ErrorCode error) => new() { TransactionalId = id, ErrorCode = error };
+    public static DescribeTransactionsResponse.DescribedTransaction Rejected(string id, ErrorCode error) =>
+        new() { TransactionalId = id, ErrorCode = error };
 
     public static ListTransactionsResponse.ListedTransaction Listed(Transaction transaction) =>
-        new() { TransactionalId = transaction.Id, ProducerId = transaction.ProducerId, TransactionState = transaction.State.ToString() };
+        new()
+        {
+            TransactionalId = transaction.Id,
+            ProducerId = transaction.ProducerId,
+            TransactionState = transaction.State.ToString(),
+        };
 }
 
 /// <summary>Transactional ids by the state of their transaction, and how long the oldest open transaction has been open.</summary>
@@ -48,7 +62,9 @@ public sealed record TransactionFigures(IReadOnlyDictionary<string, long> States
         return new TransactionFigures(states, TimeSpan.FromMilliseconds(nowMs - oldestMs));
     }
 
-    internal TransactionFigures With(TransactionFigures other) => new(
-        States.ToDictionary(state => state.Key, state => state.Value + other.States[state.Key], StringComparer.Ordinal),
-        OldestDuration > other.OldestDuration ? OldestDuration : other.OldestDuration);
+    internal TransactionFigures With(TransactionFigures other) =>
+        new(
+            States.ToDictionary(state => state.Key, state => state.Value + other.States[state.Key], StringComparer.Ordinal),
+            OldestDuration > other.OldestDuration ? OldestDuration : other.OldestDuration
+        );
 }

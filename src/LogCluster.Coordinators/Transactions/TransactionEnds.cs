@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// Decides EndTxn. With version 5 each transaction has an epoch of its own (KIP-890). So the coordinator recognises a request that was sent again, and a late one cannot end the next
-/// transaction. Such producers may also abort before they have added a partition.
+/// Decides EndTxn. With version 5 each transaction has an epoch of its own (KIP-890). So the coordinator recognises a request that was sent
+/// again, and a late one cannot end the next transaction. Such producers may also abort before they have added a partition.
 /// </summary>
 internal static class TransactionEnds
 {
@@ -23,7 +23,9 @@ internal static class TransactionEnds
             return (ErrorCode.None, true);
         if (end.HasOwnEpoch && !isRetry)
             return end.IsCommit ? (ErrorCode.InvalidTxnState, false) : (ErrorCode.None, true);
-        return current.State != TransactionState.Empty && rules.IsSameOutcome(end.IsCommit, current.IsCommitting) ? (ErrorCode.None, false) : (ErrorCode.InvalidTxnState, false);
+        return current.State != TransactionState.Empty && rules.IsSameOutcome(end.IsCommit, current.IsCommitting)
+            ? (ErrorCode.None, false)
+            : (ErrorCode.InvalidTxnState, false);
     }
 
     /// <summary>True when this producer has ended its transaction, and did not get the response with its next epoch.</summary>
@@ -32,11 +34,16 @@ internal static class TransactionEnds
         // A transaction without an epoch of its own has that of its producer, and may be the first one of the successor of this producer.
         if (current.ClientVersion < Transaction.OwnEpochVersion)
             return false;
-        if (current.State is TransactionState.Ongoing or TransactionState.Empty || current.NextProducer.ProducerEpoch > Transaction.EpochMax)
+        if (
+            current.State is TransactionState.Ongoing or TransactionState.Empty
+            || current.NextProducer.ProducerEpoch > Transaction.EpochMax
+        )
             return false;
         return current.ProducerId == producer.ProducerId
             ? current.ProducerEpoch == producer.ProducerEpoch + 1
-            : current.PreviousProducerId == producer.ProducerId && producer.ProducerEpoch == Transaction.EpochMax && current.ProducerEpoch == 0;
+            : current.PreviousProducerId == producer.ProducerId
+                && producer.ProducerEpoch == Transaction.EpochMax
+                && current.ProducerEpoch == 0;
     }
 
     /// <summary>The decided outcome. It is complete at once when no partition needs a marker.</summary>
@@ -46,7 +53,8 @@ internal static class TransactionEnds
         var next = current.To(end.IsCommit ? TransactionState.PrepareCommit : TransactionState.PrepareAbort, nowMs) with
         {
             ProducerEpoch = end.HasOwnEpoch ? rules.EpochAfter(current.ProducerEpoch) : current.ProducerEpoch,
-            NextProducerId = end.HasOwnEpoch && rules.IsExhausted(current.ProducerEpoch) ? end.FreshProducerId!.Value : Transaction.NoProducerId,
+            NextProducerId =
+                end.HasOwnEpoch && rules.IsExhausted(current.ProducerEpoch) ? end.FreshProducerId!.Value : Transaction.NoProducerId,
             StartedMs = isOngoing ? current.StartedMs : nowMs,
             ClientVersion = end.HasOwnEpoch ? Transaction.OwnEpochVersion : (short)0,
         };

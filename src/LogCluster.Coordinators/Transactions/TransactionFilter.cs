@@ -33,7 +33,9 @@ internal sealed class TransactionFilter
         _hasStates = request.StateFilters.Count > 0;
         _producerIds = [.. request.ProducerIdFilters];
         _durationMs = request.DurationFilter;
-        _pattern = string.IsNullOrEmpty(request.TransactionalIdPattern) ? null : new PatternMatcher(request.TransactionalIdPattern, PatternStepsMax);
+        _pattern = string.IsNullOrEmpty(request.TransactionalIdPattern)
+            ? null
+            : new PatternMatcher(request.TransactionalIdPattern, PatternStepsMax);
     }
 
     /// <summary>State filters in the request that name no known state.</summary>

@@ -20,7 +20,9 @@ public sealed record TransactionSettings
     /// <summary>How long a response waits for its records to be committed.</summary>
     public TimeSpan CommitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    /// <summary>How long a request waits for the end of the last transaction of its producer. Its markers usually need milliseconds.</summary>
+    /// <summary>
+    /// How long a request waits for the end of the last transaction of its producer. Its markers usually need milliseconds.
+    /// </summary>
     public TimeSpan EndTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>The epoch of the first producer of a transactional id. The simulator begins near the last one.</summary>
@@ -33,8 +35,8 @@ public sealed record TransactionSettings
     public required Func<ValueTask<long?>> NextProducerIdAsync { get; init; }
 
     /// <summary>
-    /// Sends the markers of a transaction whose outcome is committed, until each partition has one. Called on the thread of the shard, and again by the next coordinator; it reports
-    /// to <see cref="TransactionCoordinator.OnMarkersWrittenAsync"/>.
+    /// Sends the markers of a transaction whose outcome is committed, until each partition has one. Called on the thread of the shard, and
+    /// again by the next coordinator; it reports to <see cref="TransactionCoordinator.OnMarkersWrittenAsync"/>.
     /// </summary>
     public required Action<EndingTransaction> SendMarkers { get; init; }
 
@@ -46,16 +48,22 @@ public sealed record TransactionSettings
     /// <summary>The rules of the hosts that run the shards.</summary>
     internal HostRules HostRules { get; init; } = HostRules.Right;
 
-    public static TransactionSettings From(NodeConfig config, Func<short> version, Func<ValueTask<long?>> nextProducerIdAsync, Action<EndingTransaction> sendMarkers) => new()
-    {
-        TimeoutMsMax = config.Int("transaction.max.timeout.ms"),
-        IdExpirationMs = config.Int("transactional.id.expiration.ms"),
-        TimeoutCheckIntervalMs = config.Int("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
-        ExpiryCheckIntervalMs = config.Int("transaction.remove.expired.transaction.cleanup.interval.ms"),
-        Version = version,
-        NextProducerIdAsync = nextProducerIdAsync,
-        SendMarkers = sendMarkers,
-    };
+    public static TransactionSettings From(
+        NodeConfig config,
+        Func<short> version,
+        Func<ValueTask<long?>> nextProducerIdAsync,
+        Action<EndingTransaction> sendMarkers
+    ) =>
+        new()
+        {
+            TimeoutMsMax = config.Int("transaction.max.timeout.ms"),
+            IdExpirationMs = config.Int("transactional.id.expiration.ms"),
+            TimeoutCheckIntervalMs = config.Int("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+            ExpiryCheckIntervalMs = config.Int("transaction.remove.expired.transaction.cleanup.interval.ms"),
+            Version = version,
+            NextProducerIdAsync = nextProducerIdAsync,
+            SendMarkers = sendMarkers,
+        };
 }
 
 /// <summary>A producer as it names itself in requests about its transaction.</summary>
@@ -66,9 +74,18 @@ public readonly record struct TransactionalProducer(string TransactionalId, long
 /// <param name="CoordinatorEpoch">The leader epoch of that partition. Markers of an earlier coordinator are refused.</param>
 /// <param name="HasOwnEpoch">Each transaction has an epoch of its own; <paramref name="Producer"/> has that of the markers.</param>
 public sealed record EndingTransaction(
-    int Shard, int CoordinatorEpoch, TransactionalProducer Producer, bool IsCommit, bool HasOwnEpoch, ImmutableSortedSet<TopicPartition> Partitions)
+    int Shard,
+    int CoordinatorEpoch,
+    TransactionalProducer Producer,
+    bool IsCommit,
+    bool HasOwnEpoch,
+    ImmutableSortedSet<TopicPartition> Partitions
+)
 {
-    /// <summary>The offset after the record with the outcome. With older clients only this tells the transaction from the next one, which has the same epoch.</summary>
+    /// <summary>
+    /// The offset after the record with the outcome. With older clients only this tells the transaction from the next one, which has the
+    /// same epoch.
+    /// </summary>
     public required long DecisionEndOffset { get; init; }
 }
 
@@ -86,8 +103,8 @@ public enum TransactionResult
 }
 
 /// <summary>
-/// The rules behind the promises of the transaction coordinator, each a pure function. Production uses this class alone. The simulator replaces single rules with wrong
-/// ones, to prove that its checks notice.
+/// The rules behind the promises of the transaction coordinator, each a pure function. Production uses this class alone. The simulator
+/// replaces single rules with wrong ones, to prove that its checks notice.
 /// </summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
 internal class TransactionRules
@@ -116,6 +133,8 @@ internal class TransactionRules
     /// <summary>The epoch of the markers, and of the next transaction: above that of every record of this one.</summary>
     public virtual short EpochAfter(short epoch) => (short)Math.Min(epoch + 1, short.MaxValue);
 
-    /// <summary>A transaction that begins in the future did so before a clock was set back. It must not stay open until that time.</summary>
+    /// <summary>
+    /// A transaction that begins in the future did so before a clock was set back. It must not stay open until that time.
+    /// </summary>
     public virtual bool HasTimedOut(Transaction transaction, long nowMs) => Math.Abs(nowMs - transaction.StartedMs) > transaction.TimeoutMs;
 }

@@ -6,12 +6,14 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// The transactions of one partition of <c>__transaction_state</c>, on a <see cref="StateMachineHost{TMachine}"/>. Each method that returns a decision is a command. When a
-/// record says that a transaction ends, markers are sent once it is committed, and the next coordinator sends them again.
+/// The transactions of one partition of <c>__transaction_state</c>, on a <see cref="StateMachineHost{TMachine}"/>. Each method that returns
+/// a decision is a command. When a record says that a transaction ends, markers are sent once it is committed, and the next coordinator
+/// sends them again.
 /// </summary>
 /// <param name="shard">The partition, and <paramref name="epoch"/> its leader epoch.</param>
 /// <param name="report">Receives an error for each unreadable record, which is then skipped.</param>
-internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, TransactionSettings settings, Action<Exception> report) : IStateMachine
+internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, TransactionSettings settings, Action<Exception> report)
+    : IStateMachine
 {
     private static int ChangesPerTurnMax => Knob.Of(200);
 
@@ -41,9 +43,7 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
         }
     }
 
-    public void OnApplied(long nextOffset)
-    {
-    }
+    public void OnApplied(long nextOffset) { }
 
     public void Reset()
     {
@@ -66,7 +66,17 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
         if (Table.Find(init.TransactionalId) is not { } entry)
         {
             return init.FreshProducerId is { } first
-                ? Write(new Transaction(init.TransactionalId) { ProducerId = first, PreviousProducerId = first, ProducerEpoch = settings.FirstEpoch, TimeoutMs = init.TimeoutMs, UpdatedMs = NowMs }, ProducerGrant.OfNext)
+                ? Write(
+                    new Transaction(init.TransactionalId)
+                    {
+                        ProducerId = first,
+                        PreviousProducerId = first,
+                        ProducerEpoch = settings.FirstEpoch,
+                        TimeoutMs = init.TimeoutMs,
+                        UpdatedMs = NowMs,
+                    },
+                    ProducerGrant.OfNext
+                )
                 : Reply(null, ProducerGrant.NeedsProducerId);
         }
 
@@ -88,7 +98,11 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     }
 
     /// <summary>Adds partitions to the transaction, which begins with the first.</summary>
-    public Decision<ErrorCode> AddPartitions(TransactionalProducer producer, IReadOnlyCollection<TopicPartition> partitions, short clientVersion)
+    public Decision<ErrorCode> AddPartitions(
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        short clientVersion
+    )
     {
         var entry = Table.Find(producer.TransactionalId);
         if (CheckProducer(entry, producer) is var error and not ErrorCode.None)
@@ -106,7 +120,8 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
                 StartedMs = isOngoing ? current.StartedMs : NowMs,
                 ClientVersion = clientVersion,
             },
-            _ => ErrorCode.None);
+            _ => ErrorCode.None
+        );
     }
 
     /// <summary>Says which of the partitions belong to the open transaction; the others get TRANSACTION_ABORTABLE (KIP-890).</summary>
@@ -122,7 +137,10 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
 
     private ErrorCode CheckProducer(TransactionEntry? entry, TransactionalProducer producer)
     {
-        if (entry is { Transaction: { IsEnding: true, NextProducerId: not Transaction.NoProducerId } ending } && ending.NextProducer == (producer.ProducerId, producer.ProducerEpoch))
+        if (
+            entry is { Transaction: { IsEnding: true, NextProducerId: not Transaction.NoProducerId } ending }
+            && ending.NextProducer == (producer.ProducerId, producer.ProducerEpoch)
+        )
             return ErrorCode.ConcurrentTransactions;
         if (entry is null || entry.Transaction.ProducerId != producer.ProducerId)
             return ErrorCode.InvalidProducerIdMapping;
@@ -148,7 +166,9 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
         return Write(TransactionEnds.Next(current, end, Rules, NowMs), ProducerGrant.OfNext);
     }
 
-    /// <summary>Partitions have the marker of the transaction that ends, or no longer exist. After the last one the next transaction may begin.</summary>
+    /// <summary>
+    /// Partitions have the marker of the transaction that ends, or no longer exist. After the last one the next transaction may begin.
+    /// </summary>
     public Decision<ErrorCode> OnMarkersWritten(EndingTransaction ended, IReadOnlyCollection<TopicPartition> partitions)
     {
         var entry = Table.Find(ended.Producer.TransactionalId);
@@ -176,22 +196,37 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
 
     /// <summary>The reply depends on everything that has been applied.</summary>
     public Decision<(ErrorCode Error, List<ListTransactionsResponse.ListedTransaction> States)> List(TransactionFilter filter) =>
-        (ErrorCode.None, Table.All.Where(entry => filter.Matches(entry.Transaction, NowMs)).Select(entry => TransactionDescriptions.Listed(entry.Transaction)).ToList());
+        (
+            ErrorCode.None,
+            Table
+                .All.Where(entry => filter.Matches(entry.Transaction, NowMs))
+                .Select(entry => TransactionDescriptions.Listed(entry.Transaction))
+                .ToList()
+        );
 
     /// <summary>The reply depends on nothing, so metrics do not wait for replicas.</summary>
-    public Decision<TransactionFigures?> Count() => new([], TransactionFigures.Of(Table.All.Select(entry => entry.Transaction), NowMs)) { DependsOnOffset = 0 };
+    public Decision<TransactionFigures?> Count() =>
+        new([], TransactionFigures.Of(Table.All.Select(entry => entry.Transaction), NowMs)) { DependsOnOffset = 0 };
 
     private Decision<NoReply> AbortTimedOut()
     {
-        var (due, hasMore) = SelectForTurn(transaction => transaction.State == TransactionState.Ongoing && Rules.HasTimedOut(transaction, NowMs));
+        var (due, hasMore) = SelectForTurn(transaction =>
+            transaction.State == TransactionState.Ongoing && Rules.HasTimedOut(transaction, NowMs)
+        );
         _timers!.Schedule(hasMore ? 1 : settings.TimeoutCheckIntervalMs, AbortTimedOut);
         var aborted = due.ConvertAll(Fence);
-        return new Decision<NoReply>(aborted.ConvertAll(RecordOf), default) { Committed = () => aborted.ForEach(transaction => OnEnding(transaction, TransactionResult.TimedOut)) };
+        return new Decision<NoReply>(aborted.ConvertAll(RecordOf), default)
+        {
+            Committed = () => aborted.ForEach(transaction => OnEnding(transaction, TransactionResult.TimedOut)),
+        };
     }
 
     private Decision<NoReply> RemoveExpired()
     {
-        var (expired, hasMore) = SelectForTurn(transaction => transaction is { IsEnding: false, State: not TransactionState.Ongoing } && NowMs - transaction.UpdatedMs >= settings.IdExpirationMs);
+        var (expired, hasMore) = SelectForTurn(transaction =>
+            transaction is { IsEnding: false, State: not TransactionState.Ongoing }
+            && NowMs - transaction.UpdatedMs >= settings.IdExpirationMs
+        );
         _timers!.Schedule(hasMore ? 1 : settings.ExpiryCheckIntervalMs, RemoveExpired);
         return new Decision<NoReply>(expired.ConvertAll(entry => TransactionRecords.Tombstone(entry.Transaction.Id)), default);
     }
@@ -212,48 +247,70 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     }
 
     /// <summary>
-    /// Aborts an open transaction with an epoch that its producer does not have. The producer may ask for that epoch and go on, until another one gets the next.
+    /// Aborts an open transaction with an epoch that its producer does not have. The producer may ask for that epoch and go on, until
+    /// another one gets the next.
     /// </summary>
     private Transaction Fence(TransactionEntry entry)
     {
         var ongoing = entry.Transaction;
         entry.ReplacedEpoch = ongoing.ProducerEpoch;
-        return ongoing.To(TransactionState.PrepareAbort, NowMs) with { ProducerEpoch = Rules.EpochAfter(ongoing.ProducerEpoch), ClientVersion = settings.Version() };
+        return ongoing.To(TransactionState.PrepareAbort, NowMs) with
+        {
+            ProducerEpoch = Rules.EpochAfter(ongoing.ProducerEpoch),
+            ClientVersion = settings.Version(),
+        };
     }
 
-    /// <summary>Called when the outcome is committed. The receiver sends the markers of each outcome once, however often it is asked.</summary>
+    /// <summary>
+    /// Called when the outcome is committed. The receiver sends the markers of each outcome once, however often it is asked.
+    /// </summary>
     private void SendMarkers(string transactionalId)
     {
         if (Table.Find(transactionalId) is not { Transaction: { IsEnding: true } ending } entry)
             return;
-        settings.SendMarkers(new EndingTransaction(
-            shard,
-            epoch.Value,
-            new TransactionalProducer(ending.Id, ending.ProducerId, ending.ProducerEpoch),
-            ending.IsCommitting,
-            ending.ClientVersion >= Transaction.OwnEpochVersion,
-            ending.Partitions)
-        {
-            DecisionEndOffset = entry.EndOffset,
-        });
+        settings.SendMarkers(
+            new EndingTransaction(
+                shard,
+                epoch.Value,
+                new TransactionalProducer(ending.Id, ending.ProducerId, ending.ProducerEpoch),
+                ending.IsCommitting,
+                ending.ClientVersion >= Transaction.OwnEpochVersion,
+                ending.Partitions
+            )
+            {
+                DecisionEndOffset = entry.EndOffset,
+            }
+        );
     }
 
-    /// <summary>A producer may go on with version 2 after the cluster was downgraded. Only the tags hold its version and its next producer id.</summary>
+    /// <summary>
+    /// A producer may go on with version 2 after the cluster was downgraded. Only the tags hold its version and its next producer id.
+    /// </summary>
     private StateRecord RecordOf(Transaction transaction) =>
-        TransactionRecords.Of(transaction, hasTags: settings.Version() > 0 || (transaction.ClientVersion >= Transaction.OwnEpochVersion && transaction.State != TransactionState.Empty));
+        TransactionRecords.Of(
+            transaction,
+            hasTags: settings.Version() > 0
+                || (transaction.ClientVersion >= Transaction.OwnEpochVersion && transaction.State != TransactionState.Empty)
+        );
 
-    private Decision<TReply> Write<TReply>(Transaction next, Func<Transaction, TReply> reply) => new([RecordOf(next)], reply(next))
-    {
-        Committed = next.IsEnding ? () => OnEnding(next, next.IsCommitting ? TransactionResult.Committed : TransactionResult.Aborted) : null,
-    };
+    private Decision<TReply> Write<TReply>(Transaction next, Func<Transaction, TReply> reply) =>
+        new([RecordOf(next)], reply(next))
+        {
+            Committed = next.IsEnding
+                ? () => OnEnding(next, next.IsCommitting ? TransactionResult.Committed : TransactionResult.Aborted)
+                : null,
+        };
 
     /// <summary>The outcome of a transaction is committed.</summary>
     private void OnEnding(Transaction ended, TransactionResult result)
     {
-        settings.Ended?.Invoke(new TransactionOutcome(ended.Id, result, TimeSpan.FromMilliseconds(ended.UpdatedMs - ended.StartedMs), ended.Partitions.Count));
+        settings.Ended?.Invoke(
+            new TransactionOutcome(ended.Id, result, TimeSpan.FromMilliseconds(ended.UpdatedMs - ended.StartedMs), ended.Partitions.Count)
+        );
         SendMarkers(ended.Id);
     }
 
     /// <summary>A reply that changes nothing.</summary>
-    private Decision<TReply> Reply<TReply>(TransactionEntry? entry, TReply reply) => new([], reply) { DependsOnOffset = entry?.EndOffset ?? Table.RemovalEndOffset };
+    private Decision<TReply> Reply<TReply>(TransactionEntry? entry, TReply reply) =>
+        new([], reply) { DependsOnOffset = entry?.EndOffset ?? Table.RemovalEndOffset };
 }

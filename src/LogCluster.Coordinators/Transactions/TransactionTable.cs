@@ -3,7 +3,9 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Transactions;
 
-/// <summary>All transactional ids of one partition of <c>__transaction_state</c>, as its records describe them. Logged state changes nowhere else.</summary>
+/// <summary>
+/// All transactional ids of one partition of <c>__transaction_state</c>, as its records describe them. Logged state changes nowhere else.
+/// </summary>
 internal sealed class TransactionTable
 {
     private readonly SortedDictionary<string, TransactionEntry> _entries = new(StringComparer.Ordinal);
@@ -42,7 +44,9 @@ internal sealed class TransactionTable
 /// <summary>A transactional id, and what its coordinator remembers beside the log.</summary>
 internal sealed class TransactionEntry
 {
-    /// <summary>A producer has one or two requests that wait. The oldest of more have timed out, or belong to producers that ended.</summary>
+    /// <summary>
+    /// A producer has one or two requests that wait. The oldest of more have timed out, or belong to producers that ended.
+    /// </summary>
     public const int WaitingMax = 10;
 
     private readonly Queue<DeferredReply<bool>> _waiting = [];
@@ -56,8 +60,9 @@ internal sealed class TransactionEntry
     public SortedSet<TopicPartition> Unmarked { get; private set; } = [];
 
     /// <summary>
-    /// The epoch of the producer before its current one. If it still has that one, it did not get the response with the new epoch, or its transaction took too long. So it may ask
-    /// for the new epoch (KIP-360). The log does not have it, so a new coordinator fences such a producer.
+    /// The epoch of the producer before its current one. If it still has that one, it did not get the response with the new epoch, or its
+    /// transaction took too long. So it may ask for the new epoch (KIP-360). The log does not have it, so a new coordinator fences such a
+    /// producer.
     /// </summary>
     public short ReplacedEpoch { get; set; } = Transaction.NoEpoch;
 

@@ -1,9 +1,9 @@
 namespace LogCluster.Core.Buffers;
 
 /// <summary>
-/// A named limit for memory that many owners share, such as all requests in memory. Granted in the order of the calls. An amount above the whole
-/// budget is granted when no other owner holds memory, so that one large request always passes. When every owner waits for more, none could ever
-/// release its memory: then the owner that holds most gets what it needs. Thread-safe.
+/// A named limit for memory that many owners share, such as all requests in memory. Granted in the order of the calls. An amount above the
+/// whole budget is granted when no other owner holds memory, so that one large request always passes. When every owner waits for more, none
+/// could ever release its memory: then the owner that holds most gets what it needs. Thread-safe.
 /// </summary>
 public sealed class MemoryBudget(string name, long limitBytes)
 {
@@ -38,7 +38,9 @@ public sealed class MemoryBudget(string name, long limitBytes)
         }
     }
 
-    /// <summary>Completes when the bytes are granted. The caller returns them with <see cref="Release"/>. A cancelled call acquires nothing.</summary>
+    /// <summary>
+    /// Completes when the bytes are granted. The caller returns them with <see cref="Release"/>. A cancelled call acquires nothing.
+    /// </summary>
     /// <param name="heldBytes">The bytes that the caller already holds, as it cannot wait for itself.</param>
     public ValueTask AcquireAsync(long bytes, long heldBytes = 0, CancellationToken cancellation = default)
     {

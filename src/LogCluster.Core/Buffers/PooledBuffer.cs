@@ -1,8 +1,8 @@
 namespace LogCluster.Core.Buffers;
 
 /// <summary>
-/// One contiguous rented buffer with exactly <see cref="Length"/> usable bytes. The owner disposes it; slices of <see cref="Memory"/> are invalid
-/// afterwards. A second Dispose does nothing.
+/// One contiguous rented buffer with exactly <see cref="Length"/> usable bytes. The owner disposes it; slices of <see cref="Memory"/> are
+/// invalid afterwards. A second Dispose does nothing.
 /// </summary>
 /// <param name="length">Usable bytes.</param>
 /// <param name="budget">The budget from which the owner acquired these bytes. Disposing the buffer releases them.</param>

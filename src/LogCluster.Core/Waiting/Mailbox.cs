@@ -1,8 +1,8 @@
 namespace LogCluster.Core.Waiting;
 
 /// <summary>
-/// A queue with many writers and one reader. It has no limit of its own: writers acquire a budget or a slot before they post. Unlike a Channel it
-/// wakes the reader on the reader's own scheduler, so that the simulator can replay it.
+/// A queue with many writers and one reader. It has no limit of its own: writers acquire a budget or a slot before they post. Unlike a
+/// Channel it wakes the reader on the reader's own scheduler, so that the simulator can replay it.
 /// </summary>
 public sealed class Mailbox<T>
 {

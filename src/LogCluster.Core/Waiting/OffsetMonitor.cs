@@ -1,9 +1,9 @@
 namespace LogCluster.Core.Waiting;
 
 /// <summary>
-/// The one waiting primitive: an offset that advances, and waiters for certain offsets. Producers wait for the high watermark, fetches for readable
-/// records, state machines for committed ones. Thread-safe. Tasks continue asynchronously, and waiters are signalled after the monitor has released
-/// its lock, so no continuation runs inside a lock of the monitor.
+/// The one waiting primitive: an offset that advances, and waiters for certain offsets. Producers wait for the high watermark, fetches for
+/// readable records, state machines for committed ones. Thread-safe. Tasks continue asynchronously, and waiters are signalled after the
+/// monitor has released its lock, so no continuation runs inside a lock of the monitor.
 /// </summary>
 public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
 {
@@ -28,7 +28,8 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
     /// <summary>Raises the offset. Ignores a smaller or equal one, so that concurrent callers need no order.</summary>
     public void Advance(long offset)
     {
-        Registration? first = null, last = null;
+        Registration? first = null,
+            last = null;
         lock (_lock)
         {
             if (offset <= _current)
@@ -56,7 +57,8 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
 
     private void EndWaits(WaitOutcome outcome)
     {
-        Registration? first = null, last = null;
+        Registration? first = null,
+            last = null;
         lock (_lock)
         {
             _closed |= outcome == WaitOutcome.Closed;
@@ -82,8 +84,8 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
     }
 
     /// <summary>
-    /// Waits until <see cref="Current"/> is at least <paramref name="offset"/>. Use <see cref="Timeout.InfiniteTimeSpan"/> only if something else
-    /// ends the wait.
+    /// Waits until <see cref="Current"/> is at least <paramref name="offset"/>. Use <see cref="Timeout.InfiniteTimeSpan"/> only if
+    /// something else ends the wait.
     /// </summary>
     public ValueTask<WaitOutcome> WaitForAsync(long offset, TimeSpan timeout)
     {
@@ -98,7 +100,8 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
     }
 
     /// <summary>
-    /// Registers a waiter; null when it was signalled at once. Disposing the registration ends the wait, but a concurrent signal may still arrive.
+    /// Registers a waiter; null when it was signalled at once. Disposing the registration ends the wait, but a concurrent signal may still
+    /// arrive.
     /// </summary>
     public IDisposable? Register(long offset, IOffsetWaiter waiter)
     {
@@ -172,7 +175,10 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
         public void EndAfter(TimeSpan timeout, IDisposable registration, TimeProvider time)
         {
             _registration = registration;
-            Interlocked.Exchange(ref _deadline, time.CreateTimer(static self => ((TaskWaiter)self!).OnTimeout(), this, timeout, Timeout.InfiniteTimeSpan));
+            Interlocked.Exchange(
+                ref _deadline,
+                time.CreateTimer(static self => ((TaskWaiter)self!).OnTimeout(), this, timeout, Timeout.InfiniteTimeSpan)
+            );
             // Another thread may have signalled before there was a timer.
             if (Task.IsCompleted)
                 Interlocked.Exchange(ref _deadline, null)?.Dispose();
@@ -186,7 +192,9 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
     }
 }
 
-/// <summary>Signalled once, when the wait ends. Runs on the thread that advanced the monitor, without a lock, and must return quickly.</summary>
+/// <summary>
+/// Signalled once, when the wait ends. Runs on the thread that advanced the monitor, without a lock, and must return quickly.
+/// </summary>
 public interface IOffsetWaiter
 {
     void Signal(WaitOutcome outcome);

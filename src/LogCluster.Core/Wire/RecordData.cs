@@ -60,8 +60,8 @@ public readonly struct RecordData : IEquatable<RecordData>
 }
 
 /// <summary>
-/// Bytes that are sent without a copy in the response, in practice a slice of a log segment. The region leases its source; the sender disposes it
-/// after the last byte.
+/// Bytes that are sent without a copy in the response, in practice a slice of a log segment. The region leases its source; the sender
+/// disposes it after the last byte.
 /// </summary>
 public interface IByteRegion : IDisposable
 {

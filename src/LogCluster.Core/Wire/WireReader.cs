@@ -5,8 +5,9 @@ using System.Text.Unicode;
 namespace LogCluster.Core.Wire;
 
 /// <summary>
-/// Reads Kafka's primitive types (big-endian, varints as in KIP-482) from one contiguous message. After the first fault every read returns a default,
-/// and <see cref="Error"/> keeps the cause, so generated code needs no exceptions. Bytes and records are slices of the source memory.
+/// Reads Kafka's primitive types (big-endian, varints as in KIP-482) from one contiguous message. After the first fault every read returns
+/// a default, and <see cref="Error"/> keeps the cause, so generated code needs no exceptions. Bytes and records are slices of the source
+/// memory.
 /// </summary>
 public ref struct WireReader
 {
@@ -181,8 +182,8 @@ public ref struct WireReader
     }
 
     /// <summary>
-    /// The element count of an array. Fails if the elements, at <paramref name="elementBytesMin"/> bytes each, exceed the rest of the message, so no
-    /// list gets more capacity than the message justifies.
+    /// The element count of an array. Fails if the elements, at <paramref name="elementBytesMin"/> bytes each, exceed the rest of the
+    /// message, so no list gets more capacity than the message justifies.
     /// </summary>
     public int ReadArrayLength(int elementBytesMin) => NotNullLength(ReadNullableArrayLength(elementBytesMin));
 

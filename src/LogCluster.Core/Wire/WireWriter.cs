@@ -4,9 +4,9 @@ using System.Text;
 namespace LogCluster.Core.Wire;
 
 /// <summary>
-/// Writes Kafka's primitive types into pooled memory that grows. It does not copy regions (<see cref="IByteRegion"/>) but records where the sender
-/// must insert them. Not thread-safe. The owner disposes it, which returns the memory and disposes all regions. <see cref="WrittenMemory"/> is valid
-/// until then, or until the next write.
+/// Writes Kafka's primitive types into pooled memory that grows. It does not copy regions (<see cref="IByteRegion"/>) but records where the
+/// sender must insert them. Not thread-safe. The owner disposes it, which returns the memory and disposes all regions.
+/// <see cref="WrittenMemory"/> is valid until then, or until the next write.
 /// </summary>
 public sealed class WireWriter : IDisposable
 {
@@ -90,7 +90,12 @@ public sealed class WireWriter : IDisposable
     }
 
     /// <summary>The encoded size of <paramref name="value"/>: 1 to 5 bytes.</summary>
-    public static int VarintSize(uint value) => value < 1u << 7 ? 1 : value < 1u << 14 ? 2 : value < 1u << 21 ? 3 : value < 1u << 28 ? 4 : 5;
+    public static int VarintSize(uint value) =>
+        value < 1u << 7 ? 1
+        : value < 1u << 14 ? 2
+        : value < 1u << 21 ? 3
+        : value < 1u << 28 ? 4
+        : 5;
 
     /// <summary>-1 writes null.</summary>
     public void WriteCompactLength(int length) => WriteUnsignedVarint((uint)(length + 1));

@@ -17,7 +17,14 @@ public static partial class ClientMetricsConfigs
     private const int PatternLengthMax = 1_000;
 
     private static readonly string[] MatchKeys =
-        ["client_instance_id", "client_id", "client_software_name", "client_software_version", "client_source_address", "client_source_port"];
+    [
+        "client_instance_id",
+        "client_id",
+        "client_software_name",
+        "client_software_version",
+        "client_source_address",
+        "client_source_port",
+    ];
 
     public static IReadOnlyList<ConfigDefinition> All { get; } =
     [
@@ -39,7 +46,10 @@ public static partial class ClientMetricsConfigs
                 return (ErrorCode.InvalidRequest, $"Unknown client metrics configuration: {Excerpt.Of(key)}");
             if (definition.Validate(value) is { } fault)
                 return (ErrorCode.InvalidConfig, fault);
-            if (key == "interval.ms" && int.Parse(value.Trim(), CultureInfo.InvariantCulture) is var ms and (< IntervalMsMin or > IntervalMsMax))
+            if (
+                key == "interval.ms"
+                && int.Parse(value.Trim(), CultureInfo.InvariantCulture) is var ms and (< IntervalMsMin or > IntervalMsMax)
+            )
                 return (ErrorCode.InvalidRequest, $"Invalid value {ms} for interval.ms, interval must be between 100 and 3600000 (1 hour)");
             if (key == "match" && ConfigDefinition.SplitList(value).FirstOrDefault(part => !IsMatch(part)) is { } bad)
                 return (ErrorCode.InvalidConfig, $"Illegal client matching pattern: {Excerpt.Of(bad)}");
@@ -56,7 +66,8 @@ public static partial class ClientMetricsConfigs
 
         // With the flag i, Regex visits every character of every range, which takes half a millisecond for a wide range.
         // We only check the syntax, so we replace that flag with the harmless flag s.
-        var pattern = InlineFlags().Replace(part[(equals + 1)..].Trim(), flags => flags.Value.Replace("i", "s", StringComparison.OrdinalIgnoreCase));
+        var pattern = InlineFlags()
+            .Replace(part[(equals + 1)..].Trim(), flags => flags.Value.Replace("i", "s", StringComparison.OrdinalIgnoreCase));
         try
         {
             _ = new Regex(pattern, RegexOptions.CultureInvariant | RegexOptions.ExplicitCapture);

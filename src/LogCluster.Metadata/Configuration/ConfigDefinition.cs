@@ -19,7 +19,8 @@ public sealed record ConfigDefinition(
     string Dynamic,
     bool IsInternal,
     IReadOnlyList<string> Synonyms,
-    string Documentation)
+    string Documentation
+)
 {
     private ConfigRule? _rule;
 
@@ -77,7 +78,9 @@ public sealed record ConfigDefinition(
     }
 
     private string? Integer(string value, long min, long max, string type) =>
-        long.TryParse(value.Trim(), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var number) && number >= min && number <= max
+        long.TryParse(value.Trim(), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var number)
+        && number >= min
+        && number <= max
             ? Rule.FaultOfNumber(number)
             : $"Not a number of type {type}";
 
@@ -120,9 +123,7 @@ internal sealed class ConfigRule
     private bool _ignoreCase;
     private bool _nonEmpty;
 
-    private ConfigRule()
-    {
-    }
+    private ConfigRule() { }
 
     public static ConfigRule Parse(string text)
     {
@@ -131,7 +132,12 @@ internal sealed class ConfigRule
         var close = text.LastIndexOf(']');
         if (text is "non-empty string")
             rule._nonEmpty = true;
-        if (open < 0 || close < open || text.Contains("]:[", StringComparison.Ordinal) || text.Contains("PnDTnHnMn", StringComparison.Ordinal))
+        if (
+            open < 0
+            || close < open
+            || text.Contains("]:[", StringComparison.Ordinal)
+            || text.Contains("PnDTnHnMn", StringComparison.Ordinal)
+        )
             return rule;
         var parts = text[(open + 1)..close].Split(',', StringSplitOptions.TrimEntries);
         if (!parts.Contains("...", StringComparer.Ordinal))

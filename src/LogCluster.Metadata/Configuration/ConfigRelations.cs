@@ -12,8 +12,11 @@ public static class ConfigRelations
     /// <summary>Kafka accepts 0 for these, but a node would then use a whole core and never become ready.</summary>
     private static readonly string[] Timers =
     [
-        "broker.heartbeat.interval.ms", "broker.session.timeout.ms", "controller.quorum.election.timeout.ms",
-        "controller.quorum.fetch.timeout.ms", "controller.quorum.request.timeout.ms",
+        "broker.heartbeat.interval.ms",
+        "broker.session.timeout.ms",
+        "controller.quorum.election.timeout.ms",
+        "controller.quorum.fetch.timeout.ms",
+        "controller.quorum.request.timeout.ms",
     ];
 
     private static readonly string[] NeverEmpty = ["advertised.listeners", "group.consumer.assignors", "group.share.assignors"];
@@ -32,8 +35,10 @@ public static class ConfigRelations
         .. Ranges("share", "delivery.count.limit", "partition.max.record.locks", "record.lock.duration.ms"),
     ];
 
-    private static IEnumerable<(string Lower, string Upper)> Ranges(string kind, params string[] names) => names.SelectMany(name =>
-        new[] { ($"group.{kind}.min.{name}", $"group.{kind}.{name}"), ($"group.{kind}.{name}", $"group.{kind}.max.{name}") });
+    private static IEnumerable<(string Lower, string Upper)> Ranges(string kind, params string[] names) =>
+        names.SelectMany(name =>
+            new[] { ($"group.{kind}.min.{name}", $"group.{kind}.{name}"), ($"group.{kind}.{name}", $"group.{kind}.max.{name}") }
+        );
 
     /// <summary>Null if the values fit together; otherwise one plain sentence.</summary>
     public static string? FaultOf(NodeConfig config) => Faults(config).FirstOrDefault();

@@ -9,7 +9,7 @@ public static class ConfigTable
 
     /// <summary>In the order of the table: by scope, then by name.</summary>
     public static IReadOnlyList<ConfigDefinition> All { get; } =
-        [.. ByName.Values.OrderBy(definition => definition.Scope).ThenBy(definition => definition.Name, StringComparer.Ordinal)];
+    [.. ByName.Values.OrderBy(definition => definition.Scope).ThenBy(definition => definition.Name, StringComparer.Ordinal)];
 
     public static ConfigDefinition? Find(ConfigScope scope, string name) => ByName.GetValueOrDefault((scope, name));
 
@@ -36,17 +36,19 @@ public static class ConfigTable
         return table;
     }
 
-    private static ConfigDefinition ParseRow(string[] cells) => new(
-        Enum.Parse<ConfigScope>(cells[0], ignoreCase: true),
-        cells[1],
-        Enum.Parse<ConfigType>(cells[2], ignoreCase: true),
-        cells[3] == "\\N" ? null : cells[3],
-        cells[4],
-        cells[5],
-        cells[6],
-        cells[7].Contains("internal", StringComparison.Ordinal),
-        ConfigDefinition.SplitList(cells[8]),
-        cells[9]);
+    private static ConfigDefinition ParseRow(string[] cells) =>
+        new(
+            Enum.Parse<ConfigScope>(cells[0], ignoreCase: true),
+            cells[1],
+            Enum.Parse<ConfigType>(cells[2], ignoreCase: true),
+            cells[3] == "\\N" ? null : cells[3],
+            cells[4],
+            cells[5],
+            cells[6],
+            cells[7].Contains("internal", StringComparison.Ordinal),
+            ConfigDefinition.SplitList(cells[8]),
+            cells[9]
+        );
 
     private static int EditDistance(string a, string b)
     {

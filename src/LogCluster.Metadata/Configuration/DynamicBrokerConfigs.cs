@@ -9,7 +9,8 @@ public static class DynamicBrokerConfigs
     /// A key that Kafka applies at once, but this node only reads when it starts, such as listeners. Accepting a change that does nothing
     /// would mislead the client.
     /// </summary>
-    private static bool IsReadAtStartOnly(ConfigDefinition definition) => definition is { Dynamic: PerBroker, HasEffect: true, Name: not "cordoned.log.dirs" };
+    private static bool IsReadAtStartOnly(ConfigDefinition definition) =>
+        definition is { Dynamic: PerBroker, HasEffect: true, Name: not "cordoned.log.dirs" };
 
     /// <summary>True when a change needs a restart.</summary>
     public static bool IsReadOnly(ConfigDefinition definition) => definition.Dynamic.Length == 0 || IsReadAtStartOnly(definition);
@@ -20,7 +21,11 @@ public static class DynamicBrokerConfigs
     /// </summary>
     public static string? Validate(IReadOnlyDictionary<string, string> values, bool forAll)
     {
-        var known = values.Keys.Order(StringComparer.Ordinal).Select(key => ConfigTable.Find(ConfigScope.Broker, key)).OfType<ConfigDefinition>().ToList();
+        var known = values
+            .Keys.Order(StringComparer.Ordinal)
+            .Select(key => ConfigTable.Find(ConfigScope.Broker, key))
+            .OfType<ConfigDefinition>()
+            .ToList();
         if (Names(known.Where(IsReadOnly)) is { } readOnly)
             return $"Cannot update these configs dynamically: {readOnly}";
         if (Names(known.Where(IsSecurity)) is { } security)

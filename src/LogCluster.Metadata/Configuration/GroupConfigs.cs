@@ -40,7 +40,9 @@ public static class GroupConfigs
         var (least, most) = ($"group.{key[..dot]}.min{key[dot..]}", $"group.{key[..dot]}.max{key[dot..]}");
         if (ConfigTable.Find(ConfigScope.Broker, least) is not null && number < node.Long(least))
             return $"{key} must be greater than or equal to {least}";
-        return ConfigTable.Find(ConfigScope.Broker, most) is not null && number > node.Long(most) ? $"{key} must be less than or equal to {most}" : null;
+        return ConfigTable.Find(ConfigScope.Broker, most) is not null && number > node.Long(most)
+            ? $"{key} must be less than or equal to {most}"
+            : null;
     }
 
     /// <summary>A member whose heartbeats are further apart than its session timeout would lose its session between two of them.</summary>
@@ -58,6 +60,7 @@ public static class GroupConfigs
 
         return null;
 
-        long Effective(string key) => long.Parse((given.GetValueOrDefault(key) ?? node.Text($"group.{key}"))!.Trim(), CultureInfo.InvariantCulture);
+        long Effective(string key) =>
+            long.Parse((given.GetValueOrDefault(key) ?? node.Text($"group.{key}"))!.Trim(), CultureInfo.InvariantCulture);
     }
 }

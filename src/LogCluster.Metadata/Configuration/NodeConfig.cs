@@ -12,7 +12,12 @@ namespace LogCluster.Metadata.Configuration;
 public sealed record NodeConfig
 {
     private static readonly ConfigSource[] LayerOrder =
-        [ConfigSource.DynamicBroker, ConfigSource.DynamicDefaultBroker, ConfigSource.StaticBroker, ConfigSource.Default];
+    [
+        ConfigSource.DynamicBroker,
+        ConfigSource.DynamicDefaultBroker,
+        ConfigSource.StaticBroker,
+        ConfigSource.Default,
+    ];
 
     private readonly SortedDictionary<string, ConfigValue> _given;
 
@@ -60,7 +65,10 @@ public sealed record NodeConfig
         unlisted.ForEach(value => given.Remove(value.Key));
         var unknown = unlisted.FindAll(value => !ForeignKeys.Contains(value.Key));
         var invalid = given.Values.Select(FaultOf).FirstOrDefault(bad => bad is not null);
-        fault = unknown.Count > 0 ? string.Join(' ', unknown.Select(DescribeUnknown)) : invalid is null ? null : $"{invalid}.";
+        fault =
+            unknown.Count > 0 ? string.Join(' ', unknown.Select(DescribeUnknown))
+            : invalid is null ? null
+            : $"{invalid}.";
         if (fault is not null)
             return null;
         var config = new NodeConfig(given) { Ignored = unlisted.ConvertAll(value => value.Key) };
@@ -73,7 +81,8 @@ public sealed record NodeConfig
         return fault is not null && value.Value is "" ? $"{value.Key} is empty ({value.Origin}); give it a value, or remove it" : fault;
     }
 
-    private static string DescribeUnknown(ConfigValue value) => $"Unknown configuration key {value.Key} ({value.Origin}); "
+    private static string DescribeUnknown(ConfigValue value) =>
+        $"Unknown configuration key {value.Key} ({value.Origin}); "
         + $"the nearest known key is {ConfigTable.Nearest(ConfigScope.Broker, value.Key)}.";
 
     /// <summary>For tests and embedding: <c>name=value</c> pairs.</summary>
@@ -87,19 +96,29 @@ public sealed record NodeConfig
     public NodeConfig WithDynamic(ImmutableSortedDictionary<string, string> own, ImmutableSortedDictionary<string, string> ofAllBrokers) =>
         ReferenceEquals(own, Own) && ReferenceEquals(ofAllBrokers, OfAllBrokers)
             ? this
-            : this with { Own = own, OfAllBrokers = ofAllBrokers };
+            : this with
+            {
+                Own = own,
+                OfAllBrokers = ofAllBrokers,
+            };
 
     /// <summary>The same values with another default for one key.</summary>
     /// <param name="origin">Why this node has that default, for messages.</param>
     public NodeConfig WithDefault(string key, string value, string origin) =>
-        this with { OtherDefaults = OtherDefaults.SetItem(key, new ConfigValue(key, value, ConfigSource.Default, origin)) };
+        this with
+        {
+            OtherDefaults = OtherDefaults.SetItem(key, new ConfigValue(key, value, ConfigSource.Default, origin)),
+        };
 
     /// <summary>True when the node was started with a value for the key.</summary>
     public bool IsGiven(string key) => _given.ContainsKey(key);
 
     public ConfigValue Effective(string key) =>
-        Of(key, ConfigSource.DynamicBroker) ?? Of(key, ConfigSource.DynamicDefaultBroker) ?? Of(key, ConfigSource.StaticBroker)
-        ?? OtherDefaults.GetValueOrDefault(key) ?? new ConfigValue(key, Definition(key).Default, ConfigSource.Default, "default");
+        Of(key, ConfigSource.DynamicBroker)
+        ?? Of(key, ConfigSource.DynamicDefaultBroker)
+        ?? Of(key, ConfigSource.StaticBroker)
+        ?? OtherDefaults.GetValueOrDefault(key)
+        ?? new ConfigValue(key, Definition(key).Default, ConfigSource.Default, "default");
 
     /// <summary>
     /// All values of a key and its synonyms, in order of precedence. Within one source they have the order of <paramref name="synonyms"/>.
@@ -113,15 +132,19 @@ public sealed record NodeConfig
         return chain;
     }
 
-    private ConfigValue? Of(string key, ConfigSource source) => source switch
-    {
-        ConfigSource.DynamicBroker => Own.TryGetValue(key, out var own) ? new ConfigValue(key, own.Trim(), source, "dynamic") : null,
-        ConfigSource.DynamicDefaultBroker =>
-            OfAllBrokers.TryGetValue(key, out var all) ? new ConfigValue(key, all.Trim(), source, "dynamic, all brokers") : null,
-        ConfigSource.StaticBroker => _given.GetValueOrDefault(key),
-        _ when OtherDefaults.TryGetValue(key, out var other) => other,
-        _ => ConfigTable.Find(ConfigScope.Broker, key)?.Default is { } value ? new ConfigValue(key, value, ConfigSource.Default, "default") : null,
-    };
+    private ConfigValue? Of(string key, ConfigSource source) =>
+        source switch
+        {
+            ConfigSource.DynamicBroker => Own.TryGetValue(key, out var own) ? new ConfigValue(key, own.Trim(), source, "dynamic") : null,
+            ConfigSource.DynamicDefaultBroker => OfAllBrokers.TryGetValue(key, out var all)
+                ? new ConfigValue(key, all.Trim(), source, "dynamic, all brokers")
+                : null,
+            ConfigSource.StaticBroker => _given.GetValueOrDefault(key),
+            _ when OtherDefaults.TryGetValue(key, out var other) => other,
+            _ => ConfigTable.Find(ConfigScope.Broker, key)?.Default is { } value
+                ? new ConfigValue(key, value, ConfigSource.Default, "default")
+                : null,
+        };
 
     public string? Text(string key) => Effective(key).Value;
 
@@ -131,7 +154,8 @@ public sealed record NodeConfig
 
     public long Long(string key) => long.Parse(Required(key), CultureInfo.InvariantCulture);
 
-    public TimeSpan Milliseconds(string key) => TimeSpan.FromMilliseconds(Math.Min(Long(key), (long)TimeSpan.FromDays(10_000).TotalMilliseconds));
+    public TimeSpan Milliseconds(string key) =>
+        TimeSpan.FromMilliseconds(Math.Min(Long(key), (long)TimeSpan.FromDays(10_000).TotalMilliseconds));
 
     /// <summary>The same for a timer, which waits for 49 days at most. Operators write the largest number for "never".</summary>
     public TimeSpan Delay(string key) => TimeSpan.FromMilliseconds(Math.Min(Long(key), uint.MaxValue - 1L));

@@ -13,13 +13,39 @@ public static class PortableTopicKeys
     /// </summary>
     private static readonly HashSet<string> OfKafka = new(StringComparer.Ordinal)
     {
-        "cleanup.policy", "compression.gzip.level", "compression.lz4.level", "compression.type", "compression.zstd.level",
-        "delete.retention.ms", "file.delete.delay.ms", "flush.messages", "flush.ms", "follower.replication.throttled.replicas",
-        "index.interval.bytes", "leader.replication.throttled.replicas", "local.retention.bytes", "local.retention.ms",
-        "max.compaction.lag.ms", "max.message.bytes", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms",
-        "message.timestamp.type", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "min.insync.replicas", "preallocate",
-        "remote.log.copy.disable", "remote.log.delete.on.disable", "remote.storage.enable", "retention.bytes", "retention.ms",
-        "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
+        "cleanup.policy",
+        "compression.gzip.level",
+        "compression.lz4.level",
+        "compression.type",
+        "compression.zstd.level",
+        "delete.retention.ms",
+        "file.delete.delay.ms",
+        "flush.messages",
+        "flush.ms",
+        "follower.replication.throttled.replicas",
+        "index.interval.bytes",
+        "leader.replication.throttled.replicas",
+        "local.retention.bytes",
+        "local.retention.ms",
+        "max.compaction.lag.ms",
+        "max.message.bytes",
+        "message.timestamp.after.max.ms",
+        "message.timestamp.before.max.ms",
+        "message.timestamp.type",
+        "min.cleanable.dirty.ratio",
+        "min.compaction.lag.ms",
+        "min.insync.replicas",
+        "preallocate",
+        "remote.log.copy.disable",
+        "remote.log.delete.on.disable",
+        "remote.storage.enable",
+        "retention.bytes",
+        "retention.ms",
+        "segment.bytes",
+        "segment.index.bytes",
+        "segment.jitter.ms",
+        "segment.ms",
+        "unclean.leader.election.enable",
     };
 
     /// <summary>
@@ -42,24 +68,28 @@ public static class PortableTopicKeys
     internal static ConfigDefinition? Find(string key) => OfOtherVersions.FirstOrDefault(definition => definition.Name == key);
 
     /// <summary>One sentence if the valid value of such a key asks for something that LogCluster does not do; otherwise null.</summary>
-    internal static string? FaultOf(string key, TopicConfigs topic) => key switch
-    {
-        "max.decompressed.message.bytes" when topic.Long(key) < DecompressedBytesMax(topic) =>
-            $"{key} must be at least {DecompressedBytesMax(topic)}: LogCluster has no lower limit for decompressed data.",
-        "message.format.version" when !HasBatches(topic.Text(key)!) =>
-            $"{key} must be 0.11.0 or later: LogCluster stores no older format.",
-        "message.timestamp.difference.max.ms"
-            when topic.Long(key) < Math.Max(topic.Long("message.timestamp.before.max.ms"), topic.Long("message.timestamp.after.max.ms")) =>
-            $"{key} has no effect in LogCluster: set message.timestamp.before.max.ms and message.timestamp.after.max.ms to its value.",
-        _ => null,
-    };
+    internal static string? FaultOf(string key, TopicConfigs topic) =>
+        key switch
+        {
+            "max.decompressed.message.bytes" when topic.Long(key) < DecompressedBytesMax(topic) =>
+                $"{key} must be at least {DecompressedBytesMax(topic)}: LogCluster has no lower limit for decompressed data.",
+            "message.format.version" when !HasBatches(topic.Text(key)!) =>
+                $"{key} must be 0.11.0 or later: LogCluster stores no older format.",
+            "message.timestamp.difference.max.ms"
+                when topic.Long(key)
+                    < Math.Max(topic.Long("message.timestamp.before.max.ms"), topic.Long("message.timestamp.after.max.ms")) =>
+                $"{key} has no effect in LogCluster: set message.timestamp.before.max.ms and message.timestamp.after.max.ms to its value.",
+            _ => null,
+        };
 
     private static long DecompressedBytesMax(TopicConfigs topic) =>
         Math.Min(new Records.BatchValidationOptions { MessageBytesMax = topic.Int("max.message.bytes") }.DecompressedBytesMax, 2147483639);
 
     /// <summary>Versions look like <c>0.10.2-IV0</c> or <c>3.0-IV1</c>. Record batches came with 0.11.0 (KIP-98).</summary>
-    private static bool HasBatches(string version) => version.Trim().Split('.', '-') is [var major, var minor, ..] &&
-        int.TryParse(major, CultureInfo.InvariantCulture, out var number) && (number > 0 || minor == "11");
+    private static bool HasBatches(string version) =>
+        version.Trim().Split('.', '-') is [var major, var minor, ..]
+        && int.TryParse(major, CultureInfo.InvariantCulture, out var number)
+        && (number > 0 || minor == "11");
 
     private static ConfigDefinition Define(string name, ConfigType type, string valid = "") =>
         new(ConfigScope.Topic, name, type, null, valid, "MEDIUM", "", IsInternal: false, [], "");

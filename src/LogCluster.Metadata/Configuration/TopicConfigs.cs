@@ -9,11 +9,16 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
 {
     private const string InternalSegmentBytes = "internal.segment.bytes";
 
-    public static readonly ImmutableSortedDictionary<string, string> NoOverrides = ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal);
+    public static readonly ImmutableSortedDictionary<string, string> NoOverrides = ImmutableSortedDictionary.Create<string, string>(
+        StringComparer.Ordinal
+    );
 
     /// <summary>The keys that clients see.</summary>
-    public IEnumerable<ConfigDefinition> Described => ConfigTable.Of(ConfigScope.Topic).Where(definition => !definition.IsInternal)
-        .Concat(PortableTopicKeys.OfOtherVersions.Where(definition => overrides.ContainsKey(definition.Name)));
+    public IEnumerable<ConfigDefinition> Described =>
+        ConfigTable
+            .Of(ConfigScope.Topic)
+            .Where(definition => !definition.IsInternal)
+            .Concat(PortableTopicKeys.OfOtherVersions.Where(definition => overrides.ContainsKey(definition.Name)));
 
     public string? Text(string key) => Effective(key).Value;
 
@@ -25,7 +30,8 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
 
     public bool Flag(string key) => bool.Parse(Required(key));
 
-    public bool HasPolicy(string policy) => ConfigDefinition.SplitList(Text("cleanup.policy") ?? "").Contains(policy, StringComparer.Ordinal);
+    public bool HasPolicy(string policy) =>
+        ConfigDefinition.SplitList(Text("cleanup.policy") ?? "").Contains(policy, StringComparer.Ordinal);
 
     /// <summary>The size at which a segment rolls, in bytes.</summary>
     public int SegmentBytes => Text(InternalSegmentBytes) is null ? Int("segment.bytes") : Int(InternalSegmentBytes);
@@ -38,7 +44,10 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
         var definition = Definition(key);
         var given = node.Chain(definition.Synonyms).FirstOrDefault(value => value.Source != ConfigSource.Default);
         return given is not null
-            ? given with { Value = Convert(given.Key, given.Value!) }
+            ? given with
+            {
+                Value = Convert(given.Key, given.Value!),
+            }
             : new ConfigValue(key, definition.Default, ConfigSource.Default, "default");
     }
 
@@ -50,7 +59,9 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
     {
         var synonyms = Definition(key).Synonyms;
         var ofNode = node.Chain(synonyms).SkipWhile(value => value.Key != synonyms[0]);
-        return overrides.TryGetValue(key, out var own) ? [new ConfigValue(key, own, ConfigSource.DynamicTopic, "topic"), .. ofNode] : [.. ofNode];
+        return overrides.TryGetValue(key, out var own)
+            ? [new ConfigValue(key, own, ConfigSource.DynamicTopic, "topic"), .. ofNode]
+            : [.. ofNode];
     }
 
     /// <summary>
@@ -86,7 +97,8 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
 
     private static string Convert(string synonym, string value)
     {
-        var unit = synonym.EndsWith(".hours", StringComparison.Ordinal) ? TimeSpan.FromHours(1)
+        var unit =
+            synonym.EndsWith(".hours", StringComparison.Ordinal) ? TimeSpan.FromHours(1)
             : synonym.EndsWith(".minutes", StringComparison.Ordinal) ? TimeSpan.FromMinutes(1)
             : TimeSpan.FromMilliseconds(1);
         if (unit == TimeSpan.FromMilliseconds(1))
@@ -121,12 +133,22 @@ public static class ReplicaThrottle
     public static IReadOnlyList<int>? Of(string? text, NodeId broker)
     {
         var parts = ConfigDefinition.SplitList(text ?? "");
-        return parts is ["*"] ? null : [.. parts.Select(part => part.Split(':')).Where(part => part[1] == broker.ToString()).Select(part => int.Parse(part[0], CultureInfo.InvariantCulture))];
+        return parts is ["*"]
+            ? null
+            :
+            [
+                .. parts
+                    .Select(part => part.Split(':'))
+                    .Where(part => part[1] == broker.ToString())
+                    .Select(part => int.Parse(part[0], CultureInfo.InvariantCulture)),
+            ];
     }
 
-    internal static string? FaultOf(string name, string[] parts) => parts is ["*"] || parts.All(IsReplica)
-        ? null
-        : $"{name} must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],...";
+    internal static string? FaultOf(string name, string[] parts) =>
+        parts is ["*"] || parts.All(IsReplica)
+            ? null
+            : $"{name} must be the literal '*' or a list of replicas in the following format: "
+                + "[partitionId]:[brokerId],[partitionId]:[brokerId],...";
 
     private static bool IsReplica(string part) => part.Split(':') is [var partition, var broker] && IsNumber(partition) && IsNumber(broker);
 

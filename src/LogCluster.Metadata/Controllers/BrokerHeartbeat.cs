@@ -12,13 +12,22 @@ namespace LogCluster.Metadata.Controllers;
 /// else.
 /// </summary>
 internal sealed class BrokerHeartbeat(
-    ControllerState state, BrokerSupervisor supervisor, BrokerImage broker, BrokerSession session, BrokerHeartbeatRequest request)
+    ControllerState state,
+    BrokerSupervisor supervisor,
+    BrokerImage broker,
+    BrokerSession session,
+    BrokerHeartbeatRequest request
+)
 {
     private readonly List<IMetadataRecord> _records = [];
 
     public MetadataDecision<BrokerHeartbeatResponse> Decide()
     {
-        var response = new BrokerHeartbeatResponse { IsCaughtUp = request.CurrentMetadataOffset >= broker.Epoch, IsFenced = broker.IsFenced || session.IsBeingFenced };
+        var response = new BrokerHeartbeatResponse
+        {
+            IsCaughtUp = request.CurrentMetadataOffset >= broker.Epoch,
+            IsFenced = broker.IsFenced || session.IsBeingFenced,
+        };
         if (session.IsBeingFenced)
             return new(response, []);
         if (!RemoveOfflineDirectories(response))
@@ -37,7 +46,9 @@ internal sealed class BrokerHeartbeat(
         else if (request.WantFence || (request.WantShutDown && MayShutDown()))
         {
             response.IsFenced = true;
-            response.ShouldShutDown = supervisor.TryFence(session, request.WantShutDown ? FencingReason.Stopping : FencingReason.Requested, _records) && request.WantShutDown;
+            response.ShouldShutDown =
+                supervisor.TryFence(session, request.WantShutDown ? FencingReason.Stopping : FencingReason.Requested, _records)
+                && request.WantShutDown;
         }
         else if (request.WantShutDown)
         {
@@ -69,7 +80,14 @@ internal sealed class BrokerHeartbeat(
     private void MoveLeadership()
     {
         if (!broker.IsInControlledShutdown)
-            _records.Add(new BrokerRegistrationChangeRecord { BrokerId = broker.Id.Value, BrokerEpoch = broker.Epoch, InControlledShutdown = 1 });
+            _records.Add(
+                new BrokerRegistrationChangeRecord
+                {
+                    BrokerId = broker.Id.Value,
+                    BrokerEpoch = broker.Epoch,
+                    InControlledShutdown = 1,
+                }
+            );
         // The rest moves with the next heartbeat.
         new PartitionSweep(state.View, _records).RemoveFromIsrAndElect(broker.Id, state.Index.InSyncOf(broker.Id));
         if (_records.Count > 0 || !session.IsShuttingDown)
@@ -96,7 +114,14 @@ internal sealed class BrokerHeartbeat(
 
         var lost = state.Index.InSyncOf(broker.Id).Where(IsOffline).ToList();
         if (new PartitionSweep(state.View, _records).RemoveFromIsrAndElect(broker.Id, lost))
-            _records.Add(new BrokerRegistrationChangeRecord { BrokerId = broker.Id.Value, BrokerEpoch = broker.Epoch, LogDirs = online });
+            _records.Add(
+                new BrokerRegistrationChangeRecord
+                {
+                    BrokerId = broker.Id.Value,
+                    BrokerEpoch = broker.Epoch,
+                    LogDirs = online,
+                }
+            );
         return true;
     }
 
@@ -107,6 +132,13 @@ internal sealed class BrokerHeartbeat(
     private void UpdateCordonedDirectories()
     {
         if (request.CordonedLogDirs is { } cordoned && !cordoned.Order().SequenceEqual(broker.CordonedLogDirectories.Order()))
-            _records.Add(new BrokerRegistrationChangeRecord { BrokerId = broker.Id.Value, BrokerEpoch = broker.Epoch, CordonedLogDirs = [.. cordoned.Order()] });
+            _records.Add(
+                new BrokerRegistrationChangeRecord
+                {
+                    BrokerId = broker.Id.Value,
+                    BrokerEpoch = broker.Epoch,
+                    CordonedLogDirs = [.. cordoned.Order()],
+                }
+            );
     }
 }

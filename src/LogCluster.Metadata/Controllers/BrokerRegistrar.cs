@@ -37,8 +37,12 @@ internal sealed class BrokerRegistrar(ControllerState state)
         var broker = new NodeId(request.BrokerId);
         if (request.ClusterId != state.Defaults.ClusterId)
             return ErrorCode.InconsistentClusterId;
-        if (_image.Brokers.TryGetValue(broker, out var existing) && existing.IncarnationId != request.IncarnationId
-            && !existing.IsFenced && state.Sessions.IsLive(broker))
+        if (
+            _image.Brokers.TryGetValue(broker, out var existing)
+            && existing.IncarnationId != request.IncarnationId
+            && !existing.IsFenced
+            && state.Sessions.IsLive(broker)
+        )
         {
             return ErrorCode.DuplicateBrokerRegistration;
         }
@@ -58,34 +62,45 @@ internal sealed class BrokerRegistrar(ControllerState state)
         && !_image.Brokers.Values.Any(other => other.Id.Value != request.BrokerId && other.LogDirectories.Any(request.LogDirs.Contains));
 
     /// <summary>True when the broker supports every finalized level. A broker does not support a feature that it does not list.</summary>
-    private bool SupportsFinalizedFeatures(BrokerRegistrationRequest request) => _image.Features.All(
-        finalized => request.Features.Exists(
-            feature => feature.Name == finalized.Key && new FeatureRange(feature.MinSupportedVersion, feature.MaxSupportedVersion).Contains(finalized.Value)));
+    private bool SupportsFinalizedFeatures(BrokerRegistrationRequest request) =>
+        _image.Features.All(finalized =>
+            request.Features.Exists(feature =>
+                feature.Name == finalized.Key
+                && new FeatureRange(feature.MinSupportedVersion, feature.MaxSupportedVersion).Contains(finalized.Value)
+            )
+        );
 
-    private static RegisterBrokerRecord Record(BrokerRegistrationRequest request, long epoch, BrokerImage? amended) => new()
-    {
-        BrokerId = request.BrokerId,
-        BrokerEpoch = epoch,
-        IncarnationId = request.IncarnationId,
-        EndPoints = [.. request.Listeners.Select(listener => new RegisterBrokerRecord.BrokerEndpoint
+    private static RegisterBrokerRecord Record(BrokerRegistrationRequest request, long epoch, BrokerImage? amended) =>
+        new()
         {
-            Name = listener.Name,
-            Host = listener.Host,
-            Port = listener.Port,
-            SecurityProtocol = listener.SecurityProtocol,
-        })],
-        Features = [.. request.Features.Select(feature => new RegisterBrokerRecord.BrokerFeature
-        {
-            Name = feature.Name,
-            MinSupportedVersion = feature.MinSupportedVersion,
-            MaxSupportedVersion = feature.MaxSupportedVersion,
-        })],
-        Rack = request.Rack,
-        Fenced = amended?.IsFenced ?? true,
-        InControlledShutdown = amended?.IsInControlledShutdown ?? false,
-        LogDirs = [.. request.LogDirs.Order()],
-        CordonedLogDirs = amended is { CordonedLogDirectories.IsEmpty: false } ? [.. amended.CordonedLogDirectories] : null,
-    };
+            BrokerId = request.BrokerId,
+            BrokerEpoch = epoch,
+            IncarnationId = request.IncarnationId,
+            EndPoints =
+            [
+                .. request.Listeners.Select(listener => new RegisterBrokerRecord.BrokerEndpoint
+                {
+                    Name = listener.Name,
+                    Host = listener.Host,
+                    Port = listener.Port,
+                    SecurityProtocol = listener.SecurityProtocol,
+                }),
+            ],
+            Features =
+            [
+                .. request.Features.Select(feature => new RegisterBrokerRecord.BrokerFeature
+                {
+                    Name = feature.Name,
+                    MinSupportedVersion = feature.MinSupportedVersion,
+                    MaxSupportedVersion = feature.MaxSupportedVersion,
+                }),
+            ],
+            Rack = request.Rack,
+            Fenced = amended?.IsFenced ?? true,
+            InControlledShutdown = amended?.IsInControlledShutdown ?? false,
+            LogDirs = [.. request.LogDirs.Order()],
+            CordonedLogDirs = amended is { CordonedLogDirectories.IsEmpty: false } ? [.. amended.CordonedLogDirectories] : null,
+        };
 
     private List<IMetadataRecord> RecordsAfterStop(NodeId broker, bool isClean, ImmutableArray<Uuid> directories)
     {
@@ -99,11 +114,18 @@ internal sealed class BrokerRegistrar(ControllerState state)
                 incomplete.Add(key);
             else if (!IsAlone(broker, partition))
                 (isClean ? complete : incomplete).Add(key);
-            else if (partition.Leader == broker && PartitionChangeBuilder.Restart(state.View, _image.FindTopic(key.TopicId)!, key.Partition, isClean) is { } change)
+            else if (
+                partition.Leader == broker
+                && PartitionChangeBuilder.Restart(state.View, _image.FindTopic(key.TopicId)!, key.Partition, isClean) is { } change
+            )
                 records.Add(change);
         }
 
-        incomplete.AddRange(state.Index.EligibleOf(broker).Where(key => !isClean || !DirectoryIds.IsOnline(PartitionOf(key).DirectoryOf(broker), directories)));
+        incomplete.AddRange(
+            state
+                .Index.EligibleOf(broker)
+                .Where(key => !isClean || !DirectoryIds.IsOnline(PartitionOf(key).DirectoryOf(broker), directories))
+        );
         var sweep = new PartitionSweep(state.View, records, recordsMax: int.MaxValue);
         sweep.RemoveFromIsrAndElect(broker, complete);
         sweep.RemoveUncleanReplica(broker, incomplete);
@@ -131,11 +153,15 @@ internal sealed class BrokerRemoval(ControllerState state)
             return Reject(ErrorCode.InvalidRequest, $"Broker ID {request.BrokerId} is running: stop it first");
         var records = new List<IMetadataRecord>();
         var sweep = new PartitionSweep(state.View, records, PartitionSweep.RecordsMax);
-        var isDone = sweep.RemoveFromIsrAndElect(broker.Id, state.Index.InSyncOf(broker.Id)) && sweep.RemoveUncleanReplica(broker.Id, state.Index.EligibleOf(broker.Id));
+        var isDone =
+            sweep.RemoveFromIsrAndElect(broker.Id, state.Index.InSyncOf(broker.Id))
+            && sweep.RemoveUncleanReplica(broker.Id, state.Index.EligibleOf(broker.Id));
         if (!isDone)
             return Reject(ErrorCode.PolicyViolation, "Excessively large number of records per request.");
         return new(
-            new UnregisterBrokerResponse(), [.. records, new UnregisterBrokerRecord { BrokerId = broker.Id.Value, BrokerEpoch = broker.Epoch }]);
+            new UnregisterBrokerResponse(),
+            [.. records, new UnregisterBrokerRecord { BrokerId = broker.Id.Value, BrokerEpoch = broker.Epoch }]
+        );
     }
 
     private static MetadataDecision<UnregisterBrokerResponse> Reject(ErrorCode code, string message) =>

@@ -7,8 +7,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// The sessions of the brokers, which only the leading controller tracks. No record holds them. A new active controller assumes a full session for
-/// every unfenced broker, and probes them at once (ControllerTakeover). Used by the controller's commands only.
+/// The sessions of the brokers, which only the leading controller tracks. No record holds them. A new active controller assumes a full
+/// session for every unfenced broker, and probes them at once (ControllerTakeover). Used by the controller's commands only.
 /// </summary>
 internal sealed class BrokerSessions
 {
@@ -27,20 +27,28 @@ internal sealed class BrokerSessions
     private long _timeoutMs;
 
     /// <summary>Brokers that the controller is fencing.</summary>
-    public ImmutableSortedSet<NodeId> BeingFenced => [.. _sessions.Values.Where(session => session.IsBeingFenced).Select(session => session.Broker)];
+    public ImmutableSortedSet<NodeId> BeingFenced =>
+        [.. _sessions.Values.Where(session => session.IsBeingFenced).Select(session => session.Broker)];
 
-    /// <summary>Brokers whose sessions are only assumed: this controller has not heard from them yet, or not since their connection broke.</summary>
+    /// <summary>
+    /// Brokers whose sessions are only assumed: this controller has not heard from them yet, or not since their connection broke.
+    /// </summary>
     public ImmutableSortedSet<NodeId> Unheard => [.. _sessions.Values.Where(session => !session.IsHeard).Select(session => session.Broker)];
 
     /// <summary>When each of these was last heard from.</summary>
-    public ImmutableSortedDictionary<NodeId, long> LastContacts => _sessions.Values.Where(session => session.IsBeingFenced).ToImmutableSortedDictionary(session => session.Broker, session => session.LastContactMs);
+    public ImmutableSortedDictionary<NodeId, long> LastContacts =>
+        _sessions
+            .Values.Where(session => session.IsBeingFenced)
+            .ToImmutableSortedDictionary(session => session.Broker, session => session.LastContactMs);
 
     /// <summary>
-    /// Sessions of brokers that are probably dead: they are disconnected, or have been silent for most of the session timeout. Brokers that lose
-    /// power at once fall silent within one heartbeat interval.
+    /// Sessions of brokers that are probably dead: they are disconnected, or have been silent for most of the session timeout. Brokers that
+    /// lose power at once fall silent within one heartbeat interval.
     /// </summary>
-    public IEnumerable<BrokerSession> ProbablyDead => _sessions.Values.Where(session =>
-        session.IsBeingFenced || session.Grace is { IsArmed: true } || session.LastContactMs + (_timeoutMs * 3 / 4) <= Timers.ElapsedMs);
+    public IEnumerable<BrokerSession> ProbablyDead =>
+        _sessions.Values.Where(session =>
+            session.IsBeingFenced || session.Grace is { IsArmed: true } || session.LastContactMs + (_timeoutMs * 3 / 4) <= Timers.ElapsedMs
+        );
 
     private HostTimers Timers
     {
@@ -112,7 +120,8 @@ internal sealed class BrokerSessions
     /// the same id.
     /// </summary>
     public bool IsLive(NodeId broker) =>
-        Find(broker) is { IsHeard: true, IsBeingFenced: false, Grace: null } session && session.LastContactMs + _timeoutMs >= Timers.ElapsedMs;
+        Find(broker) is { IsHeard: true, IsBeingFenced: false, Grace: null } session
+        && session.LastContactMs + _timeoutMs >= Timers.ElapsedMs;
 
     /// <summary>The lowest offset that all of these brokers have applied; the maximum when there are none.</summary>
     public long LowestMetadataOffset(IEnumerable<NodeId> brokers) =>
@@ -164,7 +173,9 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
     /// <summary>The epoch of the registration.</summary>
     public long Epoch { get; } = epoch;
 
-    /// <summary>False while the session is only assumed, because this controller has just become leader or the broker has disconnected.</summary>
+    /// <summary>
+    /// False while the session is only assumed, because this controller has just become leader or the broker has disconnected.
+    /// </summary>
     public bool IsHeard { get; set; }
 
     /// <summary>See <see cref="PartitionSweep.ClearLastKnownLeaders"/>.</summary>
@@ -176,7 +187,9 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
     /// <summary>Why the controller last fenced the broker.</summary>
     public FencingReason FencedFor { get; set; }
 
-    /// <summary>From now on the broker takes over no leadership, and every decision about one of its partitions removes it from the ISR.</summary>
+    /// <summary>
+    /// From now on the broker takes over no leadership, and every decision about one of its partitions removes it from the ISR.
+    /// </summary>
     public void BeginFencing(FencingReason reason)
     {
         if (!IsBeingFenced)

@@ -19,11 +19,13 @@ internal sealed class BrokerSupervisor(ControllerState state)
 
     private BrokerSessions Sessions => state.Sessions;
 
-    public void OnLeading(HostTimers timers) => Sessions.Start(
-        timers,
-        state.Defaults.Config.Long("broker.session.timeout.ms"),
-        state.Image.Brokers.Values.Where(broker => !broker.IsFenced || state.Index.LeadsAnyPartition(broker.Id)),
-        session => OnSessionExpired(session));
+    public void OnLeading(HostTimers timers) =>
+        Sessions.Start(
+            timers,
+            state.Defaults.Config.Long("broker.session.timeout.ms"),
+            state.Image.Brokers.Values.Where(broker => !broker.IsFenced || state.Index.LeadsAnyPartition(broker.Id)),
+            session => OnSessionExpired(session)
+        );
 
     public MetadataDecision<BrokerRegistrationResponse> Register(BrokerRegistrationRequest request, long recordOffset)
     {
@@ -42,7 +44,12 @@ internal sealed class BrokerSupervisor(ControllerState state)
             return new(new BrokerHeartbeatResponse { ErrorCode = ErrorCode.StaleBrokerEpoch }, []);
         var session = Sessions.OnHeartbeat(broker, request.CurrentMetadataOffset);
         var decision = new BrokerHeartbeat(state, this, broker, session, request).Decide();
-        return decision.Records.Count == 0 && !session.HasClearedLastKnownLeaders ? decision with { Records = ClearLastKnownLeaders(session) } : decision;
+        return decision.Records.Count == 0 && !session.HasClearedLastKnownLeaders
+            ? decision with
+            {
+                Records = ClearLastKnownLeaders(session),
+            }
+            : decision;
     }
 
     /// <summary>
@@ -52,7 +59,9 @@ internal sealed class BrokerSupervisor(ControllerState state)
     private List<IMetadataRecord> ClearLastKnownLeaders(BrokerSession session)
     {
         var records = new List<IMetadataRecord>();
-        session.HasClearedLastKnownLeaders = new PartitionSweep(state.View, records).ClearLastKnownLeaders(state.Index.InSyncOf(session.Broker));
+        session.HasClearedLastKnownLeaders = new PartitionSweep(state.View, records).ClearLastKnownLeaders(
+            state.Index.InSyncOf(session.Broker)
+        );
         return records;
     }
 
@@ -117,14 +126,17 @@ internal sealed class BrokerSupervisor(ControllerState state)
         var records = new List<IMetadataRecord>();
         if (!broker.IsFenced)
             FenceDead(session, records);
-        else if (state.Index.LeadsAnyPartition(broker.Id) && !new PartitionSweep(state.View, records).RemoveFromIsrAndElect(broker.Id, state.Index.InSyncOf(broker.Id)))
+        else if (
+            state.Index.LeadsAnyPartition(broker.Id)
+            && !new PartitionSweep(state.View, records).RemoveFromIsrAndElect(broker.Id, state.Index.InSyncOf(broker.Id))
+        )
             Sessions.ContinueLater(session);
         return new MetadataDecision<NoReply>(default, records);
     }
 
     /// <summary>
-    /// Fences the broker, and with it all others that are probably dead. One after the other, leadership would pass from one dead broker to the next. The
-    /// ISR would shrink each time, until only the last broker could bring the partition back.
+    /// Fences the broker, and with it all others that are probably dead. One after the other, leadership would pass from one dead broker to
+    /// the next. The ISR would shrink each time, until only the last broker could bring the partition back.
     /// </summary>
     private void FenceDead(BrokerSession expired, List<IMetadataRecord> records)
     {
@@ -139,5 +151,10 @@ internal sealed class BrokerSupervisor(ControllerState state)
         state.Image.Brokers.TryGetValue(session.Broker, out var broker) && broker.Epoch == session.Epoch && !broker.IsFenced;
 
     private static BrokerRegistrationChangeRecord FencingRecord(BrokerImage broker, sbyte change) =>
-        new() { BrokerId = broker.Id.Value, BrokerEpoch = broker.Epoch, Fenced = change };
+        new()
+        {
+            BrokerId = broker.Id.Value,
+            BrokerEpoch = broker.Epoch,
+            Fenced = change,
+        };
 }

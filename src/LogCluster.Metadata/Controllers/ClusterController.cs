@@ -32,8 +32,8 @@ public sealed class ClusterController : IStateMachine
     public FencingReason ReasonForFencing(NodeId broker) => _state.Sessions.Find(broker)?.FencedFor ?? FencingReason.Unknown;
 
     /// <summary>
-    /// The partitions whose leader was elected out of sync by a record at this offset or a later one. The image soon no longer shows it: the leader recovers within
-    /// milliseconds.
+    /// The partitions whose leader was elected out of sync by a record at this offset or a later one. The image soon no longer shows it:
+    /// the leader recovers within milliseconds.
     /// </summary>
     public IReadOnlyList<TopicPartition> UncleanElectionsSince(long offset) => _state.UncleanElectionsSince(offset);
 
@@ -89,19 +89,21 @@ public sealed class ClusterController : IStateMachine
     public Decision<ErrorCode> BrokerDisconnected(NodeId broker, long brokerEpoch) => _brokers.OnDisconnected(broker, brokerEpoch);
 
     /// <summary>Removes a stopped broker; see <see cref="BrokerRemoval"/>.</summary>
-    public Decision<UnregisterBrokerResponse> UnregisterBroker(UnregisterBrokerRequest request) => new BrokerRemoval(_state).Decide(request);
+    public Decision<UnregisterBrokerResponse> UnregisterBroker(UnregisterBrokerRequest request) =>
+        new BrokerRemoval(_state).Decide(request);
 
     public Decision<ControllerRegistrationResponse> RegisterController(ControllerRegistrationRequest request) =>
         ControllerRegistrar.Decide(Image, request);
 
     /// <summary>A leader changes its ISR; see <see cref="PartitionAlteration"/>.</summary>
-    public Decision<AlterPartitionResponse> AlterPartition(AlterPartitionRequest request) => new PartitionAlteration(_state).Decide(request);
+    public Decision<AlterPartitionResponse> AlterPartition(AlterPartitionRequest request) =>
+        new PartitionAlteration(_state).Decide(request);
 
     /// <summary>A broker reports the directories of its replicas; see <see cref="DirectoryAssignment"/>.</summary>
-    public Decision<AssignReplicasToDirsResponse> AssignReplicasToDirs(AssignReplicasToDirsRequest request) => new DirectoryAssignment(_state).Decide(request);
+    public Decision<AssignReplicasToDirsResponse> AssignReplicasToDirs(AssignReplicasToDirsRequest request) =>
+        new DirectoryAssignment(_state).Decide(request);
 
-    public Decision<CreateTopicsResponse> CreateTopics(CreateTopicsRequest request) =>
-        new TopicCreation(_state, _random).Decide(request);
+    public Decision<CreateTopicsResponse> CreateTopics(CreateTopicsRequest request) => new TopicCreation(_state, _random).Decide(request);
 
     public Decision<DeleteTopicsResponse> DeleteTopics(DeleteTopicsRequest request) => new TopicDeletion(Image).Decide(request);
 
@@ -130,5 +132,6 @@ public sealed class ClusterController : IStateMachine
         new FeatureUpdate(Image, _state.Defaults).Decide(request);
 
     /// <summary>Gives a broker the next block of producer ids (KIP-730). Errors: STALE_BROKER_EPOCH.</summary>
-    public Decision<AllocateProducerIdsResponse> AllocateProducerIds(AllocateProducerIdsRequest request) => ProducerIdAllocation.Decide(_state, request);
+    public Decision<AllocateProducerIdsResponse> AllocateProducerIds(AllocateProducerIdsRequest request) =>
+        ProducerIdAllocation.Decide(_state, request);
 }

@@ -26,13 +26,15 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
             var resource = new ConfigResource(requested.ResourceType, requested.ResourceName);
             var values = ConfigChanges.Apply(image, node, resource, requested.Configs, out var fault);
             fault ??= Change(resource, values);
-            response.Responses.Add(new()
-            {
-                ResourceType = requested.ResourceType,
-                ResourceName = requested.ResourceName,
-                ErrorCode = fault?.Code ?? ErrorCode.None,
-                ErrorMessage = fault?.Message,
-            });
+            response.Responses.Add(
+                new()
+                {
+                    ResourceType = requested.ResourceType,
+                    ResourceName = requested.ResourceName,
+                    ErrorCode = fault?.Code ?? ErrorCode.None,
+                    ErrorMessage = fault?.Message,
+                }
+            );
         }
 
         return new(response, request.ValidateOnly ? [] : _records);
@@ -49,13 +51,15 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
             var fault = requested.Configs.Find(config => config.Value is null) is { } missing
                 ? new Fault(ErrorCode.InvalidRequest, $"Null value not supported for : {Excerpt.Of(missing.Name)}")
                 : Change(new ConfigResource(requested.ResourceType, requested.ResourceName), values);
-            response.Responses.Add(new()
-            {
-                ResourceType = requested.ResourceType,
-                ResourceName = requested.ResourceName,
-                ErrorCode = fault?.Code ?? ErrorCode.None,
-                ErrorMessage = fault?.Message,
-            });
+            response.Responses.Add(
+                new()
+                {
+                    ResourceType = requested.ResourceType,
+                    ResourceName = requested.ResourceName,
+                    ErrorCode = fault?.Code ?? ErrorCode.None,
+                    ErrorMessage = fault?.Message,
+                }
+            );
         }
 
         return new(response, request.ValidateOnly ? [] : _records);
@@ -67,11 +71,16 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
             return fault;
         // An appended list may be too long for a record.
         if (values.FirstOrDefault(pair => Encoding.UTF8.GetByteCount(pair.Value) > WireLimits.StringBytesMax).Key is { } tooLong)
-            return new Fault(ErrorCode.InvalidConfig, $"The value of {Excerpt.Of(tooLong)} would be longer than {WireLimits.StringBytesMax} bytes.");
+            return new Fault(
+                ErrorCode.InvalidConfig,
+                $"The value of {Excerpt.Of(tooLong)} would be longer than {WireLimits.StringBytesMax} bytes."
+            );
         var old = image.ConfigsOf(resource);
         List<KeyValuePair<string, string?>> changes =
         [
-            .. values.Where(pair => old.GetValueOrDefault(pair.Key) != pair.Value).Select(pair => KeyValuePair.Create(pair.Key, (string?)pair.Value)),
+            .. values
+                .Where(pair => old.GetValueOrDefault(pair.Key) != pair.Value)
+                .Select(pair => KeyValuePair.Create(pair.Key, (string?)pair.Value)),
             .. old.Keys.Where(key => !values.ContainsKey(key)).Select(key => KeyValuePair.Create(key, (string?)null)),
         ];
         if (_budget.Add(changes) is { } tooMuch)
@@ -89,7 +98,13 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
     }
 
     private static ConfigRecord Record(ConfigResource resource, string key, string? value) =>
-        new() { ResourceType = resource.Type, ResourceName = resource.Name, Name = key, Value = value };
+        new()
+        {
+            ResourceType = resource.Type,
+            ResourceName = resource.Name,
+            Name = key,
+            Value = value,
+        };
 
     private Fault? FaultOf(ConfigResource resource, SortedDictionary<string, string> values)
     {
@@ -100,7 +115,9 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
             case ConfigResource.BrokerType:
                 return FaultOfBroker(resource.Name, values);
             case ConfigResource.ClientMetricsType:
-                return ClientMetricsConfigs.Validate(resource.Name, values) is { } metrics ? new Fault(metrics.Code, metrics.Message) : null;
+                return ClientMetricsConfigs.Validate(resource.Name, values) is { } metrics
+                    ? new Fault(metrics.Code, metrics.Message)
+                    : null;
             case ConfigResource.GroupType when resource.Name.Length == 0:
                 return new Fault(ErrorCode.InvalidRequest, "Default group resources are not allowed.");
             case ConfigResource.GroupType:
@@ -127,9 +144,10 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
     private string? Contradiction(string broker, SortedDictionary<string, string> values)
     {
         var changed = TopicConfigs.NoOverrides.AddRange(values);
-        var after = broker.Length == 0
-            ? node.WithDynamic(TopicConfigs.NoOverrides, changed)
-            : node.WithDynamic(changed, image.ConfigsOf(ConfigResource.AllBrokers));
+        var after =
+            broker.Length == 0
+                ? node.WithDynamic(TopicConfigs.NoOverrides, changed)
+                : node.WithDynamic(changed, image.ConfigsOf(ConfigResource.AllBrokers));
         return ConfigRelations.FaultOf(after) is { } fault && fault != ConfigRelations.FaultOf(node) ? fault : null;
     }
 
@@ -145,7 +163,9 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
             return null;
         if (!int.TryParse(broker, System.Globalization.CultureInfo.InvariantCulture, out var id))
             return new Fault(ErrorCode.InvalidRequest, "Unable to parse broker name as a base 10 number.");
-        return image.Brokers.ContainsKey(new NodeId(id)) ? null : new Fault(ErrorCode.BrokerIdNotRegistered, $"No broker with id {id} found.");
+        return image.Brokers.ContainsKey(new NodeId(id))
+            ? null
+            : new Fault(ErrorCode.BrokerIdNotRegistered, $"No broker with id {id} found.");
     }
 }
 

@@ -13,7 +13,12 @@ public static class ConfigChanges
     /// value of its own extends the effective value.
     /// </summary>
     public static SortedDictionary<string, string> Apply(
-        MetadataImage image, NodeConfig node, ConfigResource resource, IEnumerable<IncrementalAlterConfigsRequest.AlterableConfig> changes, out Fault? fault)
+        MetadataImage image,
+        NodeConfig node,
+        ConfigResource resource,
+        IEnumerable<IncrementalAlterConfigsRequest.AlterableConfig> changes,
+        out Fault? fault
+    )
     {
         var values = new SortedDictionary<string, string>(StringComparer.Ordinal);
         foreach (var (key, value) in image.ConfigsOf(resource))
@@ -33,7 +38,10 @@ public static class ConfigChanges
                     fault ??= NotAList(resource, change);
                     break;
                 case ConfigOperation.Append or ConfigOperation.Subtract:
-                    values[change.Name] = Combine(values.GetValueOrDefault(change.Name) ?? EffectiveValue(node, resource, change.Name), change);
+                    values[change.Name] = Combine(
+                        values.GetValueOrDefault(change.Name) ?? EffectiveValue(node, resource, change.Name),
+                        change
+                    );
                     break;
                 default:
                     fault ??= new Fault(ErrorCode.InvalidRequest, $"Unknown operations type {change.ConfigOperation}");
@@ -45,12 +53,13 @@ public static class ConfigChanges
     }
 
     /// <summary>Only lists of topics and brokers accept append and subtract. As in Kafka, those of client metrics do not.</summary>
-    private static bool IsList(ConfigResource resource, string key) => resource.Type switch
-    {
-        ConfigResource.TopicType => ConfigTable.Find(ConfigScope.Topic, key)?.Type == ConfigType.List,
-        ConfigResource.BrokerType => ConfigTable.Find(ConfigScope.Broker, key)?.Type == ConfigType.List,
-        _ => false,
-    };
+    private static bool IsList(ConfigResource resource, string key) =>
+        resource.Type switch
+        {
+            ConfigResource.TopicType => ConfigTable.Find(ConfigScope.Topic, key)?.Type == ConfigType.List,
+            ConfigResource.BrokerType => ConfigTable.Find(ConfigScope.Broker, key)?.Type == ConfigType.List,
+            _ => false,
+        };
 
     private static string Combine(string old, IncrementalAlterConfigsRequest.AlterableConfig change)
     {
@@ -73,7 +82,8 @@ public static class ConfigChanges
             ErrorCode.InvalidConfig,
             resource.Type == ConfigResource.BrokerType
                 ? $"Config value {operation} is not allowed for config key: {Excerpt.Of(change.Name)}"
-                : $"Can't {operation.ToUpperInvariant()} to key {Excerpt.Of(change.Name)} because its type is not LIST.");
+                : $"Can't {operation.ToUpperInvariant()} to key {Excerpt.Of(change.Name)} because its type is not LIST."
+        );
     }
 }
 

@@ -15,31 +15,46 @@ internal static class ControllerRegistrar
         if (request.ControllerId < 0)
         {
             return new(
-                new ControllerRegistrationResponse { ErrorCode = ErrorCode.InvalidRegistration, ErrorMessage = $"Controller id {request.ControllerId} is negative." }, []);
+                new ControllerRegistrationResponse
+                {
+                    ErrorCode = ErrorCode.InvalidRegistration,
+                    ErrorMessage = $"Controller id {request.ControllerId} is negative.",
+                },
+                []
+            );
         }
 
         var record = new RegisterControllerRecord
         {
             ControllerId = request.ControllerId,
             IncarnationId = request.IncarnationId,
-            EndPoints = [.. request.Listeners.Select(listener => new RegisterControllerRecord.ControllerEndpoint
-            {
-                Name = listener.Name,
-                Host = listener.Host,
-                Port = listener.Port,
-                SecurityProtocol = listener.SecurityProtocol,
-            })],
-            Features = [.. request.Features.Select(feature => new RegisterControllerRecord.ControllerFeature
-            {
-                Name = feature.Name,
-                MinSupportedVersion = feature.MinSupportedVersion,
-                MaxSupportedVersion = feature.MaxSupportedVersion,
-            })],
+            EndPoints =
+            [
+                .. request.Listeners.Select(listener => new RegisterControllerRecord.ControllerEndpoint
+                {
+                    Name = listener.Name,
+                    Host = listener.Host,
+                    Port = listener.Port,
+                    SecurityProtocol = listener.SecurityProtocol,
+                }),
+            ],
+            Features =
+            [
+                .. request.Features.Select(feature => new RegisterControllerRecord.ControllerFeature
+                {
+                    Name = feature.Name,
+                    MinSupportedVersion = feature.MinSupportedVersion,
+                    MaxSupportedVersion = feature.MaxSupportedVersion,
+                }),
+            ],
         };
-        var isKnown = image.Controllers.TryGetValue(new NodeId(request.ControllerId), out var known) && IsSame(known, BrokerChanges.Create(record));
+        var isKnown =
+            image.Controllers.TryGetValue(new NodeId(request.ControllerId), out var known) && IsSame(known, BrokerChanges.Create(record));
         return new(new ControllerRegistrationResponse { ErrorMessage = null }, isKnown ? [] : [record]);
     }
 
     private static bool IsSame(ControllerImage known, ControllerImage reported) =>
-        known.IncarnationId == reported.IncarnationId && known.Endpoints.SequenceEqual(reported.Endpoints) && known.Features.SequenceEqual(reported.Features);
+        known.IncarnationId == reported.IncarnationId
+        && known.Endpoints.SequenceEqual(reported.Endpoints)
+        && known.Features.SequenceEqual(reported.Features);
 }

@@ -51,7 +51,8 @@ internal sealed class ControllerState
     /// <summary>With the current dynamic values.</summary>
     public ControllerDefaults Defaults => _defaults.With(Image);
 
-    public ClusterView View => new(Image, Defaults.Config, Sessions.BeingFenced) { Unheard = Sessions.Unheard, LastContacts = Sessions.LastContacts };
+    public ClusterView View =>
+        new(Image, Defaults.Config, Sessions.BeingFenced) { Unheard = Sessions.Unheard, LastContacts = Sessions.LastContacts };
 
     public void Apply(IMetadataRecord record, long offset)
     {
@@ -67,8 +68,13 @@ internal sealed class ControllerState
 
     /// <inheritdoc cref="ClusterController.UncleanElectionsSince"/>
     public IReadOnlyList<TopicPartition> UncleanElectionsSince(long offset) =>
-        [.. _uncleanElections.Where(election => election.Offset >= offset && Image.FindTopic(election.TopicId) is not null)
-            .Select(election => new TopicPartition(Image.FindTopic(election.TopicId)!.Name, election.Partition)).Distinct().Order()];
+        [
+            .. _uncleanElections
+                .Where(election => election.Offset >= offset && Image.FindTopic(election.TopicId) is not null)
+                .Select(election => new TopicPartition(Image.FindTopic(election.TopicId)!.Name, election.Partition))
+                .Distinct()
+                .Order(),
+        ];
 
     public void OnApplied(long nextOffset) => NextOffset = nextOffset;
 
@@ -108,9 +114,12 @@ public sealed record ControllerDefaults(NodeConfig Config, string ClusterId)
     public int ReplicationFactor => Config.Int("default.replication.factor");
 
     /// <summary>With the dynamic values that the image has for this node and for all brokers.</summary>
-    public ControllerDefaults With(MetadataImage image) => this with
-    {
-        Config = Config.WithDynamic(
-            image.ConfigsOf(ConfigResource.Broker(Self.Value.ToString(CultureInfo.InvariantCulture))), image.ConfigsOf(ConfigResource.AllBrokers)),
-    };
+    public ControllerDefaults With(MetadataImage image) =>
+        this with
+        {
+            Config = Config.WithDynamic(
+                image.ConfigsOf(ConfigResource.Broker(Self.Value.ToString(CultureInfo.InvariantCulture))),
+                image.ConfigsOf(ConfigResource.AllBrokers)
+            ),
+        };
 }

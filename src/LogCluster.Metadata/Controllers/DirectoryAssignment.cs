@@ -25,19 +25,27 @@ internal sealed class DirectoryAssignment(ControllerState state)
         var response = new AssignReplicasToDirsResponse();
         foreach (var directory in request.Directories)
         {
-            response.Directories.Add(new()
-            {
-                Id = directory.Id,
-                Topics = [.. directory.Topics.Select(topic => new AssignReplicasToDirsResponse.TopicData
+            response.Directories.Add(
+                new()
                 {
-                    TopicId = topic.TopicId,
-                    Partitions = [.. topic.Partitions.Select(partition => new AssignReplicasToDirsResponse.PartitionData
-                    {
-                        PartitionIndex = partition.PartitionIndex,
-                        ErrorCode = Assign(broker, directory.Id, topic.TopicId, partition.PartitionIndex),
-                    })],
-                })],
-            });
+                    Id = directory.Id,
+                    Topics =
+                    [
+                        .. directory.Topics.Select(topic => new AssignReplicasToDirsResponse.TopicData
+                        {
+                            TopicId = topic.TopicId,
+                            Partitions =
+                            [
+                                .. topic.Partitions.Select(partition => new AssignReplicasToDirsResponse.PartitionData
+                                {
+                                    PartitionIndex = partition.PartitionIndex,
+                                    ErrorCode = Assign(broker, directory.Id, topic.TopicId, partition.PartitionIndex),
+                                }),
+                            ],
+                        }),
+                    ],
+                }
+            );
         }
 
         return new(response, _records);
@@ -58,7 +66,10 @@ internal sealed class DirectoryAssignment(ControllerState state)
         if (IsOnNewDisk(broker.Id, partition) && directory != DirectoryIds.Unassigned)
             return ErrorCode.None;
         // A failed replica keeps its place while no other can take over.
-        if (directory == DirectoryIds.Lost && !partition.InSyncReplicas.Any(other => other != broker.Id && _view.CanLead(other, partition.DirectoryOf(other))))
+        if (
+            directory == DirectoryIds.Lost
+            && !partition.InSyncReplicas.Any(other => other != broker.Id && _view.CanLead(other, partition.DirectoryOf(other)))
+        )
             return ErrorCode.NotEnoughReplicas;
         var isOnline = directory == DirectoryIds.Unassigned || broker.LogDirectories.Contains(directory);
         var view = isOnline ? _view : _view.WithFenced(broker.Id);

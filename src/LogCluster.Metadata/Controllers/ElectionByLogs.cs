@@ -20,8 +20,12 @@ internal static class ElectionByLogs
         foreach (var key in survey.Partitions)
         {
             var (topic, index) = (view.Image.FindTopic(key.TopicId), key.Partition);
-            if (topic is not null && topic.Partitions.ContainsKey(index) && records.Count < PartitionSweep.RecordsMax
-                && Elect(view, topic, index, survey.Of(key, view), waitsForAll: true) is { } change)
+            if (
+                topic is not null
+                && topic.Partitions.ContainsKey(index)
+                && records.Count < PartitionSweep.RecordsMax
+                && Elect(view, topic, index, survey.Of(key, view), waitsForAll: true) is { } change
+            )
             {
                 records.Add(change);
             }
@@ -32,7 +36,13 @@ internal static class ElectionByLogs
 
     /// <summary>Null for a partition that is not in doubt, or has to wait.</summary>
     /// <param name="waitsForAll">False at an operator's request: the best of the replicas that have reported leads.</param>
-    public static PartitionChangeRecord? Elect(ClusterView view, TopicImage topic, int index, IEnumerable<ReplicaLogEnd> ends, bool waitsForAll)
+    public static PartitionChangeRecord? Elect(
+        ClusterView view,
+        TopicImage topic,
+        int index,
+        IEnumerable<ReplicaLogEnd> ends,
+        bool waitsForAll
+    )
     {
         var partition = topic.Partitions[index];
         // A replica on a new disk reports an empty log. One whose directory is offline reports nothing, and may have the best log.
@@ -45,13 +55,16 @@ internal static class ElectionByLogs
             candidates.RemoveAll(end => end.Offset == 0 && view.HasLost(end.Broker, partition.DirectoryOf(end.Broker)));
         // A log whose records were all deleted has no epoch. Only committed records are deleted, so every shorter log is behind it.
         var offsetMin = candidates.Where(end => end.Epoch == LeaderEpoch.None).Select(end => end.Offset).DefaultIfEmpty().Max();
-        var best = candidates.Where(end => end.Offset >= offsetMin)
+        var best = candidates
+            .Where(end => end.Offset >= offsetMin)
             .MaxBy(end => (end.Epoch.Value, end.Offset, -partition.Replicas.IndexOf(end.Broker)));
-        return best is null ? null : new PartitionChangeBuilder(view, topic, index, partition)
-        {
-            InSyncReplicas = [best.Broker],
-            LeaderRecoveryState = LeaderRecovery.Recovered,
-        }.Build();
+        return best is null
+            ? null
+            : new PartitionChangeBuilder(view, topic, index, partition)
+            {
+                InSyncReplicas = [best.Broker],
+                LeaderRecoveryState = LeaderRecovery.Recovered,
+            }.Build();
     }
 }
 
@@ -62,7 +75,9 @@ internal sealed class SurveyedLogEnds(MetadataImage surveyed, IEnumerable<Replic
     private readonly ILookup<PartitionKey, ReplicaLogEnd> _ends = ends.ToLookup(end => new PartitionKey(end.TopicId, end.Partition));
 
     private readonly HashSet<(NodeId, long)> _asked =
-        [.. surveyed.Brokers.Values.Where(broker => broker.IsActive).Select(broker => (broker.Id, broker.Epoch))];
+    [
+        .. surveyed.Brokers.Values.Where(broker => broker.IsActive).Select(broker => (broker.Id, broker.Epoch)),
+    ];
 
     public IEnumerable<PartitionKey> Partitions => _ends.Select(reported => reported.Key);
 

@@ -17,7 +17,11 @@ internal static class EligibleLeaders
     /// The records that must accompany the feature when it is enabled: they set the value for the cluster and remove those of single
     /// brokers.
     /// </summary>
-    public static IEnumerable<IMetadataRecord> RecordsToEnable(MetadataImage image, NodeConfig config, IEnumerable<FeatureLevelRecord> levels)
+    public static IEnumerable<IMetadataRecord> RecordsToEnable(
+        MetadataImage image,
+        NodeConfig config,
+        IEnumerable<FeatureLevelRecord> levels
+    )
     {
         if (levels.All(level => level.Name != ClusterView.EligibleLeaderReplicas || level.FeatureLevel == 0))
             yield break;
@@ -39,7 +43,9 @@ internal static class EligibleLeaders
         var now = values.GetValueOrDefault(MinInSyncReplicas);
         if (broker.Name.Length > 0 && now != old)
             return "Broker-level min.insync.replicas cannot be altered while ELR is enabled.";
-        return broker.Name.Length == 0 && now is null && old is not null ? "Cluster-level min.insync.replicas cannot be removed while ELR is enabled." : null;
+        return broker.Name.Length == 0 && now is null && old is not null
+            ? "Cluster-level min.insync.replicas cannot be removed while ELR is enabled."
+            : null;
     }
 
     /// <summary>The record that clears the tracked replicas of a topic, or of all topics when the value of the cluster changes.</summary>
@@ -58,5 +64,11 @@ internal static class EligibleLeaders
     private static bool IsEnabled(MetadataImage image) => image.Features.GetValueOrDefault(ClusterView.EligibleLeaderReplicas) > 0;
 
     private static ConfigRecord Record(ConfigResource resource, string? value) =>
-        new() { ResourceType = resource.Type, ResourceName = resource.Name, Name = MinInSyncReplicas, Value = value };
+        new()
+        {
+            ResourceType = resource.Type,
+            ResourceName = resource.Name,
+            Name = MinInSyncReplicas,
+            Value = value,
+        };
 }

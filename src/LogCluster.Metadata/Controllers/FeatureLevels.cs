@@ -32,9 +32,15 @@ public static class FeatureLevels
 
     /// <summary>In the order of their names.</summary>
     public static IReadOnlyList<(string Name, short Min, short Max)> Supported { get; } =
-        [(ClusterView.EligibleLeaderReplicas, 0, 1), (KRaftVersionName, 0, KRaftVersionMax), (MetadataVersionName, MetadataVersion, MetadataVersion), (TransactionVersionName, 0, TransactionVersionMax)];
+    [
+        (ClusterView.EligibleLeaderReplicas, 0, 1),
+        (KRaftVersionName, 0, KRaftVersionMax),
+        (MetadataVersionName, MetadataVersion, MetadataVersion),
+        (TransactionVersionName, 0, TransactionVersionMax),
+    ];
 
-    public static bool Supports(string feature, short level) => Supported.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
+    public static bool Supports(string feature, short level) =>
+        Supported.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
 
     /// <summary>
     /// Kafka 4.3's features for groups. They have level 1 there; a controller only keeps that, but a broker would have to serve it.
@@ -58,7 +64,8 @@ public static class FeatureLevels
         };
         var named = unsupported.Select(level => $"{level.Key} {level.Value} (this node: {HighestOf(level.Key)})");
         return new FeatureLevelException(
-            $"The cluster has feature levels that this node does not support: {string.Join(", ", named)}. {wayOut}.");
+            $"The cluster has feature levels that this node does not support: {string.Join(", ", named)}. {wayOut}."
+        );
     }
 
     /// <summary>
@@ -77,7 +84,7 @@ public static class FeatureLevels
 
     /// <summary>The levels of a new cluster whose directory specifies none.</summary>
     public static IReadOnlyList<(string Name, short Level)> Finalized { get; } =
-        [(MetadataVersionName, MetadataVersion), (ClusterView.EligibleLeaderReplicas, 1), (TransactionVersionName, TransactionVersionMax)];
+    [(MetadataVersionName, MetadataVersion), (ClusterView.EligibleLeaderReplicas, 1), (TransactionVersionName, TransactionVersionMax)];
 }
 
 /// <summary>This node must not take part in a cluster with such feature levels. The message names them, and the way out.</summary>
@@ -101,8 +108,10 @@ internal static class BootstrapRecords
         {
             var formatted = string.Join(", ", unsupported.Select(level => $"{level.Name} {level.FeatureLevel}"));
             var supported = string.Join(", ", FeatureLevels.Finalized.Select(level => $"{level.Name} {level.Level}"));
-            throw new FeatureLevelException($"This node was formatted with {formatted}, but supports only {supported}. "
-                + "The cluster has no data yet: empty the directories, and run \"logcluster format\".");
+            throw new FeatureLevelException(
+                $"This node was formatted with {formatted}, but supports only {supported}. "
+                    + "The cluster has no data yet: empty the directories, and run \"logcluster format\"."
+            );
         }
 
         return [.. given, .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels)];

@@ -53,7 +53,8 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
         if (FaultOfOtherNodes(feature, level) is { } other)
             return invalid + other;
         if (level < LevelOf(feature) && type == Upgrade)
-            return invalid + "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.";
+            return invalid
+                + "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.";
         if (level > LevelOf(feature) && type != Upgrade)
             return invalid + "Can't downgrade to a newer version.";
         if (level == LevelOf(feature))
@@ -73,7 +74,8 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
             return null;
         return type == UnsafeDowngrade
             ? $"Unsafe {feature} downgrade from {LevelOf(feature)} to {level} is not supported in this version."
-            : $"Unsupported {feature} downgrade from {LevelOf(feature)} to {level}. Refusing to perform the requested downgrade because it might delete metadata information.";
+            : $"Unsupported {feature} downgrade from {LevelOf(feature)} to {level}. "
+                + "Refusing to perform the requested downgrade because it might delete metadata information.";
     }
 
     /// <summary>
@@ -82,7 +84,9 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
     /// </summary>
     private string? FaultOfOtherNodes(string feature, short level)
     {
-        var nodes = image.Controllers.Values.Where(node => node.Id != Controller).Select(node => (Name: $"Controller {node.Id}", node.Features))
+        var nodes = image
+            .Controllers.Values.Where(node => node.Id != Controller)
+            .Select(node => (Name: $"Controller {node.Id}", node.Features))
             .Concat(image.Brokers.Values.Select(node => (Name: $"Broker {node.Id}", node.Features)));
         foreach (var (name, features) in nodes)
         {
@@ -100,9 +104,10 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
         return null;
     }
 
-    private static UpdateFeaturesResponse Reject(string fault) => new()
-    {
-        ErrorCode = ErrorCode.InvalidUpdateVersion,
-        ErrorMessage = $"The update failed for all features since the following feature had an error: {fault}",
-    };
+    private static UpdateFeaturesResponse Reject(string fault) =>
+        new()
+        {
+            ErrorCode = ErrorCode.InvalidUpdateVersion,
+            ErrorMessage = $"The update failed for all features since the following feature had an error: {fault}",
+        };
 }

@@ -25,19 +25,20 @@ public sealed class InternalTopic
     public static InternalTopic Offsets { get; } =
         new("__consumer_offsets", "offsets.topic", [(PolicyKey, "compact")], _ => [("compression.type", "producer")]);
 
-    public static InternalTopic Transactions { get; } = new("__transaction_state", "transaction.state.log", [(PolicyKey, "compact")], config =>
-    [
-        ("compression.type", "uncompressed"),
-        ("min.insync.replicas", config.Text("transaction.state.log.min.isr")!),
-        ("unclean.leader.election.enable", "false"),
-    ]);
+    public static InternalTopic Transactions { get; } =
+        new("__transaction_state", "transaction.state.log", [(PolicyKey, "compact")], config =>
+            [
+                ("compression.type", "uncompressed"),
+                ("min.insync.replicas", config.Text("transaction.state.log.min.isr")!),
+                ("unclean.leader.election.enable", "false"),
+            ]
+        );
 
     /// <summary>Kafka's share coordinator deletes old records itself (KIP-932).</summary>
-    public static InternalTopic ShareState { get; } = new(
-        "__share_group_state",
-        "share.coordinator.state.topic",
-        [(PolicyKey, "delete"), ("retention.ms", "-1")],
-        config => [("compression.type", "producer"), ("min.insync.replicas", config.Text("share.coordinator.state.topic.min.isr")!)]);
+    public static InternalTopic ShareState { get; } =
+        new("__share_group_state", "share.coordinator.state.topic", [(PolicyKey, "delete"), ("retention.ms", "-1")], config =>
+            [("compression.type", "producer"), ("min.insync.replicas", config.Text("share.coordinator.state.topic.min.isr")!)]
+        );
 
     public static IReadOnlyList<InternalTopic> All { get; } = [Offsets, Transactions, ShareState];
 
@@ -59,7 +60,12 @@ public sealed class InternalTopic
             topic.NumPartitions = config.Int(_configPrefix + ".num.partitions");
         if (topic is { ReplicationFactor: -1, Assignments: [] })
             topic.ReplicationFactor = (short)Math.Min(config.Int(ReplicationKey), replicasMax);
-        (string, string)[] settings = [.. _required, ("segment.bytes", config.Text(_configPrefix + ".segment.bytes")!), .. _defaults(config)];
+        (string, string)[] settings =
+        [
+            .. _required,
+            ("segment.bytes", config.Text(_configPrefix + ".segment.bytes")!),
+            .. _defaults(config),
+        ];
         foreach (var (key, value) in settings)
         {
             if (!topic.Configs.Exists(given => given.Name == key))

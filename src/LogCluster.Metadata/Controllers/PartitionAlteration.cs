@@ -28,12 +28,20 @@ internal sealed class PartitionAlteration(ControllerState state)
         foreach (var requested in request.Topics)
         {
             var topic = _image.FindTopic(requested.TopicId);
-            response.Topics.Add(new()
-            {
-                TopicId = requested.TopicId,
-                Partitions = [.. requested.Partitions.Select(partition =>
-                    topic is null ? Reject(partition, ErrorCode.UnknownTopicId) : Alter(new NodeId(request.BrokerId), topic, partition))],
-            });
+            response.Topics.Add(
+                new()
+                {
+                    TopicId = requested.TopicId,
+                    Partitions =
+                    [
+                        .. requested.Partitions.Select(partition =>
+                            topic is null
+                                ? Reject(partition, ErrorCode.UnknownTopicId)
+                                : Alter(new NodeId(request.BrokerId), topic, partition)
+                        ),
+                    ],
+                }
+            );
         }
 
         return new(response, _records);
@@ -63,12 +71,17 @@ internal sealed class PartitionAlteration(ControllerState state)
         return altered.Leader == leader ? Accept(requested, altered) : Reject(requested, ErrorCode.NewLeaderElected);
     }
 
-    private static List<(NodeId Id, long Epoch)> InSyncOf(AlterPartitionRequest.PartitionData requested) => requested.NewIsrWithEpochs.Count > 0
-        ? [.. requested.NewIsrWithEpochs.Select(replica => (new NodeId(replica.BrokerId), replica.BrokerEpoch))]
-        : [.. requested.NewIsr.Select(replica => (new NodeId(replica), AnyEpoch))];
+    private static List<(NodeId Id, long Epoch)> InSyncOf(AlterPartitionRequest.PartitionData requested) =>
+        requested.NewIsrWithEpochs.Count > 0
+            ? [.. requested.NewIsrWithEpochs.Select(replica => (new NodeId(replica.BrokerId), replica.BrokerEpoch))]
+            : [.. requested.NewIsr.Select(replica => (new NodeId(replica), AnyEpoch))];
 
     private ErrorCode? FaultOf(
-        NodeId leader, PartitionImage partition, AlterPartitionRequest.PartitionData requested, List<(NodeId Id, long Epoch)> inSync)
+        NodeId leader,
+        PartitionImage partition,
+        AlterPartitionRequest.PartitionData requested,
+        List<(NodeId Id, long Epoch)> inSync
+    )
     {
         // The leader knows a later state than this controller, so this controller has been replaced.
         if (requested.LeaderEpoch > partition.LeaderEpoch.Value || requested.PartitionEpoch > partition.PartitionEpoch)
@@ -79,7 +92,10 @@ internal sealed class PartitionAlteration(ControllerState state)
             return ErrorCode.InvalidRequest;
         if (requested.PartitionEpoch < partition.PartitionEpoch)
             return ErrorCode.InvalidUpdateVersion;
-        if (!inSync.TrueForAll(replica => partition.Replicas.Contains(replica.Id)) || inSync.DistinctBy(replica => replica.Id).Count() != inSync.Count)
+        if (
+            !inSync.TrueForAll(replica => partition.Replicas.Contains(replica.Id))
+            || inSync.DistinctBy(replica => replica.Id).Count() != inSync.Count
+        )
             return ErrorCode.InvalidRequest;
         if (!inSync.Exists(replica => replica.Id == leader) || !IsValidRecovery(partition, requested.LeaderRecoveryState, inSync.Count))
             return ErrorCode.InvalidRequest;
@@ -90,7 +106,8 @@ internal sealed class PartitionAlteration(ControllerState state)
     /// A leader that recovers from an unclean election is alone in the ISR. A leader that has recovered cannot start again.
     /// </summary>
     private static bool IsValidRecovery(PartitionImage partition, sbyte recovery, int inSyncCount) =>
-        recovery == LeaderRecovery.Recovered || (recovery == LeaderRecovery.Recovering && inSyncCount == 1 && partition.LeaderRecoveryState == LeaderRecovery.Recovering);
+        recovery == LeaderRecovery.Recovered
+        || (recovery == LeaderRecovery.Recovering && inSyncCount == 1 && partition.LeaderRecoveryState == LeaderRecovery.Recovering);
 
     private bool IsEligible((NodeId Id, long Epoch) replica) =>
         _view.IsActive(replica.Id) && (replica.Epoch == AnyEpoch || _image.Brokers[replica.Id].Epoch == replica.Epoch);
@@ -98,13 +115,14 @@ internal sealed class PartitionAlteration(ControllerState state)
     private static AlterPartitionResponse.PartitionData Reject(AlterPartitionRequest.PartitionData requested, ErrorCode code) =>
         new() { PartitionIndex = requested.PartitionIndex, ErrorCode = code };
 
-    private static AlterPartitionResponse.PartitionData Accept(AlterPartitionRequest.PartitionData requested, PartitionImage partition) => new()
-    {
-        PartitionIndex = requested.PartitionIndex,
-        LeaderId = partition.Leader.Value,
-        LeaderEpoch = partition.LeaderEpoch.Value,
-        Isr = [.. partition.InSyncReplicas.Select(replica => replica.Value)],
-        LeaderRecoveryState = partition.LeaderRecoveryState,
-        PartitionEpoch = partition.PartitionEpoch,
-    };
+    private static AlterPartitionResponse.PartitionData Accept(AlterPartitionRequest.PartitionData requested, PartitionImage partition) =>
+        new()
+        {
+            PartitionIndex = requested.PartitionIndex,
+            LeaderId = partition.Leader.Value,
+            LeaderEpoch = partition.LeaderEpoch.Value,
+            Isr = [.. partition.InSyncReplicas.Select(replica => replica.Value)],
+            LeaderRecoveryState = partition.LeaderRecoveryState,
+            PartitionEpoch = partition.PartitionEpoch,
+        };
 }

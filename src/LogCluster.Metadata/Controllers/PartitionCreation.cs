@@ -20,7 +20,14 @@ internal sealed class PartitionCreation(ControllerState state, Random random)
         foreach (var named in request.Topics.GroupBy(topic => topic.Name, StringComparer.Ordinal))
         {
             var fault = named.Skip(1).Any() ? new Fault(ErrorCode.InvalidRequest, "Duplicate topic name.") : AddPartitions(named.First());
-            response.Results.Add(new() { Name = named.Key, ErrorCode = fault?.Code ?? ErrorCode.None, ErrorMessage = fault?.Message });
+            response.Results.Add(
+                new()
+                {
+                    Name = named.Key,
+                    ErrorCode = fault?.Code ?? ErrorCode.None,
+                    ErrorMessage = fault?.Message,
+                }
+            );
         }
 
         return new(response, request.ValidateOnly ? [] : _records);
@@ -36,14 +43,17 @@ internal sealed class PartitionCreation(ControllerState state, Random random)
         if (wanted.Count < present)
         {
             return new Fault(
-                ErrorCode.InvalidPartitions, $"The topic {topic.Name} currently has {present} partition(s); {wanted.Count} would not be an increase.");
+                ErrorCode.InvalidPartitions,
+                $"The topic {topic.Name} currently has {present} partition(s); {wanted.Count} would not be an increase."
+            );
         }
 
         if (topic.IsInternal)
         {
             return new Fault(
                 ErrorCode.InvalidPartitions,
-                $"{topic.Name} must keep its {present} partition(s): with more, its coordinators would no longer find their records.");
+                $"{topic.Name} must keep its {present} partition(s): with more, its coordinators would no longer find their records."
+            );
         }
 
         var added = wanted.Count - present;
@@ -51,7 +61,8 @@ internal sealed class PartitionCreation(ControllerState state, Random random)
         {
             return new Fault(
                 ErrorCode.InvalidReplicaAssignment,
-                $"Attempted to add {added} additional partition(s), but only {assignments.Count} assignment(s) were specified.");
+                $"Attempted to add {added} additional partition(s), but only {assignments.Count} assignment(s) were specified."
+            );
         }
 
         if (_added + added > TopicCreation.PartitionsPerRequestMax)

@@ -29,12 +29,12 @@ internal sealed class PeriodicElections(ControllerState state)
         Schedule(intervalMs(state.Defaults.Config));
 
         void Schedule(long afterMs) => timers.Schedule(afterMs, () =>
-        {
-            var records = new List<IMetadataRecord>();
-            var isDone = work(records);
-            Schedule(isDone ? intervalMs(state.Defaults.Config) : NextTurnMs);
-            return new MetadataDecision<NoReply>(default, records);
-        });
+            {
+                var records = new List<IMetadataRecord>();
+                var isDone = work(records);
+                Schedule(isDone ? intervalMs(state.Defaults.Config) : NextTurnMs);
+                return new MetadataDecision<NoReply>(default, records);
+            });
     }
 
     /// <summary>Elects preferred leaders that are in sync. False when there is more to do.</summary>
@@ -43,9 +43,9 @@ internal sealed class PeriodicElections(ControllerState state)
         var view = state.View;
         if (!view.Config.Flag("auto.leader.rebalance.enable"))
             return true;
-        return new PartitionSweep(view, records, ElectionsPerTurnMax).Elect(
-            state.Index.Imbalanced,
-            (_, partition) => partition.InSyncReplicas.Contains(partition.PreferredLeader) ? Election.Preferred : null);
+        return new PartitionSweep(view, records, ElectionsPerTurnMax).Elect(state.Index.Imbalanced, (_, partition) =>
+            partition.InSyncReplicas.Contains(partition.PreferredLeader) ? Election.Preferred : null
+        );
     }
 
     private bool TryElectLeaderless(List<IMetadataRecord> records)

@@ -16,7 +16,15 @@ internal static class ProducerIdAllocation
             return new(new AllocateProducerIdsResponse { ErrorCode = ErrorCode.UnknownServerError }, []);
         return new(
             new AllocateProducerIdsResponse { ProducerIdStart = first, ProducerIdLen = ProducerIdBlock.Size },
-            [new ProducerIdsRecord { BrokerId = request.BrokerId, BrokerEpoch = request.BrokerEpoch, NextProducerId = first + ProducerIdBlock.Size }]);
+            [
+                new ProducerIdsRecord
+                {
+                    BrokerId = request.BrokerId,
+                    BrokerEpoch = request.BrokerEpoch,
+                    NextProducerId = first + ProducerIdBlock.Size,
+                },
+            ]
+        );
     }
 }
 

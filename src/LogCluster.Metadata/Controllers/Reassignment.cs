@@ -19,14 +19,25 @@ internal sealed class Reassignment(ControllerState state)
 
     public MetadataDecision<AlterPartitionReassignmentsResponse> Decide(AlterPartitionReassignmentsRequest request)
     {
-        var response = new AlterPartitionReassignmentsResponse { AllowReplicationFactorChange = request.AllowReplicationFactorChange, ErrorMessage = null };
+        var response = new AlterPartitionReassignmentsResponse
+        {
+            AllowReplicationFactorChange = request.AllowReplicationFactorChange,
+            ErrorMessage = null,
+        };
         foreach (var topic in request.Topics)
         {
-            response.Responses.Add(new()
-            {
-                Name = topic.Name,
-                Partitions = [.. topic.Partitions.Select(partition => Result(partition, Reassign(topic.Name, partition, request.AllowReplicationFactorChange)))],
-            });
+            response.Responses.Add(
+                new()
+                {
+                    Name = topic.Name,
+                    Partitions =
+                    [
+                        .. topic.Partitions.Select(partition =>
+                            Result(partition, Reassign(topic.Name, partition, request.AllowReplicationFactorChange))
+                        ),
+                    ],
+                }
+            );
         }
 
         return new(response, _records);
@@ -36,7 +47,9 @@ internal sealed class Reassignment(ControllerState state)
     public ListPartitionReassignmentsResponse List(ListPartitionReassignmentsRequest request)
     {
         var requested = request.Topics is null
-            ? state.Index.Moving.GroupBy(key => key.TopicId).Select(keys => (_image.FindTopic(keys.Key), keys.Select(key => key.Partition)))
+            ? state
+                .Index.Moving.GroupBy(key => key.TopicId)
+                .Select(keys => (_image.FindTopic(keys.Key), keys.Select(key => key.Partition)))
                 .OrderBy(topic => topic.Item1!.Name, StringComparer.Ordinal)
             : request.Topics.Select(topic => (_image.FindTopic(topic.Name), topic.PartitionIndexes.Order().AsEnumerable()));
         var response = new ListPartitionReassignmentsResponse { ErrorMessage = null };
@@ -46,7 +59,9 @@ internal sealed class Reassignment(ControllerState state)
                 continue;
             var moving = indexes.Where(index => topic.Partitions.TryGetValue(index, out var partition) && partition.IsMoving).ToList();
             if (moving.Count > 0)
-                response.Topics.Add(new() { Name = topic.Name, Partitions = [.. moving.Select(index => Describe(index, topic.Partitions[index]))] });
+                response.Topics.Add(
+                    new() { Name = topic.Name, Partitions = [.. moving.Select(index => Describe(index, topic.Partitions[index]))] }
+                );
         }
 
         return response;
@@ -70,7 +85,9 @@ internal sealed class Reassignment(ControllerState state)
         if (!mayChangeFactor && wanted.Replicas.Count != original.Count)
         {
             return new Fault(
-                ErrorCode.InvalidReplicationFactor, $"The replication factor is changed from {original.Count} to {wanted.Replicas.Count}");
+                ErrorCode.InvalidReplicationFactor,
+                $"The replication factor is changed from {original.Count} to {wanted.Replicas.Count}"
+            );
         }
 
         Start(topic, wanted.PartitionIndex, partition, original, [.. wanted.Replicas.Select(replica => new NodeId(replica))]);
@@ -78,7 +95,8 @@ internal sealed class Reassignment(ControllerState state)
     }
 
     /// <summary>The replicas without those that the current reassignment adds.</summary>
-    private static List<NodeId> OriginalReplicas(PartitionImage partition) => [.. partition.Replicas.Where(replica => !partition.AddingReplicas.Contains(replica))];
+    private static List<NodeId> OriginalReplicas(PartitionImage partition) =>
+        [.. partition.Replicas.Where(replica => !partition.AddingReplicas.Contains(replica))];
 
     private void Start(TopicImage topic, int index, PartitionImage partition, List<NodeId> original, List<NodeId> target)
     {
@@ -93,13 +111,17 @@ internal sealed class Reassignment(ControllerState state)
             removing.AddRange((partition.IsInDoubt ? partition.Replicas : mayBeComplete).Except(original).Except(target));
         }
 
-        Add(topic, index, new PartitionChangeBuilder(_view, topic, index, partition)
-        {
-            Replicas = [.. target, .. removing],
-            AddingReplicas = [.. target.Except(original)],
-            RemovingReplicas = removing,
-            InSyncReplicas = inSync,
-        });
+        Add(
+            topic,
+            index,
+            new PartitionChangeBuilder(_view, topic, index, partition)
+            {
+                Replicas = [.. target, .. removing],
+                AddingReplicas = [.. target.Except(original)],
+                RemovingReplicas = removing,
+                InSyncReplicas = inSync,
+            }
+        );
     }
 
     private Fault? Cancel(TopicImage topic, int index, PartitionImage partition)
@@ -112,17 +134,22 @@ internal sealed class Reassignment(ControllerState state)
         {
             return new Fault(
                 ErrorCode.InvalidReplicaAssignment,
-                $"Unable to revert partition assignment for {topic.Name}:{index} because it would require an unclean leader election.");
+                $"Unable to revert partition assignment for {topic.Name}:{index} because it would require an unclean leader election."
+            );
         }
 
-        Add(topic, index, new PartitionChangeBuilder(_view, topic, index, partition)
-        {
-            Election = _view.ElectionFor(topic),
-            Replicas = original,
-            AddingReplicas = [],
-            RemovingReplicas = [],
-            InSyncReplicas = inSync.Count > 0 ? inSync : [original[0]],
-        });
+        Add(
+            topic,
+            index,
+            new PartitionChangeBuilder(_view, topic, index, partition)
+            {
+                Election = _view.ElectionFor(topic),
+                Replicas = original,
+                AddingReplicas = [],
+                RemovingReplicas = [],
+                InSyncReplicas = inSync.Count > 0 ? inSync : [original[0]],
+            }
+        );
         return null;
     }
 
@@ -134,15 +161,23 @@ internal sealed class Reassignment(ControllerState state)
         _records.Add(change);
     }
 
-    private static ListPartitionReassignmentsResponse.OngoingPartitionReassignment Describe(int index, PartitionImage partition) => new()
-    {
-        PartitionIndex = index,
-        Replicas = [.. partition.Replicas.Select(replica => replica.Value)],
-        AddingReplicas = [.. partition.AddingReplicas.Select(replica => replica.Value)],
-        RemovingReplicas = [.. partition.RemovingReplicas.Select(replica => replica.Value)],
-    };
+    private static ListPartitionReassignmentsResponse.OngoingPartitionReassignment Describe(int index, PartitionImage partition) =>
+        new()
+        {
+            PartitionIndex = index,
+            Replicas = [.. partition.Replicas.Select(replica => replica.Value)],
+            AddingReplicas = [.. partition.AddingReplicas.Select(replica => replica.Value)],
+            RemovingReplicas = [.. partition.RemovingReplicas.Select(replica => replica.Value)],
+        };
 
     private static AlterPartitionReassignmentsResponse.ReassignablePartitionResponse Result(
-        AlterPartitionReassignmentsRequest.ReassignablePartition requested, Fault? fault) =>
-        new() { PartitionIndex = requested.PartitionIndex, ErrorCode = fault?.Code ?? ErrorCode.None, ErrorMessage = fault?.Message };
+        AlterPartitionReassignmentsRequest.ReassignablePartition requested,
+        Fault? fault
+    ) =>
+        new()
+        {
+            PartitionIndex = requested.PartitionIndex,
+            ErrorCode = fault?.Code ?? ErrorCode.None,
+            ErrorMessage = fault?.Message,
+        };
 }

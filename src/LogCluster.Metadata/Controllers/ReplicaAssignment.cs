@@ -26,7 +26,10 @@ internal static class ReplicaAssignment
         }
 
         return replicaCount is { } count && count != replicas.Count
-            ? Reject($"The manual partition assignment includes a partition with {replicas.Count} replica(s), but this is not consistent with previous partitions, which have {count} replica(s).")
+            ? Reject(
+                $"The manual partition assignment includes a partition with {replicas.Count} replica(s), "
+                    + $"but this is not consistent with previous partitions, which have {count} replica(s)."
+            )
             : null;
     }
 
@@ -36,22 +39,26 @@ internal static class ReplicaAssignment
     public static PartitionRecord? TryCreateRecord(ClusterView view, Uuid topicId, int partition, IReadOnlyList<NodeId> replicas)
     {
         var inSync = replicas.Where(view.IsActive).ToList();
-        return inSync.Count == 0 ? null : new PartitionRecord
-        {
-            PartitionId = partition,
-            TopicId = topicId,
-            Replicas = [.. replicas.Select(replica => replica.Value)],
-            Isr = [.. inSync.Select(replica => replica.Value)],
-            Leader = inSync[0].Value,
-            LeaderEpoch = 0,
-            PartitionEpoch = 0,
-            Directories = [.. replicas.Select(view.DefaultDirectoryOf)],
-        };
+        return inSync.Count == 0
+            ? null
+            : new PartitionRecord
+            {
+                PartitionId = partition,
+                TopicId = topicId,
+                Replicas = [.. replicas.Select(replica => replica.Value)],
+                Isr = [.. inSync.Select(replica => replica.Value)],
+                Leader = inSync[0].Value,
+                LeaderEpoch = 0,
+                PartitionEpoch = 0,
+                Directories = [.. replicas.Select(view.DefaultDirectoryOf)],
+            };
     }
 
-    public static Fault NoActiveReplica(int partition) => new(
-        ErrorCode.InvalidReplicaAssignment,
-        $"All brokers specified in the manual partition assignment for partition {partition} are fenced or in controlled shutdown.");
+    public static Fault NoActiveReplica(int partition) =>
+        new(
+            ErrorCode.InvalidReplicaAssignment,
+            $"All brokers specified in the manual partition assignment for partition {partition} are fenced or in controlled shutdown."
+        );
 
     private static Fault Reject(string message) => new(ErrorCode.InvalidReplicaAssignment, message);
 }

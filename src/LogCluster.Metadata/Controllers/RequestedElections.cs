@@ -36,7 +36,9 @@ internal sealed class RequestedElections(ControllerState state)
         else
         {
             foreach (var requested in request.TopicPartitions)
-                response.ReplicaElectionResults.Add(Elect(requested.Topic, requested.Partitions, request.ElectionType, reportsUnneeded: true));
+                response.ReplicaElectionResults.Add(
+                    Elect(requested.Topic, requested.Partitions, request.ElectionType, reportsUnneeded: true)
+                );
         }
 
         return new(response, _records);
@@ -68,7 +70,10 @@ internal sealed class RequestedElections(ControllerState state)
         if (_records.Count >= PartitionSweep.RecordsMax)
             return new Fault(ErrorCode.PolicyViolation, "Excessively large number of records per request.");
         if (type != Preferred && partition.IsInDoubt && state.LogEnds?.Covers(partition, _view) != true)
-            return new Fault(ErrorCode.EligibleLeadersNotAvailable, "The replicas have not yet said where their logs end. Try again in a few seconds.");
+            return new Fault(
+                ErrorCode.EligibleLeadersNotAvailable,
+                "The replicas have not yet said where their logs end. Try again in a few seconds."
+            );
         var election = type == Preferred ? Election.Preferred : Election.UncleanByOperator;
         var reported = type == Preferred ? null : state.LogEnds?.Of(new PartitionKey(topic.Id, index), _view);
         var change = ElectionByLogs.Elect(_view, topic, index, reported ?? [], waitsForAll: false)
@@ -90,14 +95,22 @@ internal sealed class RequestedElections(ControllerState state)
         return new ElectLeadersResponse
         {
             ErrorCode = fault.Code,
-            ReplicaElectionResults = [.. (request.TopicPartitions ?? []).Select(topic => new ElectLeadersResponse.ReplicaElectionResult
-            {
-                Topic = topic.Topic,
-                PartitionResult = [.. topic.Partitions.Select(partition => Result(partition, fault))],
-            })],
+            ReplicaElectionResults =
+            [
+                .. (request.TopicPartitions ?? []).Select(topic => new ElectLeadersResponse.ReplicaElectionResult
+                {
+                    Topic = topic.Topic,
+                    PartitionResult = [.. topic.Partitions.Select(partition => Result(partition, fault))],
+                }),
+            ],
         };
     }
 
     private static ElectLeadersResponse.PartitionResult Result(int partition, Fault? fault) =>
-        new() { PartitionId = partition, ErrorCode = fault?.Code ?? ErrorCode.None, ErrorMessage = fault?.Message };
+        new()
+        {
+            PartitionId = partition,
+            ErrorCode = fault?.Code ?? ErrorCode.None,
+            ErrorMessage = fault?.Message,
+        };
 }

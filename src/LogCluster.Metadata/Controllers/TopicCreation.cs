@@ -29,7 +29,8 @@ internal sealed class TopicCreation(ControllerState state, Random random)
         // An ordinary topic must not take the place of an internal one that does not exist yet.
         foreach (var name in _image.Topics.Keys.Where(TopicNames.CanCollide).Concat(InternalTopic.All.Select(topic => topic.Name)))
             _collisions[TopicNames.Normalize(name)] = name;
-        var duplicates = request.Topics.GroupBy(topic => topic.Name, StringComparer.Ordinal)
+        var duplicates = request
+            .Topics.GroupBy(topic => topic.Name, StringComparer.Ordinal)
             .Where(group => group.Count() > 1)
             .Select(group => group.Key)
             .ToHashSet(StringComparer.Ordinal);
@@ -110,7 +111,10 @@ internal sealed class TopicCreation(ControllerState state, Random random)
         foreach (var assignment in topic.Assignments)
         {
             if (placement.ContainsKey(assignment.PartitionIndex))
-                return new(ErrorCode.InvalidReplicaAssignment, $"Found multiple manual partition assignments for partition {assignment.PartitionIndex}");
+                return new(
+                    ErrorCode.InvalidReplicaAssignment,
+                    $"Found multiple manual partition assignments for partition {assignment.PartitionIndex}"
+                );
             if (ReplicaAssignment.FaultOf(_image, assignment.BrokerIds, replicaCount) is { } fault)
                 return fault;
             placement[assignment.PartitionIndex] = [.. assignment.BrokerIds.Select(id => new NodeId(id))];
@@ -123,7 +127,11 @@ internal sealed class TopicCreation(ControllerState state, Random random)
     }
 
     private Fault? PartitionsOf(
-        CreateTopicsRequest.CreatableTopic topic, Uuid id, SortedDictionary<int, ImmutableArray<NodeId>> placement, out List<PartitionRecord> partitions)
+        CreateTopicsRequest.CreatableTopic topic,
+        Uuid id,
+        SortedDictionary<int, ImmutableArray<NodeId>> placement,
+        out List<PartitionRecord> partitions
+    )
     {
         partitions = [];
         foreach (var (index, replicas) in placement)
@@ -140,12 +148,23 @@ internal sealed class TopicCreation(ControllerState state, Random random)
     {
         _records.Add(new TopicRecord { Name = topic.Name, TopicId = id });
         foreach (var (key, value) in OverridesOf(topic))
-            _records.Add(new ConfigRecord { ResourceType = ConfigResource.TopicType, ResourceName = topic.Name, Name = key, Value = value });
+            _records.Add(
+                new ConfigRecord
+                {
+                    ResourceType = ConfigResource.TopicType,
+                    ResourceName = topic.Name,
+                    Name = key,
+                    Value = value,
+                }
+            );
         _records.AddRange(partitions);
     }
 
     private CreateTopicsResponse.CreatableTopicResult Accept(
-        CreateTopicsRequest.CreatableTopic topic, Uuid id, SortedDictionary<int, ImmutableArray<NodeId>> placement)
+        CreateTopicsRequest.CreatableTopic topic,
+        Uuid id,
+        SortedDictionary<int, ImmutableArray<NodeId>> placement
+    )
     {
         var overrides = OverridesOf(topic);
         var effective = new TopicConfigs(_defaults.Config, overrides);
@@ -170,7 +189,10 @@ internal sealed class TopicCreation(ControllerState state, Random random)
     }
 
     private static CreateTopicsResponse.CreatableTopicConfigs Describe(
-        ConfigDefinition definition, TopicConfigs effective, ImmutableSortedDictionary<string, string> overrides)
+        ConfigDefinition definition,
+        TopicConfigs effective,
+        ImmutableSortedDictionary<string, string> overrides
+    )
     {
         var value = effective.Effective(definition.Name);
         return new CreateTopicsResponse.CreatableTopicConfigs
@@ -184,9 +206,19 @@ internal sealed class TopicCreation(ControllerState state, Random random)
         };
     }
 
-    private static CreateTopicsResponse.CreatableTopicResult Reject(CreateTopicsRequest.CreatableTopic topic, ErrorCode code, string message) =>
-        Reject(topic, new Fault(code, message));
+    private static CreateTopicsResponse.CreatableTopicResult Reject(
+        CreateTopicsRequest.CreatableTopic topic,
+        ErrorCode code,
+        string message
+    ) => Reject(topic, new Fault(code, message));
 
     private static CreateTopicsResponse.CreatableTopicResult Reject(CreateTopicsRequest.CreatableTopic topic, Fault fault) =>
-        new() { Name = topic.Name, ErrorCode = fault.Code, ErrorMessage = fault.Message, NumPartitions = -1, ReplicationFactor = -1 };
+        new()
+        {
+            Name = topic.Name,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+            NumPartitions = -1,
+            ReplicationFactor = -1,
+        };
 }

@@ -40,9 +40,17 @@ internal sealed class TopicDeletion(MetadataImage image)
             places.TryAdd((name, Uuid.Zero), places.Count);
         foreach (var topic in request.Topics)
             places.TryAdd((topic.Name, topic.Name is null ? topic.TopicId : Uuid.Zero), places.Count);
-        return [.. _response.Responses.OrderBy(result => Math.Min(
-            result.Name is null ? int.MaxValue : places.GetValueOrDefault((result.Name, Uuid.Zero), int.MaxValue),
-            result.Name is not null && result.TopicId.IsZero ? int.MaxValue : places.GetValueOrDefault((null, result.TopicId), int.MaxValue)))];
+        return
+        [
+            .. _response.Responses.OrderBy(result =>
+                Math.Min(
+                    result.Name is null ? int.MaxValue : places.GetValueOrDefault((result.Name, Uuid.Zero), int.MaxValue),
+                    result.Name is not null && result.TopicId.IsZero
+                        ? int.MaxValue
+                        : places.GetValueOrDefault((null, result.TopicId), int.MaxValue)
+                )
+            ),
+        ];
     }
 
     private void Collect(DeleteTopicsRequest.DeleteTopicState topic)
@@ -90,11 +98,14 @@ internal sealed class TopicDeletion(MetadataImage image)
 
     private void Reject(string? name, Uuid id, string message) => AddResult(name, id, new Fault(ErrorCode.InvalidRequest, message));
 
-    private void AddResult(string? name, Uuid id, Fault? fault) => _response.Responses.Add(new()
-    {
-        Name = name,
-        TopicId = id,
-        ErrorCode = fault?.Code ?? ErrorCode.None,
-        ErrorMessage = fault?.Message,
-    });
+    private void AddResult(string? name, Uuid id, Fault? fault) =>
+        _response.Responses.Add(
+            new()
+            {
+                Name = name,
+                TopicId = id,
+                ErrorCode = fault?.Code ?? ErrorCode.None,
+                ErrorMessage = fault?.Message,
+            }
+        );
 }

@@ -23,11 +23,13 @@ public static class TopicNames
             return $"Topic name is invalid: the length of '{Excerpt.Of(name)}' is longer than the max allowed length {LengthMax}";
         return name.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-')
             ? null
-            : $"Topic name is invalid: '{Excerpt.Of(name)}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'";
+            : "Topic name is invalid: "
+                + $"'{Excerpt.Of(name)}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'";
     }
 
     /// <summary>Names that differ only in '.' and '_' would share a metric name, so Kafka permits only one of them.</summary>
     public static string Normalize(string name) => name.Replace('.', '_');
 
-    public static bool CanCollide(string name) => name.Contains('.', StringComparison.Ordinal) || name.Contains('_', StringComparison.Ordinal);
+    public static bool CanCollide(string name) =>
+        name.Contains('.', StringComparison.Ordinal) || name.Contains('_', StringComparison.Ordinal);
 }

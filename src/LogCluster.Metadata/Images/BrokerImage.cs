@@ -6,10 +6,19 @@ namespace LogCluster.Metadata.Images;
 
 /// <summary>A registered broker. Immutable.</summary>
 /// <param name="Epoch">The offset of its registration record, so every later registration has a higher epoch.</param>
-/// <param name="IsFenced">A fenced broker cannot be elected, and clients do not see it. It may keep partitions where it is alone in the ISR.</param>
+/// <param name="IsFenced">
+/// A fenced broker cannot be elected, and clients do not see it. It may keep partitions where it is alone in the ISR.
+/// </param>
 /// <param name="LogDirectories">The online directories (KIP-858).</param>
 public sealed record BrokerImage(
-    NodeId Id, long Epoch, Uuid IncarnationId, ImmutableArray<BrokerEndpoint> Endpoints, string? Rack, bool IsFenced, ImmutableArray<Uuid> LogDirectories)
+    NodeId Id,
+    long Epoch,
+    Uuid IncarnationId,
+    ImmutableArray<BrokerEndpoint> Endpoints,
+    string? Rack,
+    bool IsFenced,
+    ImmutableArray<Uuid> LogDirectories
+)
 {
     /// <summary>The broker asked to shut down, and its leadership is moving to others (KIP-841).</summary>
     public bool IsInControlledShutdown { get; init; }
@@ -26,7 +35,11 @@ public sealed record BrokerImage(
 
 /// <summary>A registered controller (KIP-919). Immutable.</summary>
 public sealed record ControllerImage(
-    NodeId Id, Uuid IncarnationId, ImmutableArray<BrokerEndpoint> Endpoints, ImmutableSortedDictionary<string, FeatureRange> Features);
+    NodeId Id,
+    Uuid IncarnationId,
+    ImmutableArray<BrokerEndpoint> Endpoints,
+    ImmutableSortedDictionary<string, FeatureRange> Features
+);
 
 /// <summary>The address of a broker for its clients. An empty host stands for the address that the client has already used.</summary>
 public sealed record BrokerEndpoint(string Listener, string Host, int Port, short SecurityProtocol);
@@ -34,7 +47,8 @@ public sealed record BrokerEndpoint(string Listener, string Host, int Port, shor
 /// <summary>The versions of a feature that a node supports, both ends included (KIP-584).</summary>
 public readonly record struct FeatureRange(short Min, short Max)
 {
-    public static ImmutableSortedDictionary<string, FeatureRange> None { get; } = ImmutableSortedDictionary.Create<string, FeatureRange>(StringComparer.Ordinal);
+    public static ImmutableSortedDictionary<string, FeatureRange> None { get; } =
+        ImmutableSortedDictionary.Create<string, FeatureRange>(StringComparer.Ordinal);
 
     public bool Contains(short version) => version >= Min && version <= Max;
 }
@@ -43,7 +57,10 @@ public readonly record struct FeatureRange(short Min, short Max)
 internal static class BrokerChanges
 {
     public static ImmutableSortedDictionary<NodeId, BrokerImage> Apply(
-        ImmutableSortedDictionary<NodeId, BrokerImage> brokers, IMetadataRecord record) => record switch
+        ImmutableSortedDictionary<NodeId, BrokerImage> brokers,
+        IMetadataRecord record
+    ) =>
+        record switch
         {
             RegisterBrokerRecord registered => brokers.SetItem(new NodeId(registered.BrokerId), Create(registered)),
             UnregisterBrokerRecord gone => brokers.Remove(new NodeId(gone.BrokerId)),
@@ -53,38 +70,59 @@ internal static class BrokerChanges
             _ => brokers,
         };
 
-    public static ControllerImage Create(RegisterControllerRecord record) => new(
-        new NodeId(record.ControllerId),
-        record.IncarnationId,
-        [.. record.EndPoints.Select(endpoint => new BrokerEndpoint(endpoint.Name, endpoint.Host, endpoint.Port, endpoint.SecurityProtocol))],
-        Ranges(record.Features.Select(feature => (feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion))));
+    public static ControllerImage Create(RegisterControllerRecord record) =>
+        new(
+            new NodeId(record.ControllerId),
+            record.IncarnationId,
+            [
+                .. record.EndPoints.Select(endpoint => new BrokerEndpoint(
+                    endpoint.Name,
+                    endpoint.Host,
+                    endpoint.Port,
+                    endpoint.SecurityProtocol
+                )),
+            ],
+            Ranges(record.Features.Select(feature => (feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion)))
+        );
 
-    private static BrokerImage Create(RegisterBrokerRecord record) => new(
-        new NodeId(record.BrokerId),
-        record.BrokerEpoch,
-        record.IncarnationId,
-        [.. record.EndPoints.Select(endpoint => new BrokerEndpoint(endpoint.Name, endpoint.Host, endpoint.Port, endpoint.SecurityProtocol))],
-        record.Rack,
-        record.Fenced,
-        [.. record.LogDirs])
-    {
-        IsInControlledShutdown = record.InControlledShutdown,
-        Features = Ranges(record.Features.Select(feature => (feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion))),
-        CordonedLogDirectories = [.. record.CordonedLogDirs ?? []],
-    };
+    private static BrokerImage Create(RegisterBrokerRecord record) =>
+        new(
+            new NodeId(record.BrokerId),
+            record.BrokerEpoch,
+            record.IncarnationId,
+            [
+                .. record.EndPoints.Select(endpoint => new BrokerEndpoint(
+                    endpoint.Name,
+                    endpoint.Host,
+                    endpoint.Port,
+                    endpoint.SecurityProtocol
+                )),
+            ],
+            record.Rack,
+            record.Fenced,
+            [.. record.LogDirs]
+        )
+        {
+            IsInControlledShutdown = record.InControlledShutdown,
+            Features = Ranges(record.Features.Select(feature => (feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion))),
+            CordonedLogDirectories = [.. record.CordonedLogDirs ?? []],
+        };
 
     /// <summary>Some values leave a field unchanged: 0 in the flags, an empty list of directories, null for the cordoned ones.</summary>
-    private static BrokerImage Merge(BrokerImage old, BrokerRegistrationChangeRecord change) => old with
-    {
-        IsFenced = change.Fenced == 0 ? old.IsFenced : change.Fenced > 0,
-        IsInControlledShutdown = old.IsInControlledShutdown || change.InControlledShutdown > 0,
-        LogDirectories = change.LogDirs.Count == 0 ? old.LogDirectories : [.. change.LogDirs],
-        CordonedLogDirectories = change.CordonedLogDirs is { } cordoned ? [.. cordoned] : old.CordonedLogDirectories,
-    };
+    private static BrokerImage Merge(BrokerImage old, BrokerRegistrationChangeRecord change) =>
+        old with
+        {
+            IsFenced = change.Fenced == 0 ? old.IsFenced : change.Fenced > 0,
+            IsInControlledShutdown = old.IsInControlledShutdown || change.InControlledShutdown > 0,
+            LogDirectories = change.LogDirs.Count == 0 ? old.LogDirectories : [.. change.LogDirs],
+            CordonedLogDirectories = change.CordonedLogDirs is { } cordoned ? [.. cordoned] : old.CordonedLogDirectories,
+        };
 
     private static ImmutableSortedDictionary<NodeId, BrokerImage> Change(
-        ImmutableSortedDictionary<NodeId, BrokerImage> brokers, int id, Func<BrokerImage, BrokerImage> change) =>
-        brokers.TryGetValue(new NodeId(id), out var broker) ? brokers.SetItem(broker.Id, change(broker)) : brokers;
+        ImmutableSortedDictionary<NodeId, BrokerImage> brokers,
+        int id,
+        Func<BrokerImage, BrokerImage> change
+    ) => brokers.TryGetValue(new NodeId(id), out var broker) ? brokers.SetItem(broker.Id, change(broker)) : brokers;
 
     private static ImmutableSortedDictionary<string, FeatureRange> Ranges(IEnumerable<(string Name, short Min, short Max)> features)
     {

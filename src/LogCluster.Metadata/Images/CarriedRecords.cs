@@ -20,17 +20,18 @@ public sealed class CarriedRecords
     public IEnumerable<IMetadataRecord> All => _records.Values;
 
     /// <summary>Adds the record and drops what it replaces or removes. Returns itself for a record of another kind.</summary>
-    public CarriedRecords With(IMetadataRecord record) => record switch
-    {
-        ClientQuotaRecord quota => quota.Remove ? Without(KeyOf(quota)) : Set(KeyOf(quota), quota),
-        AccessControlEntryRecord entry => Set($"acl {entry.Id}", entry),
-        RemoveAccessControlEntryRecord entry => Without($"acl {entry.Id}"),
-        UserScramCredentialRecord credential => Set(KeyOfCredential(credential.Name, credential.Mechanism), credential),
-        RemoveUserScramCredentialRecord credential => Without(KeyOfCredential(credential.Name, credential.Mechanism)),
-        DelegationTokenRecord token => Set($"token {token.TokenId}", token),
-        RemoveDelegationTokenRecord token => Without($"token {token.TokenId}"),
-        _ => this,
-    };
+    public CarriedRecords With(IMetadataRecord record) =>
+        record switch
+        {
+            ClientQuotaRecord quota => quota.Remove ? Without(KeyOf(quota)) : Set(KeyOf(quota), quota),
+            AccessControlEntryRecord entry => Set($"acl {entry.Id}", entry),
+            RemoveAccessControlEntryRecord entry => Without($"acl {entry.Id}"),
+            UserScramCredentialRecord credential => Set(KeyOfCredential(credential.Name, credential.Mechanism), credential),
+            RemoveUserScramCredentialRecord credential => Without(KeyOfCredential(credential.Name, credential.Mechanism)),
+            DelegationTokenRecord token => Set($"token {token.TokenId}", token),
+            RemoveDelegationTokenRecord token => Without($"token {token.TokenId}"),
+            _ => this,
+        };
 
     private CarriedRecords Set(string key, IMetadataRecord record) => new(_records.SetItem(key, record));
 
@@ -39,10 +40,14 @@ public sealed class CarriedRecords
     // Each name follows its length, so that no name can look like the end of another.
     private static string KeyOf(ClientQuotaRecord quota)
     {
-        var entity = quota.Entity.OrderBy(part => part.EntityType, StringComparer.Ordinal)
-            .Select(part => string.Create(CultureInfo.InvariantCulture, $"{part.EntityType} {part.EntityName?.Length ?? -1} {part.EntityName}"));
+        var entity = quota
+            .Entity.OrderBy(part => part.EntityType, StringComparer.Ordinal)
+            .Select(part =>
+                string.Create(CultureInfo.InvariantCulture, $"{part.EntityType} {part.EntityName?.Length ?? -1} {part.EntityName}")
+            );
         return $"quota {string.Join(' ', entity)} {quota.Key}";
     }
 
-    private static string KeyOfCredential(string name, sbyte mechanism) => string.Create(CultureInfo.InvariantCulture, $"scram {mechanism} {name}");
+    private static string KeyOfCredential(string name, sbyte mechanism) =>
+        string.Create(CultureInfo.InvariantCulture, $"scram {mechanism} {name}");
 }

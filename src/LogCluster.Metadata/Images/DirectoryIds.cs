@@ -22,12 +22,13 @@ public static class DirectoryIds
     /// <summary>
     /// The directory that a broker with these online directories chooses for a new replica, as far as the controller knows.
     /// </summary>
-    public static Uuid DefaultOf(ImmutableArray<Uuid> online) => online.Length switch
-    {
-        0 => Migrating,
-        1 => online[0],
-        _ => Unassigned,
-    };
+    public static Uuid DefaultOf(ImmutableArray<Uuid> online) =>
+        online.Length switch
+        {
+            0 => Migrating,
+            1 => online[0],
+            _ => Unassigned,
+        };
 
     /// <summary>False for a directory that the broker has lost.</summary>
     public static bool IsOnline(Uuid id, ImmutableArray<Uuid> online) =>

@@ -23,7 +23,8 @@ public sealed record MetadataImage
     public ImmutableSortedDictionary<NodeId, BrokerImage> Brokers { get; init; } = ImmutableSortedDictionary<NodeId, BrokerImage>.Empty;
 
     /// <summary>Registered controllers, including those that do not vote (KIP-919).</summary>
-    public ImmutableSortedDictionary<NodeId, ControllerImage> Controllers { get; init; } = ImmutableSortedDictionary<NodeId, ControllerImage>.Empty;
+    public ImmutableSortedDictionary<NodeId, ControllerImage> Controllers { get; init; } =
+        ImmutableSortedDictionary<NodeId, ControllerImage>.Empty;
 
     public ImmutableSortedDictionary<ConfigResource, ImmutableSortedDictionary<string, string>> Configs { get; init; } =
         ImmutableSortedDictionary<ConfigResource, ImmutableSortedDictionary<string, string>>.Empty;
@@ -43,14 +44,19 @@ public sealed record MetadataImage
     public TopicImage? FindTopic(Uuid id) => TopicNamesById.TryGetValue(id, out var name) ? Topics[name] : null;
 
     /// <summary>
-    /// The leader of a partition as clients may know it: none while it is fenced. A leader that was alone in the ISR stays leader while it restarts, but the list of brokers
-    /// lacks it. Some clients then look for it only minutes later.
+    /// The leader of a partition as clients may know it: none while it is fenced. A leader that was alone in the ISR stays leader while it
+    /// restarts, but the list of brokers lacks it. Some clients then look for it only minutes later.
     /// </summary>
-    public NodeId LeaderForClients(PartitionImage partition) => Brokers.TryGetValue(partition.Leader, out var broker) && !broker.IsFenced ? partition.Leader : NodeId.None;
+    public NodeId LeaderForClients(PartitionImage partition) =>
+        Brokers.TryGetValue(partition.Leader, out var broker) && !broker.IsFenced ? partition.Leader : NodeId.None;
 
     /// <summary>The replicas of a partition whose broker is away, or whose log directory has failed.</summary>
-    public IEnumerable<NodeId> OfflineReplicas(PartitionImage partition) => partition.Replicas.Where(replica =>
-        !Brokers.TryGetValue(replica, out var broker) || broker.IsFenced || !DirectoryIds.IsOnline(partition.DirectoryOf(replica), broker.LogDirectories));
+    public IEnumerable<NodeId> OfflineReplicas(PartitionImage partition) =>
+        partition.Replicas.Where(replica =>
+            !Brokers.TryGetValue(replica, out var broker)
+            || broker.IsFenced
+            || !DirectoryIds.IsOnline(partition.DirectoryOf(replica), broker.LogDirectories)
+        );
 
     public ImmutableSortedDictionary<string, string> ConfigsOf(ConfigResource resource) =>
         Configs.GetValueOrDefault(resource, TopicConfigs.NoOverrides);

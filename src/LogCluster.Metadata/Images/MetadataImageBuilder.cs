@@ -16,9 +16,7 @@ public sealed class MetadataImageBuilder
     private bool _inTransaction;
     private MetadataImage _image = MetadataImage.Empty;
 
-    public MetadataImageBuilder()
-    {
-    }
+    public MetadataImageBuilder() { }
 
     internal MetadataImageBuilder(IPartitionObserver observer) => _observer = observer;
 
@@ -91,7 +89,10 @@ public sealed class MetadataImageBuilder
             case TopicRecord topic:
                 _image = _image with
                 {
-                    Topics = _image.Topics.SetItem(topic.Name, new TopicImage(topic.Name, topic.TopicId, ImmutableSortedDictionary<int, PartitionImage>.Empty)),
+                    Topics = _image.Topics.SetItem(
+                        topic.Name,
+                        new TopicImage(topic.Name, topic.TopicId, ImmutableSortedDictionary<int, PartitionImage>.Empty)
+                    ),
                     TopicNamesById = _image.TopicNamesById.SetItem(topic.TopicId, topic.Name),
                 };
                 ChangedTopics.Add(topic.TopicId);
@@ -114,16 +115,20 @@ public sealed class MetadataImageBuilder
             case FeatureLevelRecord feature:
                 _image = _image with
                 {
-                    Features = feature.FeatureLevel == 0
-                        ? _image.Features.Remove(feature.Name)
-                        : _image.Features.SetItem(feature.Name, feature.FeatureLevel),
+                    Features =
+                        feature.FeatureLevel == 0
+                            ? _image.Features.Remove(feature.Name)
+                            : _image.Features.SetItem(feature.Name, feature.FeatureLevel),
                 };
                 break;
             case ProducerIdsRecord producerIds:
                 _image = _image with { NextProducerId = producerIds.NextProducerId };
                 break;
             case RegisterControllerRecord controller:
-                _image = _image with { Controllers = _image.Controllers.SetItem(new NodeId(controller.ControllerId), BrokerChanges.Create(controller)) };
+                _image = _image with
+                {
+                    Controllers = _image.Controllers.SetItem(new NodeId(controller.ControllerId), BrokerChanges.Create(controller)),
+                };
                 break;
             default:
                 _image = _image with { Brokers = BrokerChanges.Apply(_image.Brokers, record), Carried = _image.Carried.With(record) };
@@ -155,13 +160,20 @@ public sealed class MetadataImageBuilder
     /// </summary>
     private void ClearEligible(string topicName)
     {
-        IEnumerable<TopicImage> topics = topicName.Length == 0 ? _image.Topics.Values : _image.FindTopic(topicName) is { } named ? [named] : [];
+        IEnumerable<TopicImage> topics =
+            topicName.Length == 0 ? _image.Topics.Values
+            : _image.FindTopic(topicName) is { } named ? [named]
+            : [];
         foreach (var topic in topics.ToList())
         {
             foreach (var (index, partition) in CurrentPartitions(topic))
             {
                 if (partition.EligibleLeaderReplicas.Length + partition.LastKnownEligibleLeaderReplicas.Length > 0)
-                    Set(topic.Id, index, PartitionChanges.Merge(partition, new PartitionChangeRecord { EligibleLeaderReplicas = [], LastKnownElr = [] }));
+                    Set(
+                        topic.Id,
+                        index,
+                        PartitionChanges.Merge(partition, new PartitionChangeRecord { EligibleLeaderReplicas = [], LastKnownElr = [] })
+                    );
             }
         }
     }
@@ -193,10 +205,7 @@ public sealed class MetadataImageBuilder
         var resource = new ConfigResource(config.ResourceType, config.ResourceName);
         var values = _image.ConfigsOf(resource);
         values = config.Value is { } value ? values.SetItem(config.Name, value) : values.Remove(config.Name);
-        _image = _image with
-        {
-            Configs = values.IsEmpty ? _image.Configs.Remove(resource) : _image.Configs.SetItem(resource, values),
-        };
+        _image = _image with { Configs = values.IsEmpty ? _image.Configs.Remove(resource) : _image.Configs.SetItem(resource, values) };
         if (resource.Type == ConfigResource.TopicType && _image.FindTopic(resource.Name) is { } topic)
             ChangedTopics.Add(topic.Id);
     }

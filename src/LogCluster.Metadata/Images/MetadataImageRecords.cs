@@ -31,7 +31,13 @@ public static class MetadataImageRecords
         foreach (var (resource, values) in image.Configs)
         {
             foreach (var (name, value) in values)
-                yield return new ConfigRecord { ResourceType = resource.Type, ResourceName = resource.Name, Name = name, Value = value };
+                yield return new ConfigRecord
+                {
+                    ResourceType = resource.Type,
+                    ResourceName = resource.Name,
+                    Name = name,
+                    Value = value,
+                };
         }
 
         // It does not matter which broker received the last block.
@@ -42,8 +48,9 @@ public static class MetadataImageRecords
     }
 
     /// <summary>
-    /// The changes that an image needs if later records are lost for good. Brokers may still have the epochs and producer ids of those, which must not come again.
-    /// The ISR may be outdated, so each partition with so many replicas is in doubt (<see cref="PartitionImage.IsInDoubt"/>).
+    /// The changes that an image needs if later records are lost for good. Brokers may still have the epochs and producer ids of those,
+    /// which must not come again. The ISR may be outdated, so each partition with so many replicas is in doubt
+    /// (<see cref="PartitionImage.IsInDoubt"/>).
     /// </summary>
     public static IEnumerable<IMetadataRecord> AfterMetadataLoss(MetadataImage image, int replicasMin = 2)
     {
@@ -52,11 +59,15 @@ public static class MetadataImageRecords
         {
             foreach (var (index, partition) in topic.Partitions)
             {
-                yield return Partition(topic.Id, index, (partition.Replicas.Length >= replicasMin ? partition.InDoubt() : partition) with
-                {
-                    LeaderEpoch = new LeaderEpoch(partition.LeaderEpoch.Value + LeaderEpoch.RecoveryLeap),
-                    PartitionEpoch = partition.PartitionEpoch + LeaderEpoch.RecoveryLeap,
-                });
+                yield return Partition(
+                    topic.Id,
+                    index,
+                    (partition.Replicas.Length >= replicasMin ? partition.InDoubt() : partition) with
+                    {
+                        LeaderEpoch = new LeaderEpoch(partition.LeaderEpoch.Value + LeaderEpoch.RecoveryLeap),
+                        PartitionEpoch = partition.PartitionEpoch + LeaderEpoch.RecoveryLeap,
+                    }
+                );
             }
         }
     }
@@ -68,76 +79,93 @@ public static class MetadataImageRecords
     public static IEnumerable<IMetadataRecord> OfRestored(MetadataImage image)
     {
         var builder = new MetadataImageBuilder();
-        var fences = image.Brokers.Values
-            .Select(broker => new BrokerRegistrationChangeRecord { BrokerId = broker.Id.Value, BrokerEpoch = broker.Epoch, Fenced = 1 });
+        var fences = image.Brokers.Values.Select(broker => new BrokerRegistrationChangeRecord
+        {
+            BrokerId = broker.Id.Value,
+            BrokerEpoch = broker.Epoch,
+            Fenced = 1,
+        });
         foreach (var record in Of(image).Concat(AfterMetadataLoss(image, replicasMin: 1)).Concat(fences))
             builder.Apply(record);
         return Of(builder.Build(image.NextOffset));
     }
 
-    private static RegisterBrokerRecord Broker(BrokerImage broker) => new()
-    {
-        BrokerId = broker.Id.Value,
-        IncarnationId = broker.IncarnationId,
-        BrokerEpoch = broker.Epoch,
-        EndPoints = [.. broker.Endpoints.Select(Endpoint)],
-        Features = [.. broker.Features.Select(feature => new RegisterBrokerRecord.BrokerFeature
+    private static RegisterBrokerRecord Broker(BrokerImage broker) =>
+        new()
         {
-            Name = feature.Key,
-            MinSupportedVersion = feature.Value.Min,
-            MaxSupportedVersion = feature.Value.Max,
-        })],
-        Rack = broker.Rack,
-        Fenced = broker.IsFenced,
-        InControlledShutdown = broker.IsInControlledShutdown,
-        LogDirs = [.. broker.LogDirectories],
-        // An empty list means that none is cordoned; null would leave that open.
-        CordonedLogDirs = [.. broker.CordonedLogDirectories],
-    };
+            BrokerId = broker.Id.Value,
+            IncarnationId = broker.IncarnationId,
+            BrokerEpoch = broker.Epoch,
+            EndPoints = [.. broker.Endpoints.Select(Endpoint)],
+            Features =
+            [
+                .. broker.Features.Select(feature => new RegisterBrokerRecord.BrokerFeature
+                {
+                    Name = feature.Key,
+                    MinSupportedVersion = feature.Value.Min,
+                    MaxSupportedVersion = feature.Value.Max,
+                }),
+            ],
+            Rack = broker.Rack,
+            Fenced = broker.IsFenced,
+            InControlledShutdown = broker.IsInControlledShutdown,
+            LogDirs = [.. broker.LogDirectories],
+            // An empty list means that none is cordoned; null would leave that open.
+            CordonedLogDirs = [.. broker.CordonedLogDirectories],
+        };
 
-    private static RegisterControllerRecord Controller(ControllerImage controller) => new()
-    {
-        ControllerId = controller.Id.Value,
-        IncarnationId = controller.IncarnationId,
-        EndPoints = [.. controller.Endpoints.Select(endpoint => new RegisterControllerRecord.ControllerEndpoint
+    private static RegisterControllerRecord Controller(ControllerImage controller) =>
+        new()
+        {
+            ControllerId = controller.Id.Value,
+            IncarnationId = controller.IncarnationId,
+            EndPoints =
+            [
+                .. controller.Endpoints.Select(endpoint => new RegisterControllerRecord.ControllerEndpoint
+                {
+                    Name = endpoint.Listener,
+                    Host = endpoint.Host,
+                    Port = (ushort)endpoint.Port,
+                    SecurityProtocol = endpoint.SecurityProtocol,
+                }),
+            ],
+            Features =
+            [
+                .. controller.Features.Select(feature => new RegisterControllerRecord.ControllerFeature
+                {
+                    Name = feature.Key,
+                    MinSupportedVersion = feature.Value.Min,
+                    MaxSupportedVersion = feature.Value.Max,
+                }),
+            ],
+        };
+
+    private static RegisterBrokerRecord.BrokerEndpoint Endpoint(BrokerEndpoint endpoint) =>
+        new()
         {
             Name = endpoint.Listener,
             Host = endpoint.Host,
             Port = (ushort)endpoint.Port,
             SecurityProtocol = endpoint.SecurityProtocol,
-        })],
-        Features = [.. controller.Features.Select(feature => new RegisterControllerRecord.ControllerFeature
+        };
+
+    private static PartitionRecord Partition(Uuid topicId, int index, PartitionImage partition) =>
+        new()
         {
-            Name = feature.Key,
-            MinSupportedVersion = feature.Value.Min,
-            MaxSupportedVersion = feature.Value.Max,
-        })],
-    };
-
-    private static RegisterBrokerRecord.BrokerEndpoint Endpoint(BrokerEndpoint endpoint) => new()
-    {
-        Name = endpoint.Listener,
-        Host = endpoint.Host,
-        Port = (ushort)endpoint.Port,
-        SecurityProtocol = endpoint.SecurityProtocol,
-    };
-
-    private static PartitionRecord Partition(Uuid topicId, int index, PartitionImage partition) => new()
-    {
-        PartitionId = index,
-        TopicId = topicId,
-        Replicas = Ids(partition.Replicas),
-        Isr = Ids(partition.InSyncReplicas),
-        RemovingReplicas = Ids(partition.RemovingReplicas),
-        AddingReplicas = Ids(partition.AddingReplicas),
-        Leader = partition.Leader.Value,
-        LeaderRecoveryState = partition.LeaderRecoveryState,
-        LeaderEpoch = partition.LeaderEpoch.Value,
-        PartitionEpoch = partition.PartitionEpoch,
-        Directories = [.. partition.Directories],
-        EligibleLeaderReplicas = IdsOrNull(partition.EligibleLeaderReplicas),
-        LastKnownElr = IdsOrNull(partition.LastKnownEligibleLeaderReplicas),
-    };
+            PartitionId = index,
+            TopicId = topicId,
+            Replicas = Ids(partition.Replicas),
+            Isr = Ids(partition.InSyncReplicas),
+            RemovingReplicas = Ids(partition.RemovingReplicas),
+            AddingReplicas = Ids(partition.AddingReplicas),
+            Leader = partition.Leader.Value,
+            LeaderRecoveryState = partition.LeaderRecoveryState,
+            LeaderEpoch = partition.LeaderEpoch.Value,
+            PartitionEpoch = partition.PartitionEpoch,
+            Directories = [.. partition.Directories],
+            EligibleLeaderReplicas = IdsOrNull(partition.EligibleLeaderReplicas),
+            LastKnownElr = IdsOrNull(partition.LastKnownEligibleLeaderReplicas),
+        };
 
     private static List<int> Ids(IReadOnlyList<NodeId> nodes) => [.. nodes.Select(node => node.Value)];
 

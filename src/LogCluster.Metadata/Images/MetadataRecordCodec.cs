@@ -23,16 +23,20 @@ public static class MetadataRecordCodec
         return record;
     }
 
-    private static short VersionOf(IMetadataRecord record) => record switch
-    {
-        RegisterBrokerRecord => RegisterBrokerRecord.HighestVersion,
-        PartitionRecord => PartitionRecord.HighestVersion,
-        PartitionChangeRecord => PartitionChangeRecord.HighestVersion,
-        BrokerRegistrationChangeRecord change => VersionOf(change),
-        _ => 0,
-    };
+    private static short VersionOf(IMetadataRecord record) =>
+        record switch
+        {
+            RegisterBrokerRecord => RegisterBrokerRecord.HighestVersion,
+            PartitionRecord => PartitionRecord.HighestVersion,
+            PartitionChangeRecord => PartitionChangeRecord.HighestVersion,
+            BrokerRegistrationChangeRecord change => VersionOf(change),
+            _ => 0,
+        };
 
     /// <summary>The lowest version that has the fields, as in Kafka.</summary>
     private static short VersionOf(BrokerRegistrationChangeRecord change) =>
-        change.CordonedLogDirs is not null ? (short)3 : change.LogDirs.Count > 0 ? (short)2 : change.InControlledShutdown != 0 ? (short)1 : (short)0;
+        change.CordonedLogDirs is not null ? (short)3
+        : change.LogDirs.Count > 0 ? (short)2
+        : change.InControlledShutdown != 0 ? (short)1
+        : (short)0;
 }

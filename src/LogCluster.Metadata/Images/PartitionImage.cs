@@ -39,17 +39,22 @@ public sealed record PartitionImage
     /// <summary>
     /// True after metadata was lost, while nothing says which replicas have all records. The replica with the most complete log then leads.
     /// </summary>
-    public bool IsInDoubt => Leader == NodeId.None && LeaderRecoveryState == LeaderRecovery.Recovering
-        && InSyncReplicas.IsEmpty && EligibleLeaderReplicas.IsEmpty && LastKnownEligibleLeaderReplicas.IsEmpty;
+    public bool IsInDoubt =>
+        Leader == NodeId.None
+        && LeaderRecoveryState == LeaderRecovery.Recovering
+        && InSyncReplicas.IsEmpty
+        && EligibleLeaderReplicas.IsEmpty
+        && LastKnownEligibleLeaderReplicas.IsEmpty;
 
-    internal PartitionImage InDoubt() => this with
-    {
-        Leader = NodeId.None,
-        LeaderRecoveryState = LeaderRecovery.Recovering,
-        InSyncReplicas = [],
-        EligibleLeaderReplicas = [],
-        LastKnownEligibleLeaderReplicas = [],
-    };
+    internal PartitionImage InDoubt() =>
+        this with
+        {
+            Leader = NodeId.None,
+            LeaderRecoveryState = LeaderRecovery.Recovering,
+            InSyncReplicas = [],
+            EligibleLeaderReplicas = [],
+            LastKnownEligibleLeaderReplicas = [],
+        };
 
     /// <summary>The first replica, which leads whenever it is in sync (KIP-183).</summary>
     public NodeId PreferredLeader => Replicas.IsEmpty ? NodeId.None : Replicas[0];
@@ -79,36 +84,39 @@ internal static class PartitionChanges
 
     private const sbyte RecoveryStateUnchanged = -1;
 
-    public static PartitionImage Create(PartitionRecord record) => new()
-    {
-        Replicas = Nodes(record.Replicas),
-        InSyncReplicas = Nodes(record.Isr),
-        AddingReplicas = Nodes(record.AddingReplicas),
-        RemovingReplicas = Nodes(record.RemovingReplicas),
-        EligibleLeaderReplicas = Nodes(record.EligibleLeaderReplicas ?? []),
-        LastKnownEligibleLeaderReplicas = Nodes(record.LastKnownElr ?? []),
-        Directories = [.. record.Directories],
-        Leader = new NodeId(record.Leader),
-        LeaderEpoch = new LeaderEpoch(record.LeaderEpoch),
-        PartitionEpoch = record.PartitionEpoch,
-        LeaderRecoveryState = record.LeaderRecoveryState,
-    };
+    public static PartitionImage Create(PartitionRecord record) =>
+        new()
+        {
+            Replicas = Nodes(record.Replicas),
+            InSyncReplicas = Nodes(record.Isr),
+            AddingReplicas = Nodes(record.AddingReplicas),
+            RemovingReplicas = Nodes(record.RemovingReplicas),
+            EligibleLeaderReplicas = Nodes(record.EligibleLeaderReplicas ?? []),
+            LastKnownEligibleLeaderReplicas = Nodes(record.LastKnownElr ?? []),
+            Directories = [.. record.Directories],
+            Leader = new NodeId(record.Leader),
+            LeaderEpoch = new LeaderEpoch(record.LeaderEpoch),
+            PartitionEpoch = record.PartitionEpoch,
+            LeaderRecoveryState = record.LeaderRecoveryState,
+        };
 
     /// <summary>A record that names a leader starts a new leader epoch, even when the leader stays the same.</summary>
-    public static PartitionImage Merge(PartitionImage old, PartitionChangeRecord change) => old with
-    {
-        Replicas = Nodes(change.Replicas, old.Replicas),
-        InSyncReplicas = Nodes(change.Isr, old.InSyncReplicas),
-        AddingReplicas = Nodes(change.AddingReplicas, old.AddingReplicas),
-        RemovingReplicas = Nodes(change.RemovingReplicas, old.RemovingReplicas),
-        EligibleLeaderReplicas = Nodes(change.EligibleLeaderReplicas, old.EligibleLeaderReplicas),
-        LastKnownEligibleLeaderReplicas = Nodes(change.LastKnownElr, old.LastKnownEligibleLeaderReplicas),
-        Directories = change.Directories is { } directories ? [.. directories] : old.Directories,
-        Leader = change.Leader == LeaderUnchanged ? old.Leader : new NodeId(change.Leader),
-        LeaderEpoch = change.Leader == LeaderUnchanged ? old.LeaderEpoch : new LeaderEpoch(old.LeaderEpoch.Value + 1),
-        PartitionEpoch = old.PartitionEpoch + 1,
-        LeaderRecoveryState = change.LeaderRecoveryState == RecoveryStateUnchanged ? old.LeaderRecoveryState : change.LeaderRecoveryState,
-    };
+    public static PartitionImage Merge(PartitionImage old, PartitionChangeRecord change) =>
+        old with
+        {
+            Replicas = Nodes(change.Replicas, old.Replicas),
+            InSyncReplicas = Nodes(change.Isr, old.InSyncReplicas),
+            AddingReplicas = Nodes(change.AddingReplicas, old.AddingReplicas),
+            RemovingReplicas = Nodes(change.RemovingReplicas, old.RemovingReplicas),
+            EligibleLeaderReplicas = Nodes(change.EligibleLeaderReplicas, old.EligibleLeaderReplicas),
+            LastKnownEligibleLeaderReplicas = Nodes(change.LastKnownElr, old.LastKnownEligibleLeaderReplicas),
+            Directories = change.Directories is { } directories ? [.. directories] : old.Directories,
+            Leader = change.Leader == LeaderUnchanged ? old.Leader : new NodeId(change.Leader),
+            LeaderEpoch = change.Leader == LeaderUnchanged ? old.LeaderEpoch : new LeaderEpoch(old.LeaderEpoch.Value + 1),
+            PartitionEpoch = old.PartitionEpoch + 1,
+            LeaderRecoveryState =
+                change.LeaderRecoveryState == RecoveryStateUnchanged ? old.LeaderRecoveryState : change.LeaderRecoveryState,
+        };
 
     private static ImmutableArray<NodeId> Nodes(List<int> ids) => [.. ids.Select(id => new NodeId(id))];
 

@@ -32,17 +32,22 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
 
     /// <summary>Registered, not fenced and not shutting down.</summary>
     public bool IsActive(NodeId broker) =>
-        !BeingFenced.Contains(broker) && Image.Brokers.TryGetValue(broker, out var registered) && (registered.IsActive || broker == BeingUnfenced);
+        !BeingFenced.Contains(broker)
+        && Image.Brokers.TryGetValue(broker, out var registered)
+        && (registered.IsActive || broker == BeingUnfenced);
 
     /// <summary>True for an active broker whose replica is in an online directory.</summary>
-    public bool CanLead(NodeId broker, Uuid directory) => IsActive(broker) && DirectoryIds.IsOnline(directory, Image.Brokers[broker].LogDirectories);
+    public bool CanLead(NodeId broker, Uuid directory) =>
+        IsActive(broker) && DirectoryIds.IsOnline(directory, Image.Brokers[broker].LogDirectories);
 
     /// <summary>
     /// True when the broker registered without this directory. Its replica there is lost, and the broker may have created an empty one
     /// elsewhere.
     /// </summary>
     public bool HasLost(NodeId broker, Uuid directory) =>
-        !DirectoryIds.IsReserved(directory) && Image.Brokers.TryGetValue(broker, out var registered) && !registered.LogDirectories.Contains(directory);
+        !DirectoryIds.IsReserved(directory)
+        && Image.Brokers.TryGetValue(broker, out var registered)
+        && !registered.LogDirectories.Contains(directory);
 
     public Uuid DefaultDirectoryOf(NodeId broker) =>
         Image.Brokers.TryGetValue(broker, out var registered) ? DirectoryIds.DefaultOf(registered.LogDirectories) : DirectoryIds.Unassigned;
@@ -53,7 +58,10 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
 
     /// <summary>The number of in-sync replicas that acks=all requires, limited to the number of replicas.</summary>
     public int MinInSyncReplicas(TopicImage topic) =>
-        Math.Min(ConfigsOf(topic).Int("min.insync.replicas"), topic.Partitions.TryGetValue(0, out var first) ? first.Replicas.Length : int.MaxValue);
+        Math.Min(
+            ConfigsOf(topic).Int("min.insync.replicas"),
+            topic.Partitions.TryGetValue(0, out var first) ? first.Replicas.Length : int.MaxValue
+        );
 
     private TopicConfigs ConfigsOf(TopicImage topic) => new(Config, Image.ConfigsOf(ConfigResource.Topic(topic.Name)));
 }

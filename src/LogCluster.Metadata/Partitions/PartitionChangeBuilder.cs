@@ -34,8 +34,8 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     public (NodeId Broker, Uuid Directory)? AssignedDirectory { get; init; }
 
     /// <summary>
-    /// The change when a leader restarts that is alone in the ISR; null without any. After an unclean stop it leads in a new epoch (KIP-101). If it may commit
-    /// records alone, the last known leaders will lack them, so none of those may lead any more.
+    /// The change when a leader restarts that is alone in the ISR; null without any. After an unclean stop it leads in a new epoch
+    /// (KIP-101). If it may commit records alone, the last known leaders will lack them, so none of those may lead any more.
     /// </summary>
     public static PartitionChangeRecord? Restart(ClusterView cluster, TopicImage topic, int index, bool isClean)
     {
@@ -75,9 +75,16 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     {
         if (!cluster.TracksEligibleLeaders)
             return;
-        _eligible = InSyncReplicas.Count >= cluster.MinInSyncReplicas(topic)
-            ? []
-            : [.. _eligible.Union(old.InSyncReplicas).Where(replica => !InSyncReplicas.Contains(replica) && replica != UncleanReplica && Replicas.Contains(replica)).Order()];
+        _eligible =
+            InSyncReplicas.Count >= cluster.MinInSyncReplicas(topic)
+                ? []
+                :
+                [
+                    .. _eligible
+                        .Union(old.InSyncReplicas)
+                        .Where(replica => !InSyncReplicas.Contains(replica) && replica != UncleanReplica && Replicas.Contains(replica))
+                        .Order(),
+                ];
     }
 
     private void Elect(PartitionChangeRecord record)
@@ -115,8 +122,9 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
             return (lastKnown, true);
         var active = Election switch
         {
-            Election.UncleanByOperator when Replicas.All(replica => cluster.HasLost(replica, old.DirectoryOf(replica))) =>
-                First(cluster.IsActive),
+            Election.UncleanByOperator when Replicas.All(replica => cluster.HasLost(replica, old.DirectoryOf(replica))) => First(
+                cluster.IsActive
+            ),
             Election.UncleanByOperator => First(CanLead),
             // A partition in doubt waits for the election by its logs.
             Election.Unclean when !old.IsInDoubt => First(CanLead),
@@ -141,7 +149,10 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     {
         if (!cluster.TracksEligibleLeaders || InSyncReplicas.Count > 0 || _eligible.Count > 0)
             return null;
-        var known = old.LastKnownEligibleLeaderReplicas.FirstOrDefault(replica => Replicas.Contains(replica) && CanLead(replica), NodeId.None);
+        var known = old.LastKnownEligibleLeaderReplicas.FirstOrDefault(
+            replica => Replicas.Contains(replica) && CanLead(replica),
+            NodeId.None
+        );
         return known == NodeId.None ? null : known;
     }
 
@@ -185,13 +196,16 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         if (inSync.IsEmpty && LastLeader is { } last)
             known = known.Prepend(last);
         var hasLeader = (record.Leader == PartitionChanges.LeaderUnchanged ? old.Leader.Value : record.Leader) != NodeId.None.Value;
-        return known.Distinct().Where(replica => Replicas.Contains(replica) && !inSync.Contains(replica) && !(hasLeader && _eligible.Contains(replica)));
+        return known
+            .Distinct()
+            .Where(replica => Replicas.Contains(replica) && !inSync.Contains(replica) && !(hasLeader && _eligible.Contains(replica)));
     }
 
     /// <summary>Without a leader it is the only in-sync replica: the last leader left the ISR that way.</summary>
     private NodeId? LastLeader =>
         old.Leader != NodeId.None ? old.Leader
-        : old.LastKnownEligibleLeaderReplicas.IsEmpty && old.InSyncReplicas is [var only] ? only : null;
+        : old.LastKnownEligibleLeaderReplicas.IsEmpty && old.InSyncReplicas is [var only] ? only
+        : null;
 
     private void SetReplicas(PartitionChangeRecord record)
     {
@@ -216,12 +230,22 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     /// assigns a new one. Otherwise the broker could never lead its old partitions again.
     /// </summary>
     private bool HasNewDirectory(NodeId replica) =>
-        InSyncReplicas.Contains(replica) && (_isUnclean || !old.InSyncReplicas.Contains(replica))
-        && cluster.Image.Brokers.TryGetValue(replica, out var broker) && !DirectoryIds.IsOnline(old.DirectoryOf(replica), broker.LogDirectories);
+        InSyncReplicas.Contains(replica)
+        && (_isUnclean || !old.InSyncReplicas.Contains(replica))
+        && cluster.Image.Brokers.TryGetValue(replica, out var broker)
+        && !DirectoryIds.IsOnline(old.DirectoryOf(replica), broker.LogDirectories);
 
     private static bool IsEmpty(PartitionChangeRecord record) =>
-        record is { Isr: null, Leader: PartitionChanges.LeaderUnchanged, Replicas: null, RemovingReplicas: null, AddingReplicas: null, LeaderRecoveryState: -1 }
-            and { Directories: null, EligibleLeaderReplicas: null, LastKnownElr: null };
+        record
+            is {
+                    Isr: null,
+                    Leader: PartitionChanges.LeaderUnchanged,
+                    Replicas: null,
+                    RemovingReplicas: null,
+                    AddingReplicas: null,
+                    LeaderRecoveryState: -1
+                }
+                and { Directories: null, EligibleLeaderReplicas: null, LastKnownElr: null };
 
     private static List<int> Ids(IEnumerable<NodeId> nodes) => [.. nodes.Select(node => node.Value)];
 }
@@ -253,12 +277,19 @@ internal readonly record struct CompletedReassignment(List<NodeId> Replicas, Lis
     /// <summary>
     /// Null when no reassignment is in progress, or while a remaining replica is not in sync: the old replicas are needed until then.
     /// </summary>
-    public static CompletedReassignment? Of(IReadOnlyList<NodeId> replicas, IReadOnlyList<NodeId> adding, IReadOnlyList<NodeId> removing, IReadOnlyList<NodeId> inSync)
+    public static CompletedReassignment? Of(
+        IReadOnlyList<NodeId> replicas,
+        IReadOnlyList<NodeId> adding,
+        IReadOnlyList<NodeId> removing,
+        IReadOnlyList<NodeId> inSync
+    )
     {
         if (adding.Count + removing.Count == 0)
             return null;
         var staying = replicas.Where(replica => !removing.Contains(replica)).ToList();
         var stayingInSync = inSync.Where(replica => !removing.Contains(replica)).ToList();
-        return staying.Count > 0 && stayingInSync.Count > 0 && staying.TrueForAll(stayingInSync.Contains) ? new CompletedReassignment(staying, stayingInSync) : null;
+        return staying.Count > 0 && stayingInSync.Count > 0 && staying.TrueForAll(stayingInSync.Contains)
+            ? new CompletedReassignment(staying, stayingInSync)
+            : null;
     }
 }

@@ -24,10 +24,12 @@ internal sealed class PartitionIndex : IPartitionObserver
     /// <summary>Partitions with a reassignment in progress.</summary>
     public IReadOnlyList<PartitionKey> Moving => Sorted(_moving);
 
-    public IReadOnlyList<PartitionKey> InSyncOf(NodeId broker) => _brokers.TryGetValue(broker, out var partitions) ? Sorted(partitions.InSync) : [];
+    public IReadOnlyList<PartitionKey> InSyncOf(NodeId broker) =>
+        _brokers.TryGetValue(broker, out var partitions) ? Sorted(partitions.InSync) : [];
 
     /// <summary>Partitions where the broker is an eligible leader outside the ISR (KIP-966).</summary>
-    public IReadOnlyList<PartitionKey> EligibleOf(NodeId broker) => _brokers.TryGetValue(broker, out var partitions) ? Sorted(partitions.Eligible) : [];
+    public IReadOnlyList<PartitionKey> EligibleOf(NodeId broker) =>
+        _brokers.TryGetValue(broker, out var partitions) ? Sorted(partitions.Eligible) : [];
 
     public bool LeadsAnyPartition(NodeId broker) => _brokers.TryGetValue(broker, out var partitions) && partitions.LeadershipCount > 0;
 
@@ -54,7 +56,11 @@ internal sealed class PartitionIndex : IPartitionObserver
     }
 
     private void UpdateMembers(
-        PartitionKey key, ImmutableArray<NodeId> old, ImmutableArray<NodeId> now, Func<BrokerPartitions, HashSet<PartitionKey>> members)
+        PartitionKey key,
+        ImmutableArray<NodeId> old,
+        ImmutableArray<NodeId> now,
+        Func<BrokerPartitions, HashSet<PartitionKey>> members
+    )
     {
         if (old == now)
             return;

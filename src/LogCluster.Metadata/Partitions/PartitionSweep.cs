@@ -19,57 +19,76 @@ internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> 
     private static int RecordsPerTurnMax => Knob.Of(RecordsMax, min: 2);
 
     /// <summary>
-    /// Removes a broker from the ISR and from leadership, and in the same partitions all others that are being fenced. False when there is more to do.
+    /// Removes a broker from the ISR and from leadership, and in the same partitions all others that are being fenced. False when there is
+    /// more to do.
     /// </summary>
-    public bool RemoveFromIsrAndElect(NodeId broker, IReadOnlyList<PartitionKey> partitions) => Change(
-        cluster.WithFenced(broker), partitions, (view, topic, index, partition) => new PartitionChangeBuilder(view, topic, index, partition)
-        {
-            Election = view.ElectionFor(topic),
-            InSyncReplicas = RemainingIsr(view, partition),
-        });
+    public bool RemoveFromIsrAndElect(NodeId broker, IReadOnlyList<PartitionKey> partitions) =>
+        Change(cluster.WithFenced(broker), partitions, (view, topic, index, partition) =>
+            new PartitionChangeBuilder(view, topic, index, partition)
+            {
+                Election = view.ElectionFor(topic),
+                InSyncReplicas = RemainingIsr(view, partition),
+            }
+        );
 
     /// <summary>
     /// As <see cref="RemoveFromIsrAndElect"/>, for a broker that may have lost records and so is not an eligible leader either (KIP-966).
     /// </summary>
-    public bool RemoveUncleanReplica(NodeId broker, IReadOnlyList<PartitionKey> partitions) => Change(
-        cluster.WithFenced(broker), partitions, (view, topic, index, partition) => new PartitionChangeBuilder(view, topic, index, partition)
-        {
-            Election = view.ElectionFor(topic),
-            InSyncReplicas = IsrWithout(partition, broker),
-            UncleanReplica = broker,
-        });
+    public bool RemoveUncleanReplica(NodeId broker, IReadOnlyList<PartitionKey> partitions) =>
+        Change(cluster.WithFenced(broker), partitions, (view, topic, index, partition) => new PartitionChangeBuilder(
+                view,
+                topic,
+                index,
+                partition
+            )
+            {
+                Election = view.ElectionFor(topic),
+                InSyncReplicas = IsrWithout(partition, broker),
+                UncleanReplica = broker,
+            });
 
     /// <summary>Elects leaders for partitions without one, after a broker has been unfenced.</summary>
-    public bool ElectAfterUnfencing(NodeId broker, IReadOnlyList<PartitionKey> leaderless) => Change(
-        cluster.WithUnfenced(broker), leaderless, (view, topic, index, partition) => new PartitionChangeBuilder(view, topic, index, partition)
-        {
-            Election = view.ElectionFor(topic),
-        });
+    public bool ElectAfterUnfencing(NodeId broker, IReadOnlyList<PartitionKey> leaderless) =>
+        Change(cluster.WithUnfenced(broker), leaderless, (view, topic, index, partition) =>
+            new PartitionChangeBuilder(view, topic, index, partition) { Election = view.ElectionFor(topic) }
+        );
 
     /// <summary>Clears the last known leaders of partitions whose ISR contains a broker that is certainly alive.</summary>
-    public bool ClearLastKnownLeaders(IReadOnlyList<PartitionKey> inSync) => Change(
-        cluster, inSync, (view, topic, index, partition) =>
-            partition.LastKnownEligibleLeaderReplicas.IsEmpty ? null : new PartitionChangeBuilder(view, topic, index, partition));
+    public bool ClearLastKnownLeaders(IReadOnlyList<PartitionKey> inSync) =>
+        Change(cluster, inSync, (view, topic, index, partition) =>
+            partition.LastKnownEligibleLeaderReplicas.IsEmpty ? null : new PartitionChangeBuilder(view, topic, index, partition)
+        );
 
     /// <summary>Elects leaders. <paramref name="election"/> chooses the kind for each partition, or null to skip it.</summary>
-    public bool Elect(IReadOnlyList<PartitionKey> partitions, Func<TopicImage, PartitionImage, Election?> election) => Change(
-        cluster, partitions, (view, topic, index, partition) => election(topic, partition) is { } kind
-            ? new PartitionChangeBuilder(view, topic, index, partition) { Election = kind }
-            : null);
+    public bool Elect(IReadOnlyList<PartitionKey> partitions, Func<TopicImage, PartitionImage, Election?> election) =>
+        Change(cluster, partitions, (view, topic, index, partition) =>
+            election(topic, partition) is { } kind ? new PartitionChangeBuilder(view, topic, index, partition) { Election = kind } : null
+        );
 
     private static List<NodeId> RemainingIsr(ClusterView view, PartitionImage partition)
     {
         var remaining = partition.InSyncReplicas.Where(replica => !view.BeingFenced.Contains(replica)).ToList();
-        // Without eligible leader replicas one member stays, and leads when it returns. All have every committed record, and the last one to fall silent is the likeliest to return.
+        // Without eligible leader replicas one member stays, and leads when it returns. All have every committed record, and the last one
+        // to fall silent is the likeliest to return.
         return remaining.Count == 0 && partition.InSyncReplicas.Length > 1 && !view.TracksEligibleLeaders
-            ? [.. partition.InSyncReplicas.OrderByDescending(replica => view.LastContacts.GetValueOrDefault(replica)).ThenBy(replica => replica != partition.Leader).Take(1)]
+            ?
+            [
+                .. partition
+                    .InSyncReplicas.OrderByDescending(replica => view.LastContacts.GetValueOrDefault(replica))
+                    .ThenBy(replica => replica != partition.Leader)
+                    .Take(1),
+            ]
             : remaining;
     }
 
-    private static List<NodeId> IsrWithout(PartitionImage partition, NodeId broker) => [.. partition.InSyncReplicas.Where(replica => replica != broker)];
+    private static List<NodeId> IsrWithout(PartitionImage partition, NodeId broker) =>
+        [.. partition.InSyncReplicas.Where(replica => replica != broker)];
 
     private bool Change(
-        ClusterView view, IReadOnlyList<PartitionKey> partitions, Func<ClusterView, TopicImage, int, PartitionImage, PartitionChangeBuilder?> change)
+        ClusterView view,
+        IReadOnlyList<PartitionKey> partitions,
+        Func<ClusterView, TopicImage, int, PartitionImage, PartitionChangeBuilder?> change
+    )
     {
         foreach (var key in partitions)
         {

@@ -21,10 +21,16 @@ internal sealed class ReplicaPlacer
     public ReplicaPlacer(ClusterView view, Random random)
     {
         _random = random;
-        var brokers = view.Image.Brokers.Values.Where(broker => (broker.IsFenced || !broker.IsInControlledShutdown) && !IsCordoned(broker)).ToList();
-        _racks = [.. brokers.GroupBy(broker => broker.Rack ?? "", StringComparer.Ordinal)
-            .OrderBy(rack => rack.Key, StringComparer.Ordinal)
-            .Select(rack => new RackBrokers(rack, view, random))];
+        var brokers = view
+            .Image.Brokers.Values.Where(broker => (broker.IsFenced || !broker.IsInControlledShutdown) && !IsCordoned(broker))
+            .ToList();
+        _racks =
+        [
+            .. brokers
+                .GroupBy(broker => broker.Rack ?? "", StringComparer.Ordinal)
+                .OrderBy(rack => rack.Key, StringComparer.Ordinal)
+                .Select(rack => new RackBrokers(rack, view, random)),
+        ];
         _brokerCount = brokers.Count;
         _unfencedCount = brokers.Count(broker => view.IsActive(broker.Id));
         _firstRack = _racks.Count > 0 ? random.Next(_racks.Count) : 0;
@@ -38,7 +44,8 @@ internal sealed class ReplicaPlacer
         if (_unfencedCount == 0)
             return "All brokers are currently fenced or have all their log directories cordoned.";
         return factor > _brokerCount
-            ? $"The target replication factor of {factor} cannot be reached because only {_brokerCount} broker(s) are registered or some brokers have all their log directories cordoned."
+            ? $"The target replication factor of {factor} cannot be reached because only {_brokerCount} broker(s) are registered or "
+                + "some brokers have all their log directories cordoned."
             : null;
     }
 
@@ -51,10 +58,13 @@ internal sealed class ReplicaPlacer
         foreach (var rack in _racks)
             rack.BeginPartition();
         var replicas = new NodeId[factor];
-        var leading = Enumerable.Range(0, _racks.Count).Select(i => (_firstRack + i) % _racks.Count).First(rack => _racks[rack].HasUnfenced);
+        var leading = Enumerable
+            .Range(0, _racks.Count)
+            .Select(i => (_firstRack + i) % _racks.Count)
+            .First(rack => _racks[rack].HasUnfenced);
         replicas[0] = _racks[leading].NextUnfenced()!.Value;
         var at = leading;
-        for (var placed = 1; placed < factor;)
+        for (var placed = 1; placed < factor; )
         {
             at = (at + 1) % _racks.Count;
             if (_racks[at].Next() is { } next)

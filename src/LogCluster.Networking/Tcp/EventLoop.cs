@@ -3,13 +3,16 @@ using System.Collections.Concurrent;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Polls sockets, and runs the code that waits for them (decision 0016). One thread does both as long as it keeps up, so a request wakes no other
-/// thread on its way. When work has to wait, because of the load or because a disk blocks, a supervisor adds threads. So code on the loop may block, and must be as
-/// thread-safe as on the thread pool. Thread-safe; lives as long as the process.
+/// Polls sockets, and runs the code that waits for them (decision 0016). One thread does both as long as it keeps up, so a request wakes no
+/// other thread on its way. When work has to wait, because of the load or because a disk blocks, a supervisor adds threads. So code on the
+/// loop may block, and must be as thread-safe as on the thread pool. Thread-safe; lives as long as the process.
 /// </summary>
 internal sealed class EventLoop : SynchronizationContext
 {
-    /// <summary>The time between two checks of the supervisor while one thread keeps up. More checks would cost a twentieth of the CPU of small batches.</summary>
+    /// <summary>
+    /// The time between two checks of the supervisor while one thread keeps up. More checks would cost a twentieth of the CPU of small
+    /// batches.
+    /// </summary>
     private const int CalmIntervalMs = 8;
 
     /// <summary>The time until the next check otherwise. The supervisor helps when work waits at two checks in a row.</summary>
@@ -70,7 +73,8 @@ internal sealed class EventLoop : SynchronizationContext
     private bool HasWork => !_queue.IsEmpty || !_lowPriorityQueue.IsEmpty;
 
     /// <summary>
-    /// Completes when slow work may go on. Only one such waiter continues between two polls, so that other connections do not wait for all of them.
+    /// Completes when slow work may go on. Only one such waiter continues between two polls, so that other connections do not wait for all
+    /// of them.
     /// </summary>
     public static Task YieldAfterSlowCallbackAsync()
     {
@@ -116,8 +120,7 @@ internal sealed class EventLoop : SynchronizationContext
             while (TryPoll() || HasWork)
                 RunCallbacks();
             Interlocked.Decrement(ref _activeThreads);
-        }
-        while (_spareThreads.TrySleep(SpareThreadLifetime));
+        } while (_spareThreads.TrySleep(SpareThreadLifetime));
         _threads.RemoveCurrent();
     }
 
@@ -151,7 +154,11 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void Supervise()
     {
-        for (var (idleChecks, stuckChecks, wasBehind) = (0, 0, false); ; Thread.Sleep(wasBehind || Volatile.Read(ref _activeThreads) > 1 ? AlertIntervalMs : CalmIntervalMs))
+        for (
+            var (idleChecks, stuckChecks, wasBehind) = (0, 0, false);
+            ;
+            Thread.Sleep(wasBehind || Volatile.Read(ref _activeThreads) > 1 ? AlertIntervalMs : CalmIntervalMs)
+        )
         {
             var hasStartedCallback = Interlocked.Exchange(ref _hasStartedCallback, false);
             var isBehind = !_isPolling || HasWork;
@@ -170,13 +177,19 @@ internal sealed class EventLoop : SynchronizationContext
 
     private bool IsIdle => Volatile.Read(ref _activeThreads) == 1 && _isPolling;
 
-    /// <summary>More threads than processors help only while the others are blocked. Otherwise they only cost memory: each may decompress a large batch.</summary>
+    /// <summary>
+    /// More threads than processors help only while the others are blocked. Otherwise they only cost memory: each may decompress a large
+    /// batch.
+    /// </summary>
     private void WakeOrAddThread(int stuckChecks)
     {
         var active = Volatile.Read(ref _activeThreads);
         if (_isPolling)
             Poller.Wake();
-        else if (active < Environment.ProcessorCount || (active < ThreadsMax && stuckChecks > 0 && (stuckChecks % StuckChecksMax == 0 || _threads.AreAllAsleep(active))))
+        else if (
+            active < Environment.ProcessorCount
+            || (active < ThreadsMax && stuckChecks > 0 && (stuckChecks % StuckChecksMax == 0 || _threads.AreAllAsleep(active)))
+        )
             AddThread();
     }
 

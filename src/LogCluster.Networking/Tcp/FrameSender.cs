@@ -5,8 +5,8 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Sends the memory and the file regions of frames in order, one frame at a time. Small parts and small frames leave together, so that the receiver wakes up once.
-/// Large regions are sent by sendfile(2), without a copy. Unusable after a failure.
+/// Sends the memory and the file regions of frames in order, one frame at a time. Small parts and small frames leave together, so that the
+/// receiver wakes up once. Large regions are sent by sendfile(2), without a copy. Unusable after a failure.
 /// </summary>
 internal sealed class FrameSender(PolledSocket socket)
 {
@@ -19,7 +19,9 @@ internal sealed class FrameSender(PolledSocket socket)
     /// <summary>For smaller regions, two copies cost less than the setup of sendfile.</summary>
     private const int SendFileBytesMin = 32 * 1024;
 
-    /// <summary>Small parts that wait for the next ones. Rented until they are sent: a slow reader of a large region must not hold it.</summary>
+    /// <summary>
+    /// Small parts that wait for the next ones. Rented until they are sent: a slow reader of a large region must not hold it.
+    /// </summary>
     private byte[] _chunk = [];
     private int _chunkBytes;
     private int _filled;
@@ -30,7 +32,9 @@ internal sealed class FrameSender(PolledSocket socket)
 
     /// <param name="hasMore">The end of the frame may wait for the next one.</param>
     public ValueTask SendAsync(WireWriter frame, bool hasMore) =>
-        frame.TotalLength == frame.Position && _filled == 0 && !hasMore ? SendMemoryAsync(frame.WrittenMemory, hasMore) : GatherAsync(frame, hasMore);
+        frame.TotalLength == frame.Position && _filled == 0 && !hasMore
+            ? SendMemoryAsync(frame.WrittenMemory, hasMore)
+            : GatherAsync(frame, hasMore);
 
     private async ValueTask GatherAsync(WireWriter frame, bool hasMore)
     {
@@ -77,7 +81,7 @@ internal sealed class FrameSender(PolledSocket socket)
             return;
         }
 
-        for (var offset = 0; offset < region.Length;)
+        for (var offset = 0; offset < region.Length; )
         {
             var count = Math.Min(region.Length - offset, Room.Length);
             region.CopyTo(offset, Room[..count]);
@@ -102,7 +106,7 @@ internal sealed class FrameSender(PolledSocket socket)
 
     private async ValueTask SendFileAsync(SafeFileHandle file, long position, int length)
     {
-        for (var end = position + length; position < end;)
+        for (var end = position + length; position < end; )
         {
             var sent = socket.Send(file, position, (int)(end - position));
             if (sent == 0)

@@ -4,9 +4,9 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// A socket that an <see cref="EventLoop"/> watches. No call waits for the peer: it returns <see cref="NotReady"/>, and the caller awaits <see cref="WaitToReceiveAsync"/> or
-/// <see cref="Writable"/>. Calls throw <see cref="IOException"/>, and after the disposal <see cref="ObjectDisposedException"/>. One reader and one writer at a time;
-/// any thread may dispose it.
+/// A socket that an <see cref="EventLoop"/> watches. No call waits for the peer: it returns <see cref="NotReady"/>, and the caller awaits
+/// <see cref="WaitToReceiveAsync"/> or <see cref="Writable"/>. Calls throw <see cref="IOException"/>, and after the disposal
+/// <see cref="ObjectDisposedException"/>. One reader and one writer at a time; any thread may dispose it.
 /// </summary>
 internal sealed class PolledSocket : IDisposable
 {
@@ -24,7 +24,10 @@ internal sealed class PolledSocket : IDisposable
     /// <summary>The last receive filled its destination. The system reports only new bytes, not those that did not fit.</summary>
     private bool _mayHaveMore;
 
-    /// <summary>Takes over a socket that is connected or connecting. After an asynchronous call on it, each of its events would also wake a thread of the runtime.</summary>
+    /// <summary>
+    /// Takes over a socket that is connected or connecting. After an asynchronous call on it, each of its events would also wake a thread
+    /// of the runtime.
+    /// </summary>
     public PolledSocket(Socket socket, SocketPoller poller)
     {
         socket.Blocking = false;
@@ -54,10 +57,12 @@ internal sealed class PolledSocket : IDisposable
     }
 
     /// <param name="hasMore">Another call follows at once, whose bytes may share a packet with these.</param>
-    public int Send(ReadOnlySpan<byte> bytes, bool hasMore) => CountOf(LinuxCalls.Send(_handle, bytes, bytes.Length, NoSignalFlag | (hasMore ? MoreFlag : 0)), Writable);
+    public int Send(ReadOnlySpan<byte> bytes, bool hasMore) =>
+        CountOf(LinuxCalls.Send(_handle, bytes, bytes.Length, NoSignalFlag | (hasMore ? MoreFlag : 0)), Writable);
 
     /// <summary>Returns the number of bytes; 0 at the end of the file.</summary>
-    public int Send(SafeFileHandle file, long position, int length) => CountOf(LinuxCalls.SendFile(_handle, file, ref position, length), Writable);
+    public int Send(SafeFileHandle file, long position, int length) =>
+        CountOf(LinuxCalls.SendFile(_handle, file, ref position, length), Writable);
 
     private static int CountOf(nint result, Readiness readiness)
     {

@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Receives more than its reader asks for, so that one system call brings the size field, the body, and often the next frames. It has a buffer only while bytes are
-/// left in it, so an idle connection has none. Belongs to the reader of the socket.
+/// Receives more than its reader asks for, so that one system call brings the size field, the body, and often the next frames. It has a
+/// buffer only while bytes are left in it, so an idle connection has none. Belongs to the reader of the socket.
 /// </summary>
 internal sealed class ReadAhead(PolledSocket socket)
 {

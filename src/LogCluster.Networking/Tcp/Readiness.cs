@@ -3,8 +3,8 @@ using System.Threading.Tasks.Sources;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Lets the one reader, or the one writer, of a socket wait until another attempt is worthwhile. A signal without a waiter ends the next wait. Waiters continue on
-/// their own scheduler, and a wait allocates nothing. Thread-safe.
+/// Lets the one reader, or the one writer, of a socket wait until another attempt is worthwhile. A signal without a waiter ends the next
+/// wait. Waiters continue on their own scheduler, and a wait allocates nothing. Thread-safe.
 /// </summary>
 internal sealed class Readiness : IValueTaskSource
 {
@@ -34,7 +34,9 @@ internal sealed class Readiness : IValueTaskSource
         _wait.SetResult(true);
     }
 
-    /// <summary>Ends all future waits, too: the system reports the end of a connection only once, maybe together with its last bytes.</summary>
+    /// <summary>
+    /// Ends all future waits, too: the system reports the end of a connection only once, maybe together with its last bytes.
+    /// </summary>
     public void SignalForever()
     {
         _isSignalledForever = true;

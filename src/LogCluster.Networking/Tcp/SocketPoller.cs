@@ -4,7 +4,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// Learns from epoll(7) which sockets have become ready, and signals them. One thread polls at a time; everything else is thread-safe. Lives as long as the process.
+/// Learns from epoll(7) which sockets have become ready, and signals them. One thread polls at a time; everything else is thread-safe.
+/// Lives as long as the process.
 /// </summary>
 internal sealed class SocketPoller
 {
@@ -16,7 +17,9 @@ internal sealed class SocketPoller
     private const uint PeerClosed = 0x2000;
     private const uint EdgeTriggered = 1u << 31;
 
-    /// <summary>The size of <c>struct epoll_event</c>, which only x86-64 packs. The first word has the events, the last one our key.</summary>
+    /// <summary>
+    /// The size of <c>struct epoll_event</c>, which only x86-64 packs. The first word has the events, the last one our key.
+    /// </summary>
     private static readonly int EventWords = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 3 : 4;
 
     private readonly int _epoll = Checked(LinuxCalls.EpollCreate(LinuxCalls.CloseOnExec));
@@ -36,8 +39,7 @@ internal sealed class SocketPoller
         do
         {
             key = Interlocked.Increment(ref _lastKey);
-        }
-        while (!_sockets.TryAdd(key, (reading, writing)));
+        } while (!_sockets.TryAdd(key, (reading, writing)));
 
         var wanted = stackalloc uint[EventWords];
         wanted[0] = Readable | Writable | PeerClosed | EdgeTriggered;

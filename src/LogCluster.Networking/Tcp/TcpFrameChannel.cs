@@ -10,7 +10,9 @@ internal sealed class TcpFrameChannel : IFrameChannel
     /// <summary>The first buffer of a frame: announcing a large frame must not cost memory. Most frames fit.</summary>
     private const int FirstPieceBytes = 128 * 1024;
 
-    /// <summary>The growth of a full buffer. Copying then costs a sixteenth of the frame, and a client holds at most sixteen times what it sent.</summary>
+    /// <summary>
+    /// The growth of a full buffer. Copying then costs a sixteenth of the frame, and a client holds at most sixteen times what it sent.
+    /// </summary>
     private const int GrowthFactor = 16;
 
     /// <summary>
@@ -142,7 +144,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     {
         try
         {
-            for (var filled = 0; filled < destination.Length;)
+            for (var filled = 0; filled < destination.Length; )
             {
                 var read = _receiver.Receive(destination.Span[filled..]);
                 if (read == PolledSocket.NotReady)

@@ -55,7 +55,11 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : INetwork
         try
         {
             var failure = new SocketException((int)SocketError.HostNotFound);
-            foreach (var address in IPAddress.TryParse(peer.Host, out var numeric) ? [numeric] : await Dns.GetHostAddressesAsync(peer.Host, cancellation))
+            foreach (
+                var address in IPAddress.TryParse(peer.Host, out var numeric)
+                    ? [numeric]
+                    : await Dns.GetHostAddressesAsync(peer.Host, cancellation)
+            )
             {
                 try
                 {
@@ -135,9 +139,10 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : INetwork
         return new TcpFrameChannel(polled, options) { Local = AddressOf(socket.LocalEndPoint), Remote = AddressOf(remote) };
     }
 
-    internal static PeerAddress AddressOf(EndPoint? endPoint) => endPoint is IPEndPoint { Address: var address, Port: var port }
-        ? new PeerAddress((address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address).ToString(), port)
-        : throw new SocketException((int)SocketError.NotConnected);
+    internal static PeerAddress AddressOf(EndPoint? endPoint) =>
+        endPoint is IPEndPoint { Address: var address, Port: var port }
+            ? new PeerAddress((address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address).ToString(), port)
+            : throw new SocketException((int)SocketError.NotConnected);
 
     /// <summary>An empty host stands for all addresses of the machine, as in <c>PLAINTEXT://:9092</c>.</summary>
     private static IPEndPoint Resolve(PeerAddress address)

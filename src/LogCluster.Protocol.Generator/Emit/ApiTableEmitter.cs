@@ -48,7 +48,10 @@ internal static class ApiTableEmitter
         var code = Start();
         code.Line($"/// <summary>Reads the {kind.ToLowerInvariant()} of any API.</summary>");
         code.Open($"public static class {kind}Decoder");
-        code.Line("/// <summary>Null, and the reader failed, for a key without a schema. Does not check that the bytes end with the message.</summary>");
+        code.Line(
+            "/// <summary>Null, and the reader failed, for a key without a schema. "
+                + "Does not check that the bytes end with the message.</summary>"
+        );
         code.Open("public static IMessage? Read(ApiKey key, short version, ref WireReader reader)");
         code.Open("switch (key)");
         foreach (var api in apis)
@@ -80,8 +83,12 @@ internal static class ApiTableEmitter
             $"FirstFlexibleRequestVersion = {FirstFlexible(api.RequestFlexible)}",
             $"FirstFlexibleResponseVersion = {FirstFlexible(api.ClassicResponseHeader ? VersionRange.None : api.ResponseFlexible)}",
         };
-        var listeners = string.Join(" | ", new[] { api.OnBroker ? "ApiListeners.Broker" : "", api.OnController ? "ApiListeners.Controller" : "" }
-            .Where(listener => listener.Length > 0));
+        var listeners = string.Join(
+            " | ",
+            new[] { api.OnBroker ? "ApiListeners.Broker" : "", api.OnController ? "ApiListeners.Controller" : "" }.Where(listener =>
+                listener.Length > 0
+            )
+        );
         properties.Add($"Listeners = {(listeners.Length == 0 ? "ApiListeners.None" : listeners)}");
         if (api.Forwardable)
             properties.Add("IsForwardable = true");

@@ -10,13 +10,17 @@ internal static class DefaultValue
     {
         if (field.Default is not { } text || text == "null")
             return true;
-        return !field.Type.IsArray && field.Type.Element switch
-        {
-            WireType.Bool => text is "true" or "false",
-            WireType.String => text.Length >= 2 && text[0] == '"' && text[text.Length - 1] == '"',
-            WireType.Int8 or WireType.Int16 or WireType.UInt16 or WireType.Int32 or WireType.UInt32 or WireType.Int64 => TryParse(text, out _),
-            _ => false,
-        };
+        return !field.Type.IsArray
+            && field.Type.Element switch
+            {
+                WireType.Bool => text is "true" or "false",
+                WireType.String => text.Length >= 2 && text[0] == '"' && text[text.Length - 1] == '"',
+                WireType.Int8 or WireType.Int16 or WireType.UInt16 or WireType.Int32 or WireType.UInt32 or WireType.Int64 => TryParse(
+                    text,
+                    out _
+                ),
+                _ => false,
+            };
     }
 
     /// <summary>The default as an expression.</summary>

@@ -39,7 +39,8 @@ internal sealed class FieldContext(MessageSchema message, StructSchema owner, Fi
 internal static class CSharpType
 {
     /// <summary>
-    /// A tagged struct that is not nullable is still null in C# while it is absent: most messages lack it, and an object for each would waste memory.
+    /// A tagged struct that is not nullable is still null in C# while it is absent: most messages lack it, and an object for each would
+    /// waste memory.
     /// </summary>
     public static bool IsAbsentWhenDefault(FieldSchema field) => field is { Tag: not null, Type.IsStruct: true } && field.Nullable.IsEmpty;
 
@@ -50,28 +51,30 @@ internal static class CSharpType
         return hasNull && field.Type is not { Element: WireType.Records, IsArray: false } ? type + "?" : type;
     }
 
-    public static string OfElement(MessageSchema message, FieldSchema field) => field.Type.Element switch
-    {
-        WireType.Bool => "bool",
-        WireType.Int8 => "sbyte",
-        WireType.Int16 => field.IsErrorCode ? "ErrorCode" : "short",
-        WireType.UInt16 => "ushort",
-        WireType.Int32 => "int",
-        WireType.UInt32 => "uint",
-        WireType.Int64 => "long",
-        WireType.Float64 => "double",
-        WireType.Uuid => "Uuid",
-        WireType.String => "string",
-        WireType.Bytes => "ReadOnlyMemory<byte>",
-        WireType.Records => "RecordData",
-        _ => $"{message.Name}.{field.Type.StructName}",
-    };
+    public static string OfElement(MessageSchema message, FieldSchema field) =>
+        field.Type.Element switch
+        {
+            WireType.Bool => "bool",
+            WireType.Int8 => "sbyte",
+            WireType.Int16 => field.IsErrorCode ? "ErrorCode" : "short",
+            WireType.UInt16 => "ushort",
+            WireType.Int32 => "int",
+            WireType.UInt32 => "uint",
+            WireType.Int64 => "long",
+            WireType.Float64 => "double",
+            WireType.Uuid => "Uuid",
+            WireType.String => "string",
+            WireType.Bytes => "ReadOnlyMemory<byte>",
+            WireType.Records => "RecordData",
+            _ => $"{message.Name}.{field.Type.StructName}",
+        };
 
     /// <summary>The suffix of the methods of reader and writer: ReadInt32, WriteInt32.</summary>
-    public static string MethodSuffix(WireType type) => type switch
-    {
-        WireType.UInt16 => "UInt16",
-        WireType.UInt32 => "UInt32",
-        _ => type.ToString(),
-    };
+    public static string MethodSuffix(WireType type) =>
+        type switch
+        {
+            WireType.UInt16 => "UInt16",
+            WireType.UInt32 => "UInt32",
+            _ => type.ToString(),
+        };
 }

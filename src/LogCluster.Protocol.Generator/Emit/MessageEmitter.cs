@@ -33,25 +33,27 @@ internal static class MessageEmitter
         return code.ToString();
     }
 
-    private static string Describe(MessageSchema message) => message.Kind switch
-    {
-        MessageKind.Request => $"Request of {message.Name.Substring(0, message.Name.Length - "Request".Length)}",
-        MessageKind.Response => $"Response of {message.Name.Substring(0, message.Name.Length - "Response".Length)}",
-        MessageKind.Metadata => $"Cluster metadata record of type {message.Key}",
-        MessageKind.GroupKey => $"Key of a group record of type {message.Key}",
-        MessageKind.GroupValue => $"Value of a group record of type {message.Key}",
-        _ => message.Name,
-    };
+    private static string Describe(MessageSchema message) =>
+        message.Kind switch
+        {
+            MessageKind.Request => $"Request of {message.Name.Substring(0, message.Name.Length - "Request".Length)}",
+            MessageKind.Response => $"Response of {message.Name.Substring(0, message.Name.Length - "Response".Length)}",
+            MessageKind.Metadata => $"Cluster metadata record of type {message.Key}",
+            MessageKind.GroupKey => $"Key of a group record of type {message.Key}",
+            MessageKind.GroupValue => $"Value of a group record of type {message.Key}",
+            _ => message.Name,
+        };
 
-    private static string Interfaces(MessageSchema message) => message.Kind switch
-    {
-        MessageKind.Request => $"IRequest<{message.Name}, {message.Counterpart}>",
-        MessageKind.Response => IsThrottled(message) ? $"IMessage<{message.Name}>, IThrottledResponse" : $"IMessage<{message.Name}>",
-        MessageKind.Metadata => $"IMessage<{message.Name}>, IMetadataRecord",
-        MessageKind.GroupKey => $"IMessage<{message.Name}>, IGroupRecordKey",
-        MessageKind.GroupValue => $"IMessage<{message.Name}>, IGroupRecordValue",
-        _ => $"IMessage<{message.Name}>",
-    };
+    private static string Interfaces(MessageSchema message) =>
+        message.Kind switch
+        {
+            MessageKind.Request => $"IRequest<{message.Name}, {message.Counterpart}>",
+            MessageKind.Response => IsThrottled(message) ? $"IMessage<{message.Name}>, IThrottledResponse" : $"IMessage<{message.Name}>",
+            MessageKind.Metadata => $"IMessage<{message.Name}>, IMetadataRecord",
+            MessageKind.GroupKey => $"IMessage<{message.Name}>, IGroupRecordKey",
+            MessageKind.GroupValue => $"IMessage<{message.Name}>, IGroupRecordValue",
+            _ => $"IMessage<{message.Name}>",
+        };
 
     private static bool IsThrottled(MessageSchema message) =>
         message.Body.Fields.Any(field => field is { Name: "ThrottleTimeMs", Type: { Element: WireType.Int32, IsArray: false } });
@@ -82,7 +84,9 @@ internal static class MessageEmitter
         else if (message.Kind is MessageKind.GroupKey or MessageKind.GroupValue)
         {
             var part = message.Kind == MessageKind.GroupKey ? "Key" : "Value";
-            code.Line($"GroupRecordType IGroupRecord{part}.RecordType => GroupRecordType.{RecordTableEmitter.GroupTypeName(message.Name, part)};");
+            code.Line(
+                $"GroupRecordType IGroupRecord{part}.RecordType => GroupRecordType.{RecordTableEmitter.GroupTypeName(message.Name, part)};"
+            );
             code.Line();
         }
     }
@@ -94,8 +98,10 @@ internal static class MessageEmitter
         foreach (var field in contexts)
         {
             code.Summary(field.Schema.Comment, DescribeField(field));
-            var initializer = DefaultValue.IsObject(field.Schema) || DefaultValue.IsImplicit(field.Schema)
-                ? "" : $" = {DefaultValue.Expression(field.Schema)};";
+            var initializer =
+                DefaultValue.IsObject(field.Schema) || DefaultValue.IsImplicit(field.Schema)
+                    ? ""
+                    : $" = {DefaultValue.Expression(field.Schema)};";
             code.Line($"public {field.PropertyType} {field.Schema.Name} {{ get; set; }}{initializer}");
             code.Line();
         }
@@ -107,8 +113,12 @@ internal static class MessageEmitter
             code.Line();
         }
 
-        if (message.Structs.Concat([message.Body]).SelectMany(owner => owner.Fields)
-            .Any(field => field.Type.IsStruct && field.Type.StructName == type.Name))
+        if (
+            message
+                .Structs.Concat([message.Body])
+                .SelectMany(owner => owner.Fields)
+                .Any(field => field.Type.IsStruct && field.Type.StructName == type.Name)
+        )
         {
             EmitIsDefault(code, message, contexts);
         }
@@ -122,7 +132,8 @@ internal static class MessageEmitter
         $"Versions {field.Present}"
         + (field.HasNull ? $", null in {field.Schema.Nullable.Intersect(field.Present)}" : "")
         + (field.IsTagged ? $", tag {field.Schema.Tag}" : "")
-        + (CSharpType.IsAbsentWhenDefault(field.Schema) ? ", null when absent" : "") + ".";
+        + (CSharpType.IsAbsentWhenDefault(field.Schema) ? ", null when absent" : "")
+        + ".";
 
     /// <summary>The private constructor skips the objects that Read replaces.</summary>
     private static void EmitConstructors(CodeWriter code, List<FieldContext> fields, string typeName)

@@ -72,18 +72,20 @@ internal sealed class ReadEmitter(CodeWriter code, MessageSchema message, Struct
     private static string ArrayLength(FieldContext field, int version)
     {
         // One minimum for all versions with the same encoding, to generate fewer branches.
-        var alike = Enumerable.Range(field.Present.Lowest, field.Present.Highest - field.Present.Lowest + 1)
+        var alike = Enumerable
+            .Range(field.Present.Lowest, field.Present.Highest - field.Present.Lowest + 1)
             .Where(other => field.IsCompact(other) == field.IsCompact(version));
         var bytesMin = alike.Min(other => WireSize.ElementMin(field.Message, field.Schema, new VersionRange((short)other, (short)other)));
         return $"reader.Read{field.Compact(version)}{field.NullableWord(version)}ArrayLength({bytesMin})";
     }
 
-    private static string Element(FieldContext field, int version) => field.Type.Element switch
-    {
-        WireType.Struct => $"{field.ElementType}.Read(ref reader, version)",
-        WireType.String or WireType.Bytes => $"reader.Read{field.Compact(version)}{field.Type.Element}()",
-        _ => $"reader.Read{CSharpType.MethodSuffix(field.Type.Element)}()",
-    };
+    private static string Element(FieldContext field, int version) =>
+        field.Type.Element switch
+        {
+            WireType.Struct => $"{field.ElementType}.Read(ref reader, version)",
+            WireType.String or WireType.Bytes => $"reader.Read{field.Compact(version)}{field.Type.Element}()",
+            _ => $"reader.Read{CSharpType.MethodSuffix(field.Type.Element)}()",
+        };
 
     private static string Value(FieldContext field, int version)
     {
@@ -94,8 +96,7 @@ internal sealed class ReadEmitter(CodeWriter code, MessageSchema message, Struct
             WireType.Struct when field.IsNullable(version) => $"reader.ReadInt8() < 0 ? null : {element}",
             WireType.Records when field.IsNullable(version) => $"reader.Read{field.Compact(version)}NullableRecords()",
             WireType.Records => $"new RecordData(reader.Read{field.Compact(version)}Bytes())",
-            WireType.String or WireType.Bytes =>
-                $"reader.Read{field.Compact(version)}{field.NullableWord(version)}{field.Type.Element}()",
+            WireType.String or WireType.Bytes => $"reader.Read{field.Compact(version)}{field.NullableWord(version)}{field.Type.Element}()",
             _ when field.Schema.IsErrorCode => "(ErrorCode)reader.ReadInt16()",
             _ => element,
         };

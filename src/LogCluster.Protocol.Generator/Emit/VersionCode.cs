@@ -41,7 +41,9 @@ internal static class VersionCode
     public static string Expression(VersionRange versions, Func<int, string> render)
     {
         var pieces = Pieces(versions, render);
-        return string.Concat(pieces.Select((piece, i) => i < pieces.Count - 1 ? $"version >= {piece.Versions.Lowest} ? {piece.Code} : " : piece.Code));
+        return string.Concat(
+            pieces.Select((piece, i) => i < pieces.Count - 1 ? $"version >= {piece.Versions.Lowest} ? {piece.Code} : " : piece.Code)
+        );
     }
 
     /// <summary>A statement that depends on the version, by if and else.</summary>
@@ -57,7 +59,13 @@ internal static class VersionCode
         for (var i = 0; i < pieces.Count; i++)
         {
             var isLast = i == pieces.Count - 1;
-            code.Line((i == 0 ? "" : isLast ? "else" : "else ") + (isLast ? "" : $"if (version >= {pieces[i].Versions.Lowest})"));
+            code.Line(
+                (
+                    i == 0 ? ""
+                    : isLast ? "else"
+                    : "else "
+                ) + (isLast ? "" : $"if (version >= {pieces[i].Versions.Lowest})")
+            );
             code.Indented(pieces[i].Code);
         }
     }

@@ -31,14 +31,15 @@ internal static class WireSize
     private static bool IsCompact(MessageSchema message, FieldSchema field, int version) =>
         !field.Classic && message.FlexibleVersions.Contains(version);
 
-    private static int PrimitiveAt(WireType type, bool compact) => type switch
-    {
-        WireType.Bool or WireType.Int8 => 1,
-        WireType.Int16 or WireType.UInt16 => 2,
-        WireType.Int32 or WireType.UInt32 => 4,
-        WireType.Int64 or WireType.Float64 => 8,
-        WireType.Uuid => 16,
-        WireType.String => compact ? 1 : 2,
-        _ => compact ? 1 : 4,
-    };
+    private static int PrimitiveAt(WireType type, bool compact) =>
+        type switch
+        {
+            WireType.Bool or WireType.Int8 => 1,
+            WireType.Int16 or WireType.UInt16 => 2,
+            WireType.Int32 or WireType.UInt32 => 4,
+            WireType.Int64 or WireType.Float64 => 8,
+            WireType.Uuid => 16,
+            WireType.String => compact ? 1 : 2,
+            _ => compact ? 1 : 4,
+        };
 }

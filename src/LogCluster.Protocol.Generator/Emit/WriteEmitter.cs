@@ -75,26 +75,30 @@ internal sealed class WriteEmitter(CodeWriter code, MessageSchema message, Struc
         return field.IsCompact(version) ? $"writer.WriteCompactLength({count});" : $"writer.WriteArrayLength({count});";
     }
 
-    private static string Element(FieldContext field, int version, string value) => field.Type.Element switch
-    {
-        WireType.Struct => $"{value}.Write(writer, version);",
-        WireType.String => $"writer.Write{field.Compact(version)}String({value});",
-        WireType.Bytes => $"writer.Write{field.Compact(version)}Bytes({value}.Span);",
-        _ when field.Schema.IsErrorCode => $"writer.WriteInt16((short){value});",
-        _ => $"writer.Write{CSharpType.MethodSuffix(field.Type.Element)}({value});",
-    };
+    private static string Element(FieldContext field, int version, string value) =>
+        field.Type.Element switch
+        {
+            WireType.Struct => $"{value}.Write(writer, version);",
+            WireType.String => $"writer.Write{field.Compact(version)}String({value});",
+            WireType.Bytes => $"writer.Write{field.Compact(version)}Bytes({value}.Span);",
+            _ when field.Schema.IsErrorCode => $"writer.WriteInt16((short){value});",
+            _ => $"writer.Write{CSharpType.MethodSuffix(field.Type.Element)}({value});",
+        };
 
-    private static string Value(FieldContext field, int version) => field.Type.Element switch
-    {
-        WireType.Records => $"writer.Write{field.Compact(version)}NullableRecords({NotNull(field, version)});",
-        WireType.String or WireType.Bytes when field.IsNullable(version) =>
-            $"writer.Write{field.Compact(version)}Nullable{field.Type.Element}({Shorten(field, field.Schema.Name)});",
-        _ => Element(field, version, Shorten(field, NotNull(field, version))),
-    };
+    private static string Value(FieldContext field, int version) =>
+        field.Type.Element switch
+        {
+            WireType.Records => $"writer.Write{field.Compact(version)}NullableRecords({NotNull(field, version)});",
+            WireType.String or WireType.Bytes when field.IsNullable(version) =>
+                $"writer.Write{field.Compact(version)}Nullable{field.Type.Element}({Shorten(field, field.Schema.Name)});",
+            _ => Element(field, version, Shorten(field, NotNull(field, version))),
+        };
 
     /// <summary>Error messages quote clients and may exceed the longest string, so they are shortened. Other texts must fit.</summary>
     private static string Shorten(FieldContext field, string value) =>
-        field.Type.Element == WireType.String && field.Schema.Name.EndsWith("ErrorMessage", StringComparison.Ordinal) ? $"MessageRules.Shorten({value})" : value;
+        field.Type.Element == WireType.String && field.Schema.Name.EndsWith("ErrorMessage", StringComparison.Ordinal)
+            ? $"MessageRules.Shorten({value})"
+            : value;
 
     /// <summary>The property, with a check if this version does not allow null.</summary>
     private static string NotNull(FieldContext field, int version)

@@ -28,13 +28,14 @@ internal sealed record MessageSchema
 
     public VersionRange FlexibleVersions => Flexible.Intersect(Versions);
 
-    public string Namespace => Kind switch
-    {
-        MessageKind.Metadata => "LogCluster.Protocol.MetadataRecords",
-        MessageKind.Control => "LogCluster.Protocol.ControlRecords",
-        MessageKind.GroupKey or MessageKind.GroupValue => "LogCluster.Protocol.GroupRecords",
-        _ => "LogCluster.Protocol",
-    };
+    public string Namespace =>
+        Kind switch
+        {
+            MessageKind.Metadata => "LogCluster.Protocol.MetadataRecords",
+            MessageKind.Control => "LogCluster.Protocol.ControlRecords",
+            MessageKind.GroupKey or MessageKind.GroupValue => "LogCluster.Protocol.GroupRecords",
+            _ => "LogCluster.Protocol",
+        };
 
     public StructSchema FindStruct(string name) => Structs.First(candidate => candidate.Name == name);
 }
@@ -68,8 +69,7 @@ internal sealed record StructSchema(string Name, EquatableArray<FieldSchema> Fie
 internal sealed record RecordType(MessageKind Kind, int Type, string Name);
 
 /// <summary>One parsed .kmsg file: an API with its two messages, or other messages. Empty if there are errors.</summary>
-internal sealed record SchemaFile(
-    string Path, ApiSchema? Api, EquatableArray<MessageSchema> Messages, EquatableArray<SchemaError> Errors);
+internal sealed record SchemaFile(string Path, ApiSchema? Api, EquatableArray<MessageSchema> Messages, EquatableArray<SchemaError> Errors);
 
 /// <summary>A fault in a schema file. Line and column start at 0.</summary>
 internal sealed record SchemaError(string Message, int Line, int Column);

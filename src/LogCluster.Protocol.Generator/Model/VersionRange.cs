@@ -35,7 +35,10 @@ internal readonly record struct VersionRange(short Lowest, short Highest)
     }
 
     public override string ToString() =>
-        IsEmpty ? "none" : Highest == short.MaxValue ? $"{Lowest}+" : Lowest == Highest ? $"{Lowest}" : $"{Lowest}-{Highest}";
+        IsEmpty ? "none"
+        : Highest == short.MaxValue ? $"{Lowest}+"
+        : Lowest == Highest ? $"{Lowest}"
+        : $"{Lowest}-{Highest}";
 
     private static bool TryParseVersion(string text, out short version)
     {

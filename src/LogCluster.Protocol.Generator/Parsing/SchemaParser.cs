@@ -3,8 +3,8 @@ using LogCluster.Protocol.Generator.Model;
 namespace LogCluster.Protocol.Generator.Parsing;
 
 /// <summary>
-/// Parses the schema language that LogCluster.Protocol/README.md describes. Stops at the first syntax error. <see cref="SchemaValidator"/> then checks
-/// the meaning.
+/// Parses the schema language that LogCluster.Protocol/README.md describes. Stops at the first syntax error. <see cref="SchemaValidator"/>
+/// then checks the meaning.
 /// </summary>
 internal sealed class SchemaParser
 {
@@ -46,23 +46,42 @@ internal sealed class SchemaParser
             return;
         }
 
-        _messages.Add(keyword.Text switch
-        {
-            "request" when _api is not null => ParseMessage(MessageKind.Request, _api.Name + "Request", _api.Key, _api.Name + "Response", comment),
-            "response" when _api is not null => ParseMessage(MessageKind.Response, _api.Name + "Response", _api.Key, _api.Name + "Request", comment),
-            "header" => ParseMessage(MessageKind.Header, _reader.ReadName("the header's name"), null, null, comment),
-            "metadata" => ParseRecord(MessageKind.Metadata, comment),
-            "group-key" => ParseRecord(MessageKind.GroupKey, comment),
-            "group-value" => ParseRecord(MessageKind.GroupValue, comment),
-            "control" => ParseMessage(MessageKind.Control, _reader.ReadName("the record's name"), null, null, comment),
-            "data" => ParseMessage(MessageKind.Data, _reader.ReadName("the message's name"), null, null, comment),
-            _ => throw new SchemaSyntaxException($"'{keyword.Text}' is not expected here", keyword.Position),
-        });
+        _messages.Add(
+            keyword.Text switch
+            {
+                "request" when _api is not null => ParseMessage(
+                    MessageKind.Request,
+                    _api.Name + "Request",
+                    _api.Key,
+                    _api.Name + "Response",
+                    comment
+                ),
+                "response" when _api is not null => ParseMessage(
+                    MessageKind.Response,
+                    _api.Name + "Response",
+                    _api.Key,
+                    _api.Name + "Request",
+                    comment
+                ),
+                "header" => ParseMessage(MessageKind.Header, _reader.ReadName("the header's name"), null, null, comment),
+                "metadata" => ParseRecord(MessageKind.Metadata, comment),
+                "group-key" => ParseRecord(MessageKind.GroupKey, comment),
+                "group-value" => ParseRecord(MessageKind.GroupValue, comment),
+                "control" => ParseMessage(MessageKind.Control, _reader.ReadName("the record's name"), null, null, comment),
+                "data" => ParseMessage(MessageKind.Data, _reader.ReadName("the message's name"), null, null, comment),
+                _ => throw new SchemaSyntaxException($"'{keyword.Text}' is not expected here", keyword.Position),
+            }
+        );
     }
 
     private ApiSchema ParseApi(string? comment)
     {
-        var api = new ApiSchema { Key = _reader.ReadInt("the API key"), Name = _reader.ReadName("the API's name"), Comment = comment };
+        var api = new ApiSchema
+        {
+            Key = _reader.ReadInt("the API key"),
+            Name = _reader.ReadName("the API's name"),
+            Comment = comment,
+        };
         while (!_reader.AtEndOfStatement)
         {
             var word = _reader.Read("a property");

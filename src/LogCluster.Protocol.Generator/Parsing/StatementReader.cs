@@ -15,7 +15,9 @@ internal sealed class StatementReader(string text)
 
     /// <summary>The position of the next token, or the end of the line.</summary>
     public SourcePosition Position =>
-        _next < _tokens.Count ? _tokens[_next].Position : new SourcePosition(Math.Max(_line, 0), _line < _lines.Length ? _lines[Math.Max(_line, 0)].Length : 0);
+        _next < _tokens.Count
+            ? _tokens[_next].Position
+            : new SourcePosition(Math.Max(_line, 0), _line < _lines.Length ? _lines[Math.Max(_line, 0)].Length : 0);
 
     public bool AtEndOfStatement => _next >= _tokens.Count;
 
@@ -64,8 +66,7 @@ internal sealed class StatementReader(string text)
         return true;
     }
 
-    public Token Read(string what) =>
-        AtEndOfStatement ? throw new SchemaSyntaxException($"{what} is missing", Position) : _tokens[_next++];
+    public Token Read(string what) => AtEndOfStatement ? throw new SchemaSyntaxException($"{what} is missing", Position) : _tokens[_next++];
 
     public void Expect(string word)
     {
@@ -82,7 +83,9 @@ internal sealed class StatementReader(string text)
     }
 
     public VersionRange ReadVersions(string what) =>
-        TryReadVersions(out var versions) ? versions : throw new SchemaSyntaxException($"{what} must be versions such as 3, 3+ or 3-13", Position);
+        TryReadVersions(out var versions)
+            ? versions
+            : throw new SchemaSyntaxException($"{what} must be versions such as 3, 3+ or 3-13", Position);
 
     public string ReadName(string what)
     {
@@ -98,7 +101,7 @@ internal sealed class StatementReader(string text)
     {
         _tokens.Clear();
         _next = 0;
-        for (var at = 0; at < line.Length;)
+        for (var at = 0; at < line.Length; )
         {
             if (char.IsWhiteSpace(line[at]))
             {

@@ -3,8 +3,8 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Protocol.GroupRecords;
 
 /// <summary>
-/// The encoding of records in <c>__consumer_offsets</c>: a key follows its type, a value follows its version, both int16. The type in the key determines
-/// the type of the value.
+/// The encoding of records in <c>__consumer_offsets</c>: a key follows its type, a value follows its version, both int16. The type in the
+/// key determines the type of the value.
 /// </summary>
 public static class GroupRecordFrame
 {
@@ -24,8 +24,8 @@ public static class GroupRecordFrame
     }
 
     /// <summary>
-    /// Null unless <paramref name="key"/> is exactly one key of a known type. <see cref="WireError.UnsupportedVersion"/> means a type of another release,
-    /// whose records must be skipped.
+    /// Null unless <paramref name="key"/> is exactly one key of a known type. <see cref="WireError.UnsupportedVersion"/> means a type of
+    /// another release, whose records must be skipped.
     /// </summary>
     public static IGroupRecordKey? ReadKey(ReadOnlyMemory<byte> key, out WireError error)
     {

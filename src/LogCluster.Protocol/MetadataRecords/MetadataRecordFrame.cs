@@ -3,7 +3,8 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Protocol.MetadataRecords;
 
 /// <summary>
-/// The encoding of a metadata record in the value of a log record: frame version, type and version as unsigned varints, then the body (KIP-631).
+/// The encoding of a metadata record in the value of a log record: frame version, type and version as unsigned varints, then the body
+/// (KIP-631).
 /// </summary>
 public static class MetadataRecordFrame
 {

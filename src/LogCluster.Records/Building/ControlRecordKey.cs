@@ -55,16 +55,20 @@ public readonly record struct EndTransactionMarker(bool IsCommit, int Coordinato
     {
         marker = default;
         var value = record.Value.Span;
-        if (!ControlRecordKey.TryRead(record.Key, out var key)
+        if (
+            !ControlRecordKey.TryRead(record.Key, out var key)
             || key.Type is not (ControlRecordType.Abort or ControlRecordType.Commit)
             || value.Length < ValueSizeBytes
-            || BinaryPrimitives.ReadInt16BigEndian(value) < ValueVersion)
+            || BinaryPrimitives.ReadInt16BigEndian(value) < ValueVersion
+        )
         {
             return false;
         }
 
         marker = new EndTransactionMarker(
-            key.Type == ControlRecordType.Commit, BinaryPrimitives.ReadInt32BigEndian(value[sizeof(short)..]));
+            key.Type == ControlRecordType.Commit,
+            BinaryPrimitives.ReadInt32BigEndian(value[sizeof(short)..])
+        );
         return true;
     }
 

@@ -70,8 +70,7 @@ public sealed class RecordBatchBuilder : IDisposable
         AppendAt(NextOffset, timestampMs, key, value, headers);
 
     /// <summary>Appends a record with a given offset, as compaction does. Offsets must ascend.</summary>
-    public void AppendAt(
-        long offset, long timestampMs, NullableBytes key, NullableBytes value, IReadOnlyList<RecordHeader>? headers = null)
+    public void AppendAt(long offset, long timestampMs, NullableBytes key, NullableBytes value, IReadOnlyList<RecordHeader>? headers = null)
     {
         var headersSize = 0;
         for (var i = 0; i < (headers?.Count ?? 0); i++)
@@ -87,20 +86,40 @@ public sealed class RecordBatchBuilder : IDisposable
     {
         var headers = record.Headers;
         var room = BeginRecord(
-            record.Offset, record.SentTimestampMs, record.Key, record.Value, headers.Count, headers.Encoded.Length, out var at);
+            record.Offset,
+            record.SentTimestampMs,
+            record.Key,
+            record.Value,
+            headers.Count,
+            headers.Encoded.Length,
+            out var at
+        );
         headers.Encoded.CopyTo(room[at..]);
         _plain.Advance(at + headers.Encoded.Length);
     }
 
     private Span<byte> BeginRecord(
-        long offset, long timestampMs, NullableBytes key, NullableBytes value, int headerCount, int headersSizeBytes, out int at)
+        long offset,
+        long timestampMs,
+        NullableBytes key,
+        NullableBytes value,
+        int headerCount,
+        int headersSizeBytes,
+        out int at
+    )
     {
         var offsetDelta = checked((int)(offset - BaseOffset));
         Invariant.Check(offsetDelta > _lastOffsetDelta);
         BaseTimestampMs ??= DeleteHorizonMs ?? timestampMs;
         var timestampDelta = timestampMs - BaseTimestampMs.Value;
-        var body = 1 + Varint.SizeBytes(timestampDelta) + Varint.SizeBytes(offsetDelta) + SizeBytes(key) + SizeBytes(value)
-            + Varint.SizeBytes(headerCount) + headersSizeBytes;
+        var body =
+            1
+            + Varint.SizeBytes(timestampDelta)
+            + Varint.SizeBytes(offsetDelta)
+            + SizeBytes(key)
+            + SizeBytes(value)
+            + Varint.SizeBytes(headerCount)
+            + headersSizeBytes;
         var room = _plain.GetSpan(Varint.SizeBytes(body) + body);
         at = Varint.Write(room, body);
         room[at++] = 0;
@@ -189,8 +208,8 @@ public sealed class RecordBatchBuilder : IDisposable
     }
 
     /// <summary>
-    /// Removes the records and resets offsets, timestamps and sequence. Codec, producer id and epoch, leader epoch, and the transactional and
-    /// control bits remain for the next batch.
+    /// Removes the records and resets offsets, timestamps and sequence. Codec, producer id and epoch, leader epoch, and the transactional
+    /// and control bits remain for the next batch.
     /// </summary>
     public void Clear()
     {

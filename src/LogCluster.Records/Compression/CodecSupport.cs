@@ -14,13 +14,7 @@ public sealed class CodecSupport
     private CodecSupport(string?[] problems) => _problems = problems;
 
     /// <summary>The codecs whose libraries are installed.</summary>
-    public static CodecSupport Installed { get; } = new([
-        null,
-        ZlibNative.Library.Problem,
-        null,
-        Lz4Native.Library.Problem,
-        null,
-    ]);
+    public static CodecSupport Installed { get; } = new([null, ZlibNative.Library.Problem, null, Lz4Native.Library.Problem, null]);
 
     /// <summary>Null when the codec can be used; otherwise the reason, as a sentence for the client and the log.</summary>
     public string? FindProblem(CompressionCodec codec) =>
@@ -36,7 +30,8 @@ public sealed class CodecSupport
 }
 
 /// <summary>
-/// Calls a library once, so that a missing one does not cause exceptions later. Published programs contain the libraries, and then there is no file to look for.
+/// Calls a library once, so that a missing one does not cause exceptions later. Published programs contain the libraries, and then there is
+/// no file to look for.
 /// </summary>
 internal sealed class NativeLibraryProbe
 {
@@ -56,7 +51,9 @@ internal sealed class NativeLibraryProbe
     public string? Problem { get; }
 }
 
-/// <summary>The levels that <c>compression.gzip.level</c>, <c>compression.lz4.level</c> and <c>compression.zstd.level</c> allow (KIP-390).</summary>
+/// <summary>
+/// The levels that <c>compression.gzip.level</c>, <c>compression.lz4.level</c> and <c>compression.zstd.level</c> allow (KIP-390).
+/// </summary>
 public static class CompressionLevels
 {
     public const int GzipMin = 1;
@@ -75,11 +72,12 @@ public static class CompressionLevels
     public const int ZstdMax = 22;
     public const int ZstdDefault = 3;
 
-    public static bool IsValid(CompressionCodec codec, int level) => codec switch
-    {
-        CompressionCodec.Gzip => level is GzipDefault or (>= GzipMin and <= GzipMax),
-        CompressionCodec.Lz4 => level is >= Lz4Min and <= Lz4Max,
-        CompressionCodec.Zstd => level is >= ZstdMin and <= ZstdMax,
-        _ => false,
-    };
+    public static bool IsValid(CompressionCodec codec, int level) =>
+        codec switch
+        {
+            CompressionCodec.Gzip => level is GzipDefault or (>= GzipMin and <= GzipMax),
+            CompressionCodec.Lz4 => level is >= Lz4Min and <= Lz4Max,
+            CompressionCodec.Zstd => level is >= ZstdMin and <= ZstdMax,
+            _ => false,
+        };
 }

@@ -37,14 +37,15 @@ public abstract class Compressor : IDisposable
             compressor.Dispose();
     }
 
-    private static Compressor Create(CompressionCodec codec) => codec switch
-    {
-        CompressionCodec.Gzip => new GzipCompressor(),
-        CompressionCodec.Snappy => new SnappyCompressor(),
-        CompressionCodec.Lz4 => new Lz4Compressor(),
-        CompressionCodec.Zstd => new ZstdCompressor(),
-        _ => throw new ArgumentOutOfRangeException(nameof(codec), codec, "Not a codec that compresses"),
-    };
+    private static Compressor Create(CompressionCodec codec) =>
+        codec switch
+        {
+            CompressionCodec.Gzip => new GzipCompressor(),
+            CompressionCodec.Snappy => new SnappyCompressor(),
+            CompressionCodec.Lz4 => new Lz4Compressor(),
+            CompressionCodec.Zstd => new ZstdCompressor(),
+            _ => throw new ArgumentOutOfRangeException(nameof(codec), codec, "Not a codec that compresses"),
+        };
 
     public void Dispose()
     {
@@ -52,7 +53,5 @@ public abstract class Compressor : IDisposable
         GC.SuppressFinalize(this);
     }
 
-    protected virtual void Dispose(bool disposing)
-    {
-    }
+    protected virtual void Dispose(bool disposing) { }
 }

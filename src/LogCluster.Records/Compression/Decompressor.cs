@@ -1,8 +1,8 @@
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// Decompresses one stream piece by piece, so that it keeps no more output than the caller requests. Its context is expensive to create, so it
-/// is pooled for each thread (<see cref="Rent"/>, <see cref="Return"/>). Not thread-safe, one stream at a time.
+/// Decompresses one stream piece by piece, so that it keeps no more output than the caller requests. Its context is expensive to create, so
+/// it is pooled for each thread (<see cref="Rent"/>, <see cref="Return"/>). Not thread-safe, one stream at a time.
 /// </summary>
 public abstract class Decompressor : IDisposable
 {
@@ -30,8 +30,8 @@ public abstract class Decompressor : IDisposable
     protected abstract void Reset();
 
     /// <summary>
-    /// Decompresses from <paramref name="source"/>, the whole rest of the stream, until the destination is full or the stream ends. The next call
-    /// gets the source without the <paramref name="consumed"/> bytes. Never throws because of the data.
+    /// Decompresses from <paramref name="source"/>, the whole rest of the stream, until the destination is full or the stream ends. The
+    /// next call gets the source without the <paramref name="consumed"/> bytes. Never throws because of the data.
     /// </summary>
     public DecompressStatus Read(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
     {
@@ -70,14 +70,15 @@ public abstract class Decompressor : IDisposable
             decompressor.Dispose();
     }
 
-    private static Decompressor Create(CompressionCodec codec) => codec switch
-    {
-        CompressionCodec.Gzip => new GzipDecompressor(),
-        CompressionCodec.Snappy => new SnappyDecompressor(),
-        CompressionCodec.Lz4 => new Lz4Decompressor(),
-        CompressionCodec.Zstd => new ZstdDecompressor(),
-        _ => throw new ArgumentOutOfRangeException(nameof(codec), codec, "Not a codec that compresses"),
-    };
+    private static Decompressor Create(CompressionCodec codec) =>
+        codec switch
+        {
+            CompressionCodec.Gzip => new GzipDecompressor(),
+            CompressionCodec.Snappy => new SnappyDecompressor(),
+            CompressionCodec.Lz4 => new Lz4Decompressor(),
+            CompressionCodec.Zstd => new ZstdDecompressor(),
+            _ => throw new ArgumentOutOfRangeException(nameof(codec), codec, "Not a codec that compresses"),
+        };
 
     public void Dispose()
     {
@@ -85,9 +86,7 @@ public abstract class Decompressor : IDisposable
         GC.SuppressFinalize(this);
     }
 
-    protected virtual void Dispose(bool disposing)
-    {
-    }
+    protected virtual void Dispose(bool disposing) { }
 }
 
 /// <summary>How a read from a compressed stream ended.</summary>

@@ -50,8 +50,7 @@ internal sealed unsafe class GzipCompressor : Compressor
                     full = stream->AvailableOut == 0;
                     output.Advance(room.Length - (int)stream->AvailableOut);
                 }
-            }
-            while (full);
+            } while (full);
             stream->NextIn = stream->NextOut = null;
         }
 

@@ -62,7 +62,8 @@ internal sealed unsafe class Lz4Decompressor : Decompressor
         if (source.Length < FrameHeaderBytesMin)
             return DecompressStatus.Truncated;
         var flags = source[4];
-        return BinaryPrimitives.ReadUInt32LittleEndian(source) == FrameMagic
+        return
+            BinaryPrimitives.ReadUInt32LittleEndian(source) == FrameMagic
             && (flags & VersionAndIndependenceMask) == VersionOneIndependent
             && (flags & ReservedAndDictionaryMask) == 0
             ? DecompressStatus.Ended

@@ -28,7 +28,13 @@ internal static unsafe partial class Lz4Native
 
     [LibraryImport(FileName, EntryPoint = "LZ4F_decompress")]
     public static partial nuint Decompress(
-        Lz4DecompressHandle context, byte* destination, ref nuint destinationSize, byte* source, ref nuint sourceSize, void* options);
+        Lz4DecompressHandle context,
+        byte* destination,
+        ref nuint destinationSize,
+        byte* source,
+        ref nuint sourceSize,
+        void* options
+    );
 
     [LibraryImport(FileName, EntryPoint = "LZ4F_createCompressionContext")]
     public static partial nuint CreateCompressionContext(out nint context, uint version);
@@ -44,7 +50,13 @@ internal static unsafe partial class Lz4Native
 
     [LibraryImport(FileName, EntryPoint = "LZ4F_compressUpdate")]
     public static partial nuint CompressUpdate(
-        Lz4CompressHandle context, byte* destination, nuint capacity, byte* source, nuint sourceSize, void* options);
+        Lz4CompressHandle context,
+        byte* destination,
+        nuint capacity,
+        byte* source,
+        nuint sourceSize,
+        void* options
+    );
 
     [LibraryImport(FileName, EntryPoint = "LZ4F_compressEnd")]
     public static partial nuint CompressEnd(Lz4CompressHandle context, byte* destination, nuint capacity, void* options);

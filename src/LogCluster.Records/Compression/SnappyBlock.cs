@@ -4,9 +4,9 @@ using Snappier;
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// One raw snappy block (google/snappy, format_description.txt): its uncompressed length as a varint, then literals and copies of earlier output.
-/// The library implements the algorithm. This class ensures that a hostile block neither allocates memory nor throws, and refuses what
-/// libsnappy refuses.
+/// One raw snappy block (google/snappy, format_description.txt): its uncompressed length as a varint, then literals and copies of earlier
+/// output. The library implements the algorithm. This class ensures that a hostile block neither allocates memory nor throws, and refuses
+/// what libsnappy refuses.
 /// </summary>
 internal static class SnappyBlock
 {
@@ -48,7 +48,8 @@ internal static class SnappyBlock
         try
         {
             return HasExactElements(block, destination.Length)
-                && Snappy.TryDecompress(block, destination, out var written) && written == destination.Length;
+                && Snappy.TryDecompress(block, destination, out var written)
+                && written == destination.Length;
         }
         catch (Exception e) when (e is InvalidDataException or InvalidOperationException)
         {
@@ -97,8 +98,8 @@ internal static class SnappyBlock
 }
 
 /// <summary>
-/// The framing of snappy-java: a header of 16 bytes, then blocks, each after its compressed length (int32, big-endian). Java clients and librdkafka
-/// write it; some other clients send one raw block.
+/// The framing of snappy-java: a header of 16 bytes, then blocks, each after its compressed length (int32, big-endian). Java clients and
+/// librdkafka write it; some other clients send one raw block.
 /// </summary>
 internal static class SnappyFraming
 {

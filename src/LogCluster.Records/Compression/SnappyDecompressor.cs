@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// Snappy in the framing of snappy-java, or one raw block. A block is decoded as a whole, so its size has a limit: 22 times its compressed size by
-/// the format, and <see cref="BlockBytesMax"/> in any case.
+/// Snappy in the framing of snappy-java, or one raw block. A block is decoded as a whole, so its size has a limit: 22 times its compressed
+/// size by the format, and <see cref="BlockBytesMax"/> in any case.
 /// </summary>
 internal sealed class SnappyDecompressor : Decompressor
 {
@@ -50,7 +50,9 @@ internal sealed class SnappyDecompressor : Decompressor
         }
     }
 
-    /// <summary>Decodes the next block, directly into the destination if it fits. DestinationFull means that the caller can continue.</summary>
+    /// <summary>
+    /// Decodes the next block, directly into the destination if it fits. DestinationFull means that the caller can continue.
+    /// </summary>
     private DecompressStatus NextBlock(ReadOnlySpan<byte> source, Span<byte> destination, ref int consumed, out int direct)
     {
         direct = 0;
@@ -64,9 +66,7 @@ internal sealed class SnappyDecompressor : Decompressor
         if (length <= destination.Length)
         {
             direct = length;
-            return SnappyBlock.TryDecode(block, destination[..length])
-                ? DecompressStatus.DestinationFull
-                : DecompressStatus.Damaged;
+            return SnappyBlock.TryDecode(block, destination[..length]) ? DecompressStatus.DestinationFull : DecompressStatus.Damaged;
         }
 
         if (_block.Length < length)

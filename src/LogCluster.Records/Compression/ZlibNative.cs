@@ -45,7 +45,15 @@ internal static unsafe partial class ZlibNative
 
     [LibraryImport(FileName, EntryPoint = "deflateInit2_", StringMarshalling = StringMarshalling.Utf8)]
     private static partial int DeflateInit2(
-        ZlibStream* stream, int level, int method, int windowBits, int memoryLevel, int strategy, string version, int streamSizeBytes);
+        ZlibStream* stream,
+        int level,
+        int method,
+        int windowBits,
+        int memoryLevel,
+        int strategy,
+        string version,
+        int streamSizeBytes
+    );
 
     [LibraryImport(FileName, EntryPoint = "deflateReset")]
     public static partial int DeflateReset(ZlibStream* stream);
@@ -57,7 +65,9 @@ internal static unsafe partial class ZlibNative
     public static partial int DeflateEnd(ZlibStream* stream);
 }
 
-/// <summary>z_stream for systems where <c>unsigned long</c> has the size of a pointer (every 64-bit Unix). Must not move, as zlib keeps its address.</summary>
+/// <summary>
+/// z_stream for systems where <c>unsigned long</c> has the size of a pointer (every 64-bit Unix). Must not move, as zlib keeps its address.
+/// </summary>
 [StructLayout(LayoutKind.Sequential)]
 internal unsafe struct ZlibStream
 {

@@ -15,7 +15,10 @@ internal sealed unsafe class ZstdCompressor : Compressor
     {
         Methods.ZSTD_CCtx_reset(_handle.Context, ZSTD_ResetDirective.ZSTD_reset_session_only);
         var result = Methods.ZSTD_CCtx_setParameter(
-            _handle.Context, ZSTD_cParameter.ZSTD_c_compressionLevel, level ?? CompressionLevels.ZstdDefault);
+            _handle.Context,
+            ZSTD_cParameter.ZSTD_c_compressionLevel,
+            level ?? CompressionLevels.ZstdDefault
+        );
         Invariant.Check(!Methods.ZSTD_isError(result));
     }
 
@@ -39,8 +42,7 @@ internal sealed unsafe class ZstdCompressor : Compressor
                     Invariant.Check(!Methods.ZSTD_isError(left));
                     output.Advance((int)destination.pos);
                 }
-            }
-            while (operation == ZSTD_EndDirective.ZSTD_e_end ? left != 0 : source.pos < source.size);
+            } while (operation == ZSTD_EndDirective.ZSTD_e_end ? left != 0 : source.pos < source.size);
         }
 
         GC.KeepAlive(_handle);

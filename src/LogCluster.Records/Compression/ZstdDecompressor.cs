@@ -17,8 +17,10 @@ internal sealed unsafe class ZstdDecompressor : Decompressor
     private readonly ZstdDecompressHandle _handle = new();
     private bool _insideFrame;
 
-    public ZstdDecompressor() => Invariant.Check(
-        !Methods.ZSTD_isError(Methods.ZSTD_DCtx_setParameter(_handle.Context, ZSTD_dParameter.ZSTD_d_windowLogMax, WindowLogMax)));
+    public ZstdDecompressor() =>
+        Invariant.Check(
+            !Methods.ZSTD_isError(Methods.ZSTD_DCtx_setParameter(_handle.Context, ZSTD_dParameter.ZSTD_d_windowLogMax, WindowLogMax))
+        );
 
     public override CompressionCodec Codec => CompressionCodec.Zstd;
 

@@ -22,8 +22,7 @@ internal ref struct PayloadWindow
 
     /// <param name="producedBytesMax">More decompressed bytes lead to <see cref="RecordFault.TooLargeDecompressed"/>.</param>
     /// <param name="contextBytesMax">The same limit for the codec's own memory, whose size a zstd frame can choose.</param>
-    public PayloadWindow(
-        scoped in RecordBatchView batch, CodecSupport codecs, long producedBytesMax, long contextBytesMax = long.MaxValue)
+    public PayloadWindow(scoped in RecordBatchView batch, CodecSupport codecs, long producedBytesMax, long contextBytesMax = long.MaxValue)
     {
         _producedBytesMax = producedBytesMax;
         _contextBytesMax = contextBytesMax;
@@ -61,7 +60,9 @@ internal ref struct PayloadWindow
 
     public void Consume(int count) => _position += count;
 
-    /// <summary>Slides until <paramref name="count"/> bytes are available; false when the stream ends earlier or the window is too small.</summary>
+    /// <summary>
+    /// Slides until <paramref name="count"/> bytes are available; false when the stream ends earlier or the window is too small.
+    /// </summary>
     public bool TryFill(int count)
     {
         while (_bytes.Length - _position < count)

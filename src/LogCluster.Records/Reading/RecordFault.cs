@@ -45,21 +45,22 @@ public enum RecordFault
 /// <summary>Describes faults for clients and logs.</summary>
 public static class RecordFaults
 {
-    public static string Describe(this RecordFault fault) => fault switch
-    {
-        RecordFault.None => "The records are valid.",
-        RecordFault.EndsEarly => "The batch ends before the number of records in its header.",
-        RecordFault.BytesLeft => "The batch has more data than the number of records in its header.",
-        RecordFault.InvalidLength => "A record's length is not valid.",
-        RecordFault.InvalidField => "A field of a record is malformed or exceeds the record.",
-        RecordFault.LengthMismatch => "The fields of a record do not match its length.",
-        RecordFault.InvalidHeaderCount => "A record's number of headers is not valid.",
-        RecordFault.NullHeaderKey => "A record header has no key.",
-        RecordFault.CodecUnavailable => "The compression codec of the batch is not available.",
-        RecordFault.CompressedDataDamaged => "The compressed records are damaged or have another codec than the batch.",
-        RecordFault.CompressedDataTruncated => "The compressed records are incomplete.",
-        RecordFault.TooLargeDecompressed => "The records are too large when decompressed.",
-        RecordFault.RecordTooLarge => "A record is too large.",
-        _ => fault.ToString(),
-    };
+    public static string Describe(this RecordFault fault) =>
+        fault switch
+        {
+            RecordFault.None => "The records are valid.",
+            RecordFault.EndsEarly => "The batch ends before the number of records in its header.",
+            RecordFault.BytesLeft => "The batch has more data than the number of records in its header.",
+            RecordFault.InvalidLength => "A record's length is not valid.",
+            RecordFault.InvalidField => "A field of a record is malformed or exceeds the record.",
+            RecordFault.LengthMismatch => "The fields of a record do not match its length.",
+            RecordFault.InvalidHeaderCount => "A record's number of headers is not valid.",
+            RecordFault.NullHeaderKey => "A record header has no key.",
+            RecordFault.CodecUnavailable => "The compression codec of the batch is not available.",
+            RecordFault.CompressedDataDamaged => "The compressed records are damaged or have another codec than the batch.",
+            RecordFault.CompressedDataTruncated => "The compressed records are incomplete.",
+            RecordFault.TooLargeDecompressed => "The records are too large when decompressed.",
+            RecordFault.RecordTooLarge => "A record is too large.",
+            _ => fault.ToString(),
+        };
 }

@@ -27,12 +27,14 @@ internal struct RecordFields
     {
         fields = default;
         var at = 1;
-        if (body.IsEmpty
+        if (
+            body.IsEmpty
             || !Varint.TryRead(body, ref at, out fields.TimestampDelta)
             || !Varint.TryRead(body, ref at, out fields.OffsetDelta)
             || !TrySkipBytes(body, ref at, out fields.KeyAt, out fields.KeyLength, ref fields.HasOddNull)
             || !TrySkipBytes(body, ref at, out fields.ValueAt, out fields.ValueLength, ref fields.HasOddNull)
-            || !Varint.TryRead(body, ref at, out fields.HeaderCount))
+            || !Varint.TryRead(body, ref at, out fields.HeaderCount)
+        )
         {
             return RecordFault.InvalidField;
         }

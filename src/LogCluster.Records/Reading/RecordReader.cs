@@ -3,8 +3,8 @@ using LogCluster.Records.Compression;
 namespace LogCluster.Records;
 
 /// <summary>
-/// Reads the records of one batch and decompresses them on the way. After <c>while (reader.MoveNext())</c>, check <see cref="Fault"/>: only it
-/// tells whether the batch was read to its end. Lives on the stack; the caller disposes it.
+/// Reads the records of one batch and decompresses them on the way. After <c>while (reader.MoveNext())</c>, check <see cref="Fault"/>: only
+/// it tells whether the batch was read to its end. Lives on the stack; the caller disposes it.
 /// </summary>
 public ref struct RecordReader
 {

@@ -4,8 +4,8 @@ using System.Runtime.CompilerServices;
 namespace LogCluster.Records;
 
 /// <summary>
-/// The zig-zag varints of records. Like Kafka's reader it accepts more bytes than necessary, and ignores excess bits in the last possible byte
-/// (the fifth of a varint, the tenth of a varlong).
+/// The zig-zag varints of records. Like Kafka's reader it accepts more bytes than necessary, and ignores excess bits in the last possible
+/// byte (the fifth of a varint, the tenth of a varlong).
 /// </summary>
 internal static class Varint
 {

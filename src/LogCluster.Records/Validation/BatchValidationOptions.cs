@@ -2,7 +2,9 @@ using LogCluster.Records.Compression;
 
 namespace LogCluster.Records;
 
-/// <summary>The validation rules of one topic, named as in its configuration. Immutable; a changed configuration gets new options.</summary>
+/// <summary>
+/// The validation rules of one topic, named as in its configuration. Immutable; a changed configuration gets new options.
+/// </summary>
 public sealed record BatchValidationOptions
 {
     public static readonly BatchValidationOptions Default = new();
@@ -14,12 +16,14 @@ public sealed record BatchValidationOptions
     public const int DecompressedRatioMax = 16;
 
     /// <summary>
-    /// A zstd frame of level 20 or more requests a window of 32 to 128 MiB, which uses memory as it is filled. A batch that fills more than this
-    /// limit is refused, as a few kilobytes could cause it.
+    /// A zstd frame of level 20 or more requests a window of 32 to 128 MiB, which uses memory as it is filled. A batch that fills more than
+    /// this limit is refused, as a few kilobytes could cause it.
     /// </summary>
     public const long ContextBytesMax = 32L * 1024 * 1024;
 
-    /// <summary><c>compression.type</c>: the codec of stored batches; null for <c>producer</c>, which keeps the codec of each batch.</summary>
+    /// <summary>
+    /// <c>compression.type</c>: the codec of stored batches; null for <c>producer</c>, which keeps the codec of each batch.
+    /// </summary>
     public CompressionCodec? Codec { get; init; }
 
     /// <summary><c>compression.[codec].level</c> for <see cref="Codec"/>, used only to recompress a batch (KIP-390).</summary>
@@ -46,8 +50,8 @@ public sealed record BatchValidationOptions
     internal long DecompressedBytesFloorOverride { get; init; } = DecompressedBytesFloor;
 
     /// <summary>
-    /// Limits the time, and for some codecs the memory, that one compressed batch can cost. Kafka has no such limit. Producers stay far below it;
-    /// a decompression bomb does not.
+    /// Limits the time, and for some codecs the memory, that one compressed batch can cost. Kafka has no such limit. Producers stay far
+    /// below it; a decompression bomb does not.
     /// </summary>
     public long DecompressedBytesMax => Math.Max(DecompressedBytesFloorOverride, (long)DecompressedRatioMax * MessageBytesMax);
 }
@@ -58,7 +62,9 @@ public enum AppendOrigin
     /// <summary>A producer: all rules for clients apply, epochs and sequences are checked, and duplicates are recognised.</summary>
     Client,
 
-    /// <summary>A coordinator or the controller on this node: epochs are checked, but neither sequences nor the other rules for clients.</summary>
+    /// <summary>
+    /// A coordinator or the controller on this node: epochs are checked, but neither sequences nor the other rules for clients.
+    /// </summary>
     Coordinator,
 
     /// <summary>Another replica's log, or this log during recovery: nothing is checked, as the batches were accepted before.</summary>

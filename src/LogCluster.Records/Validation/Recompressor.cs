@@ -10,7 +10,11 @@ namespace LogCluster.Records;
 internal static class Recompressor
 {
     public static ValidatedBatch Recompress(
-        in RecordBatchView batch, in RecordWalk walk, CompressionCodec target, BatchValidationOptions options)
+        in RecordBatchView batch,
+        in RecordWalk walk,
+        CompressionCodec target,
+        BatchValidationOptions options
+    )
     {
         if (options.Codecs.FindProblem(target) is { } problem)
             return ValidatedBatch.Rejected(ErrorCode.UnsupportedCompressionType, problem);
@@ -21,7 +25,8 @@ internal static class Recompressor
 
         var written = output.Written;
         RecordBatchHeaderWriter.WriteLength(written);
-        var attributes = RecordBatchHeaderWriter.Attributes(batch.Header, target, options.TimestampType) & ~RecordBatchLayout.DeleteHorizonFlag;
+        var attributes =
+            RecordBatchHeaderWriter.Attributes(batch.Header, target, options.TimestampType) & ~RecordBatchLayout.DeleteHorizonFlag;
         RecordBatchHeaderWriter.WriteAttributes(written, (short)attributes);
         RecordBatchHeaderWriter.WriteMaxTimestamp(written, walk.MaxTimestampMs);
         RecordBatchHeaderWriter.WriteCrc(written);
@@ -32,7 +37,12 @@ internal static class Recompressor
     }
 
     /// <summary>False as soon as the output is too large, so that a decompression bomb is never written.</summary>
-    private static bool TryWriteRecords(in RecordBatchView batch, CompressionCodec target, BatchValidationOptions options, ByteBuffer output)
+    private static bool TryWriteRecords(
+        in RecordBatchView batch,
+        CompressionCodec target,
+        BatchValidationOptions options,
+        ByteBuffer output
+    )
     {
         using var window = new PayloadWindow(batch, options.Codecs, options.DecompressedBytesMax, BatchValidationOptions.ContextBytesMax);
         var compressor = target == CompressionCodec.None ? null : Compressor.Rent(target);

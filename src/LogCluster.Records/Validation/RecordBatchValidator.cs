@@ -1,8 +1,8 @@
 namespace LogCluster.Records;
 
 /// <summary>
-/// Checks a batch before a leader appends it, in Kafka's order and with Kafka's error codes. Where Kafka returns UNKNOWN_SERVER_ERROR, the error
-/// names the cause (see <c>decisions/0005-batch-validation.md</c>). Pure and thread-safe. The batch does not change before
+/// Checks a batch before a leader appends it, in Kafka's order and with Kafka's error codes. Where Kafka returns UNKNOWN_SERVER_ERROR, the
+/// error names the cause (see <c>decisions/0005-batch-validation.md</c>). Pure and thread-safe. The batch does not change before
 /// <see cref="ValidatedBatch.AssignOffsets"/>.
 /// </summary>
 public static class RecordBatchValidator
@@ -17,7 +17,12 @@ public static class RecordBatchValidator
     /// <param name="produceVersion">The version of the Produce request; pass the newest for batches of the broker itself.</param>
     /// <param name="nowMs">The broker's wall clock, to check timestamps.</param>
     public static ValidatedBatch Validate(
-        Memory<byte> records, BatchValidationOptions options, AppendOrigin origin, int produceVersion, long nowMs)
+        Memory<byte> records,
+        BatchValidationOptions options,
+        AppendOrigin origin,
+        int produceVersion,
+        long nowMs
+    )
     {
         ArgumentNullException.ThrowIfNull(options);
         var rejected = FindBatch(records.Span, produceVersion, out var batch);
@@ -52,14 +57,18 @@ public static class RecordBatchValidator
         if (batch.Header.Codec == CompressionCodec.Zstd && produceVersion < ZstdProduceVersionMin)
         {
             return ValidatedBatch.Rejected(
-                ErrorCode.UnsupportedCompressionType, $"Zstd needs Produce version {ZstdProduceVersionMin} or newer.");
+                ErrorCode.UnsupportedCompressionType,
+                $"Zstd needs Produce version {ZstdProduceVersionMin} or newer."
+            );
         }
 
         return RecordBatchView.TryRead(records[batch.SizeBytes..], out _) switch
         {
             BatchReadStatus.Incomplete => null,
             BatchReadStatus.Corrupt => ValidatedBatch.Rejected(
-                ErrorCode.CorruptMessage, "The data after the record batch is not another record batch."),
+                ErrorCode.CorruptMessage,
+                "The data after the record batch is not another record batch."
+            ),
             _ => ValidatedBatch.Rejected(ErrorCode.InvalidRecord, "A partition's records must hold one record batch, not more."),
         };
     }
@@ -70,9 +79,7 @@ public static class RecordBatchValidator
             return ValidatedBatch.Rejected(ErrorCode.InvalidRecord, $"A producer's base offset must be 0, not {batch.BaseOffset}.");
         if (batch.SizeBytes > options.MessageBytesMax)
             return TooLarge(batch.SizeBytes, options);
-        return batch.IsCrcValid()
-            ? null
-            : ValidatedBatch.Rejected(ErrorCode.CorruptMessage, "The checksum of the record batch is wrong.");
+        return batch.IsCrcValid() ? null : ValidatedBatch.Rejected(ErrorCode.CorruptMessage, "The checksum of the record batch is wrong.");
     }
 
     private static ValidatedBatch? CheckHeader(in RecordBatchHeader header, BatchValidationOptions options, AppendOrigin origin)
@@ -88,7 +95,9 @@ public static class RecordBatchValidator
         if (header.RecordCount != header.LastOffsetDelta + 1L)
         {
             return ValidatedBatch.Rejected(
-                ErrorCode.InvalidRecord, $"The last offset delta {header.LastOffsetDelta} does not agree with {header.RecordCount} records.");
+                ErrorCode.InvalidRecord,
+                $"The last offset delta {header.LastOffsetDelta} does not agree with {header.RecordCount} records."
+            );
         }
 
         if (header.IsControl)
@@ -116,16 +125,20 @@ public static class RecordBatchValidator
     }
 
     /// <summary>
-    /// The checksum was right, so the producer sent the fault: INVALID_RECORD prevents a retry, unlike CORRUPT_MESSAGE. MESSAGE_TOO_LARGE makes a
-    /// producer split its batch.
+    /// The checksum was right, so the producer sent the fault: INVALID_RECORD prevents a retry, unlike CORRUPT_MESSAGE. MESSAGE_TOO_LARGE
+    /// makes a producer split its batch.
     /// </summary>
-    private static ErrorCode ErrorOf(RecordFault fault) => fault switch
-    {
-        RecordFault.CodecUnavailable => ErrorCode.UnsupportedCompressionType,
-        RecordFault.TooLargeDecompressed or RecordFault.RecordTooLarge => ErrorCode.MessageTooLarge,
-        _ => ErrorCode.InvalidRecord,
-    };
+    private static ErrorCode ErrorOf(RecordFault fault) =>
+        fault switch
+        {
+            RecordFault.CodecUnavailable => ErrorCode.UnsupportedCompressionType,
+            RecordFault.TooLargeDecompressed or RecordFault.RecordTooLarge => ErrorCode.MessageTooLarge,
+            _ => ErrorCode.InvalidRecord,
+        };
 
-    internal static ValidatedBatch TooLarge(int sizeBytes, BatchValidationOptions options) => ValidatedBatch.Rejected(
-        ErrorCode.MessageTooLarge, $"The record batch has {sizeBytes} bytes, more than the {options.MessageBytesMax} of max.message.bytes.");
+    internal static ValidatedBatch TooLarge(int sizeBytes, BatchValidationOptions options) =>
+        ValidatedBatch.Rejected(
+            ErrorCode.MessageTooLarge,
+            $"The record batch has {sizeBytes} bytes, more than the {options.MessageBytesMax} of max.message.bytes."
+        );
 }

@@ -1,8 +1,8 @@
 namespace LogCluster.Records;
 
 /// <summary>
-/// Checks the structure, timestamp and key of every record of a batch. Streams through a fixed window and checks a record that exceeds the window
-/// field by field, so large records need no memory.
+/// Checks the structure, timestamp and key of every record of a batch. Streams through a fixed window and checks a record that exceeds the
+/// window field by field, so large records need no memory.
 /// </summary>
 internal ref struct RecordWalker
 {
@@ -45,8 +45,8 @@ internal ref struct RecordWalker
     }
 
     /// <summary>
-    /// The fast path for records that are completely in the window. Stops at any other record: <see cref="Next"/> then slides the window or finds
-    /// the fault. Returns the index of the next record.
+    /// The fast path for records that are completely in the window. Stops at any other record: <see cref="Next"/> then slides the window or
+    /// finds the fault. Returns the index of the next record.
     /// </summary>
     private int CheckWholeRecords(ref RecordWalk walk, int index)
     {
@@ -148,7 +148,9 @@ internal struct RecordWalk
     public long DecompressedBytes;
 }
 
-/// <summary>Checks a record that exceeds the window, like <see cref="RecordFields.TryParse"/> but while its bytes pass through the window.</summary>
+/// <summary>
+/// Checks a record that exceeds the window, like <see cref="RecordFields.TryParse"/> but while its bytes pass through the window.
+/// </summary>
 internal static class LargeRecord
 {
     /// <summary>Sets the numbers of the record. Positions remain 0, as no buffer contains the record.</summary>
@@ -156,12 +158,14 @@ internal static class LargeRecord
     {
         fields = default;
         var left = lengthBytes;
-        if (!TrySkipBytes(ref window, ref left, 1)
+        if (
+            !TrySkipBytes(ref window, ref left, 1)
             || !TryReadVarint(ref window, ref left, out fields.TimestampDelta)
             || !TryReadVarint(ref window, ref left, out fields.OffsetDelta)
             || !TrySkipField(ref window, ref left, out fields.KeyLength)
             || !TrySkipField(ref window, ref left, out fields.ValueLength)
-            || !TryReadVarint(ref window, ref left, out fields.HeaderCount))
+            || !TryReadVarint(ref window, ref left, out fields.HeaderCount)
+        )
         {
             return Fault(window);
         }
@@ -183,8 +187,7 @@ internal static class LargeRecord
         return left == 0 ? RecordFault.None : RecordFault.LengthMismatch;
     }
 
-    private static RecordFault Fault(in PayloadWindow window) =>
-        window.Fault == RecordFault.None ? RecordFault.InvalidField : window.Fault;
+    private static RecordFault Fault(in PayloadWindow window) => window.Fault == RecordFault.None ? RecordFault.InvalidField : window.Fault;
 
     private static bool TrySkipField(ref PayloadWindow window, ref int left, out int length) =>
         TryReadVarint(ref window, ref left, out length) && TrySkipBytes(ref window, ref left, Math.Max(length, 0));

@@ -18,7 +18,13 @@ public readonly struct ValidatedBatch : IDisposable
         _recordErrors = recordErrors;
     }
 
-    internal ValidatedBatch(Memory<byte> bytes, byte[]? rented, in RecordBatchHeader header, in RecordWalk walk, TimestampType timestampType)
+    internal ValidatedBatch(
+        Memory<byte> bytes,
+        byte[]? rented,
+        in RecordBatchHeader header,
+        in RecordWalk walk,
+        TimestampType timestampType
+    )
     {
         Bytes = bytes;
         _rented = rented;
@@ -36,7 +42,9 @@ public readonly struct ValidatedBatch : IDisposable
     /// <summary>The error as a sentence for the client; empty without an error.</summary>
     public string Message => _message ?? "";
 
-    /// <summary>The invalid records, if the error concerns single records; at most <see cref="RecordBatchValidator.RecordErrorsMax"/>.</summary>
+    /// <summary>
+    /// The invalid records, if the error concerns single records; at most <see cref="RecordBatchValidator.RecordErrorsMax"/>.
+    /// </summary>
     public IReadOnlyList<RecordError> RecordErrors => _recordErrors ?? [];
 
     /// <summary>The whole batch to store, before <see cref="AssignOffsets"/>.</summary>
@@ -74,8 +82,8 @@ public readonly struct ValidatedBatch : IDisposable
     }
 
     /// <summary>
-    /// Sets timestamp type and maximum timestamp by the topic's configuration. Needs a new checksum only for LogAppendTime, or when the producer's
-    /// header contradicts its records.
+    /// Sets timestamp type and maximum timestamp by the topic's configuration. Needs a new checksum only for LogAppendTime, or when the
+    /// producer's header contradicts its records.
     /// </summary>
     /// <returns>The stored maximum timestamp.</returns>
     public long StampTime(long appendTimeMs)

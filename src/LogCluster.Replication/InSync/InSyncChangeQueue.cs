@@ -4,8 +4,9 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// Sends the ISR changes that leaders propose to the controller. One request carries everything that waits, so that a broker that died costs one
-/// request and not one for each partition. Bounded by the number of partitions, as each has at most one proposal. <see cref="Submit"/> is thread-safe.
+/// Sends the ISR changes that leaders propose to the controller. One request carries everything that waits, so that a broker that died
+/// costs one request and not one for each partition. Bounded by the number of partitions, as each has at most one proposal.
+/// <see cref="Submit"/> is thread-safe.
 /// </summary>
 public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider time) : IDisposable
 {
@@ -108,8 +109,8 @@ public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider ti
 public interface IInSyncChanges
 {
     /// <summary>
-    /// Proposes one change for each of several partitions that this broker leads; the answers come in the order of the proposals. When the task
-    /// fails with <see cref="IOException"/> the outcome is unknown, and the caller proposes the same changes again.
+    /// Proposes one change for each of several partitions that this broker leads; the answers come in the order of the proposals. When the
+    /// task fails with <see cref="IOException"/> the outcome is unknown, and the caller proposes the same changes again.
     /// </summary>
     Task<IReadOnlyList<AlterPartitionResult>> ProposeAsync(IReadOnlyList<InSyncProposal> proposals);
 }

@@ -5,12 +5,15 @@ namespace LogCluster.Replication.InSync;
 
 /// <summary>
 /// What the leader of one epoch knows: the ISR and the progress of every other replica. It decides how far the log is committed, and which
-/// replicas join or leave the ISR. A plain object without lock, clock or I/O; <see cref="PartitionCore"/> owns it and replaces it when an epoch
-/// begins. <see cref="Epoch"/>, <see cref="EpochStartOffset"/>, <see cref="InSync"/> and <see cref="ReplicaCount"/> may be read from any thread.
+/// replicas join or leave the ISR. A plain object without lock, clock or I/O; <see cref="PartitionCore"/> owns it and replaces it when an
+/// epoch begins. <see cref="Epoch"/>, <see cref="EpochStartOffset"/>, <see cref="InSync"/> and <see cref="ReplicaCount"/> may be read from
+/// any thread.
 /// </summary>
 internal sealed class InSyncLeader
 {
-    /// <summary>Followers fetch every half second or more often. The controller waits longer before it replaces a leader that is silent.</summary>
+    /// <summary>
+    /// Followers fetch every half second or more often. The controller waits longer before it replaces a leader that is silent.
+    /// </summary>
     private const long ContactMs = 3_000;
 
     private readonly ReplicaParameters _parameters;
@@ -37,19 +40,25 @@ internal sealed class InSyncLeader
 
     public int ReplicaCount => _followers.Length + 1;
 
-    /// <summary>The leader was elected out of sync. It is the only member of the ISR until it has told the controller that it recovered (KIP-704).</summary>
+    /// <summary>
+    /// The leader was elected out of sync. It is the only member of the ISR until it has told the controller that it recovered (KIP-704).
+    /// </summary>
     public bool IsRecovering { get; private set; }
 
     /// <summary>
-    /// Applies newer metadata of the same epoch. The controller's answer to a proposal may have come first; then the ISR stays as it is, with the
-    /// proposal that may be open.
+    /// Applies newer metadata of the same epoch. The controller's answer to a proposal may have come first; then the ISR stays as it is,
+    /// with the proposal that may be open.
     /// </summary>
     public void Update(PartitionLeadership leadership, long nowMs)
     {
         Invariant.Check(leadership.Epoch == Epoch);
         if (leadership.PartitionEpoch > InSync.PartitionEpoch)
         {
-            foreach (var removed in _followers.Where(follower => InSync.Members.Contains(follower.Broker) && !leadership.InSyncReplicas.Contains(follower.Broker)))
+            foreach (
+                var removed in _followers.Where(follower =>
+                    InSync.Members.Contains(follower.Broker) && !leadership.InSyncReplicas.Contains(follower.Broker)
+                )
+            )
                 removed.OnRemovedFromInSync();
             _inSync = InSync.Commit(leadership.InSyncReplicas, leadership.PartitionEpoch);
         }
@@ -65,7 +74,13 @@ internal sealed class InSyncLeader
         if (leadership.Replicas.Length == 1 && _followers.Length == 0)
             return;
         var known = _followers;
-        _followers = [.. leadership.Replicas.Where(id => id != _parameters.Self).Order().Select(id => Array.Find(known, follower => follower.Broker == id) ?? Track(id))];
+        _followers =
+        [
+            .. leadership
+                .Replicas.Where(id => id != _parameters.Self)
+                .Order()
+                .Select(id => Array.Find(known, follower => follower.Broker == id) ?? Track(id)),
+        ];
 
         FollowerProgress Track(NodeId broker)
         {
@@ -105,42 +120,66 @@ internal sealed class InSyncLeader
         return committed;
     }
 
-    private bool HoldsBack(FollowerProgress follower, long logEndOffset, long nowMs) => _parameters.Rules.HoldsBack(
-        _parameters.Rules.MayBeMember(InSync.Members.Contains(follower.Broker), InSync.Pending, follower.Broker), IsAboutToJoin(follower, logEndOffset, nowMs));
+    private bool HoldsBack(FollowerProgress follower, long logEndOffset, long nowMs) =>
+        _parameters.Rules.HoldsBack(
+            _parameters.Rules.MayBeMember(InSync.Members.Contains(follower.Broker), InSync.Pending, follower.Broker),
+            IsAboutToJoin(follower, logEndOffset, nowMs)
+        );
 
     private bool IsAboutToJoin(FollowerProgress follower, long logEndOffset, long nowMs) =>
-        follower.IsCaughtUp(logEndOffset, nowMs, _parameters.ReplicaLagMsMax) && !follower.IsStuck(logEndOffset, nowMs) && IsEligible(follower);
+        follower.IsCaughtUp(logEndOffset, nowMs, _parameters.ReplicaLagMsMax)
+        && !follower.IsStuck(logEndOffset, nowMs)
+        && IsEligible(follower);
 
-    private bool IsEligible(FollowerProgress follower) => !follower.LacksSpace &&
-        _parameters.Rules.IsCurrentBrokerEpoch(follower.BrokerEpoch, _parameters.Brokers.EligibleEpochOf(follower.Broker));
+    private bool IsEligible(FollowerProgress follower) =>
+        !follower.LacksSpace
+        && _parameters.Rules.IsCurrentBrokerEpoch(follower.BrokerEpoch, _parameters.Brokers.EligibleEpochOf(follower.Broker));
 
     /// <summary>False when no other replica in sync has fetched for a while.</summary>
-    public bool HasFollowerContact(long nowMs) => InSync.Members.Length == 1 || nowMs - _startedMs <= ContactMs ||
-        _followers.Any(follower => InSync.Members.Contains(follower.Broker) && nowMs - follower.LastFetchMs <= ContactMs);
+    public bool HasFollowerContact(long nowMs) =>
+        InSync.Members.Length == 1
+        || nowMs - _startedMs <= ContactMs
+        || _followers.Any(follower => InSync.Members.Contains(follower.Broker) && nowMs - follower.LastFetchMs <= ContactMs);
 
     /// <summary>Proposes adding a replica that has caught up; null when it has not, or a proposal is open.</summary>
     public InSyncProposal? ProposeJoin(FollowerProgress follower, long highWatermark)
     {
-        var joins = !IsRecovering && InSync.Pending is null && !InSync.Members.Contains(follower.Broker)
-            && _parameters.Rules.MayJoin(follower.EndOffset, highWatermark, EpochStartOffset) && IsEligible(follower);
+        var joins =
+            !IsRecovering
+            && InSync.Pending is null
+            && !InSync.Members.Contains(follower.Broker)
+            && _parameters.Rules.MayJoin(follower.EndOffset, highWatermark, EpochStartOffset)
+            && IsEligible(follower);
         return joins ? Propose(InSync.Members.Append(follower.Broker)) : null;
     }
 
-    /// <summary>Proposes removing the replicas that have not caught up for too long; null without any, or while a proposal is open.</summary>
+    /// <summary>
+    /// Proposes removing the replicas that have not caught up for too long; null without any, or while a proposal is open.
+    /// </summary>
     public InSyncProposal? ProposeRemovalOfLagging(long logEndOffset, long nowMs)
     {
         if (InSync.Pending is not null || _followers.Length == 0)
             return null;
-        var kept = InSync.Members.Where(id => id == _parameters.Self || Find(id)?.IsCaughtUp(logEndOffset, nowMs, _parameters.ReplicaLagMsMax) == true).ToList();
+        var kept = InSync
+            .Members.Where(id => id == _parameters.Self || Find(id)?.IsCaughtUp(logEndOffset, nowMs, _parameters.ReplicaLagMsMax) == true)
+            .ToList();
         return kept.Count < InSync.Members.Length ? Propose(kept) : null;
     }
 
-    /// <summary>Tells the controller that the leader has recovered, by proposing the ISR as it is. Recovery needs no further step.</summary>
+    /// <summary>
+    /// Tells the controller that the leader has recovered, by proposing the ISR as it is. Recovery needs no further step.
+    /// </summary>
     public InSyncProposal? ProposeRecovered() => IsRecovering && InSync.Pending is null ? Propose(InSync.Members) : null;
 
     private InSyncProposal Propose(IEnumerable<NodeId> members)
     {
-        var proposal = new InSyncProposal(_parameters.TopicId, _parameters.Partition, Epoch, InSync.PartitionEpoch, [.. members.Order().Select(Member)]);
+        var proposal = new InSyncProposal(
+            _parameters.TopicId,
+            _parameters.Partition,
+            Epoch,
+            InSync.PartitionEpoch,
+            [.. members.Order().Select(Member)]
+        );
         _inSync = InSync.Propose(proposal);
         return proposal;
     }
@@ -158,7 +197,10 @@ internal sealed class InSyncLeader
     /// <summary>The proposal has not been carried out and never will be.</summary>
     public void OnRejected() => _inSync = InSync.Revert();
 
-    /// <summary>The lowest log start offset among this log and those of the live replicas. A broker that is down deletes its records when it is back.</summary>
+    /// <summary>
+    /// The lowest log start offset among this log and those of the live replicas. A broker that is down deletes its records when it is
+    /// back.
+    /// </summary>
     public long LowestLogStartOffset(long logStartOffset)
     {
         foreach (var follower in _followers)
@@ -171,9 +213,12 @@ internal sealed class InSyncLeader
     }
 
     /// <summary>The in-sync followers that have an offset, as far as this leader knows.</summary>
-    public IEnumerable<ReplicaView> FollowersWith(long offset, long nowMs) => _followers
-        .Where(follower => InSync.Members.Contains(follower.Broker) && follower.LogStartOffset <= offset && follower.EndOffset >= offset)
-        .Select(follower => new ReplicaView(follower.Broker, follower.EndOffset, nowMs - follower.LastCaughtUpMs));
+    public IEnumerable<ReplicaView> FollowersWith(long offset, long nowMs) =>
+        _followers
+            .Where(follower =>
+                InSync.Members.Contains(follower.Broker) && follower.LogStartOffset <= offset && follower.EndOffset >= offset
+            )
+            .Select(follower => new ReplicaView(follower.Broker, follower.EndOffset, nowMs - follower.LastCaughtUpMs));
 }
 
 /// <summary>The progress of one follower, with what only in-sync replication needs to know of it.</summary>
@@ -188,7 +233,9 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
 
     public long LogStartOffset { get; private set; } = Unknown;
 
-    /// <summary>The broker epoch under which the replica fetches (KIP-903); null before its first fetch, -1 from a broker that does not send it.</summary>
+    /// <summary>
+    /// The broker epoch under which the replica fetches (KIP-903); null before its first fetch, -1 from a broker that does not send it.
+    /// </summary>
     public long? BrokerEpoch { get; private set; }
 
     /// <summary>See <see cref="ReplicaFetch.LacksSpace"/>.</summary>
@@ -213,11 +260,19 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
     }
 
     /// <summary>The replica has the whole log, or had it within the time limit.</summary>
-    public bool IsCaughtUp(long leaderEndOffset, long nowMs, long lagMsMax) => EndOffset == leaderEndOffset || nowMs - LastCaughtUpMs <= lagMsMax;
+    public bool IsCaughtUp(long leaderEndOffset, long nowMs, long lagMsMax) =>
+        EndOffset == leaderEndOffset || nowMs - LastCaughtUpMs <= lagMsMax;
 
     /// <summary>The replica fetches, and does not append what it gets.</summary>
     public bool IsStuck(long leaderEndOffset, long nowMs) => EndOffset < leaderEndOffset && nowMs - _lastProgressMs > StuckMs;
 }
 
 /// <summary>Which replica this is, and the rules and limits that it decides by.</summary>
-internal sealed record ReplicaParameters(NodeId Self, Uuid TopicId, int Partition, IReplicaBrokers Brokers, InSyncRules Rules, long ReplicaLagMsMax);
+internal sealed record ReplicaParameters(
+    NodeId Self,
+    Uuid TopicId,
+    int Partition,
+    IReplicaBrokers Brokers,
+    InSyncRules Rules,
+    long ReplicaLagMsMax
+);

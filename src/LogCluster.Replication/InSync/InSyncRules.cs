@@ -15,11 +15,16 @@ internal class InSyncRules : DivergenceRules
     /// <summary>min.insync.replicas requires no more replicas than the partition has.</summary>
     public virtual int EffectiveMinInSync(int configured, int replicaCount) => Math.Min(configured, replicaCount);
 
-    /// <summary>With fewer members than required nothing is committed, so that an ISR that shrank under a leader loses nothing (KIP-966).</summary>
+    /// <summary>
+    /// With fewer members than required nothing is committed, so that an ISR that shrank under a leader loses nothing (KIP-966).
+    /// </summary>
     public virtual bool MayCommit(int memberCount, int minInSync) => memberCount >= minInSync;
 
-    /// <summary>While a proposal is open, either ISR may be in force: the controller may elect a leader from one or the other (KIP-497).</summary>
-    public virtual bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) => isCommitted || pending?.Contains(broker) == true;
+    /// <summary>
+    /// While a proposal is open, either ISR may be in force: the controller may elect a leader from one or the other (KIP-497).
+    /// </summary>
+    public virtual bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
+        isCommitted || pending?.Contains(broker) == true;
 
     /// <summary>
     /// The high watermark waits for every member of the ISR, proposed members included. It also waits for a replica that is about to join;
@@ -37,13 +42,15 @@ internal class InSyncRules : DivergenceRules
     /// <summary>A damaged part of a log is repaired when another replica has given all of its records.</summary>
     public virtual bool IsRepaired(long copiedUpTo, long endOffset) => copiedUpTo == endOffset;
 
-    /// <summary>The replica fetched under the broker epoch that is registered now (KIP-903); -1 comes from a broker that does not send its epoch.</summary>
+    /// <summary>
+    /// The replica fetched under the broker epoch that is registered now (KIP-903); -1 comes from a broker that does not send its epoch.
+    /// </summary>
     public virtual bool IsCurrentBrokerEpoch(long? fetchedUnder, long? registered) =>
         fetchedUnder is { } epoch && registered is { } current && (epoch == InSyncMember.UnknownEpoch || epoch == current);
 
     /// <summary>
-    /// A request under an older leader epoch knows an outdated log; under a newer one it is ahead of the metadata here (KIP-320). A request without
-    /// an epoch is not checked.
+    /// A request under an older leader epoch knows an outdated log; under a newer one it is ahead of the metadata here (KIP-320). A request
+    /// without an epoch is not checked.
     /// </summary>
     public virtual ErrorCode CheckEpoch(LeaderEpoch requested, LeaderEpoch current)
     {
@@ -52,8 +59,11 @@ internal class InSyncRules : DivergenceRules
         return requested < current ? ErrorCode.FencedLeaderEpoch : ErrorCode.UnknownLeaderEpoch;
     }
 
-    /// <summary>Where a consumer stops: with read_committed before the first record whose transaction may still be aborted (KIP-98).</summary>
-    public virtual long ReadEnd(bool readCommitted, long highWatermark, long lastStableOffset) => readCommitted ? lastStableOffset : highWatermark;
+    /// <summary>
+    /// Where a consumer stops: with read_committed before the first record whose transaction may still be aborted (KIP-98).
+    /// </summary>
+    public virtual long ReadEnd(bool readCommitted, long highWatermark, long lastStableOffset) =>
+        readCommitted ? lastStableOffset : highWatermark;
 
     /// <summary>A follower's high watermark is that of its leader, limited to the follower's own log end offset.</summary>
     public virtual long FollowerHighWatermark(long leaderHighWatermark, long ownEndOffset) => Math.Min(leaderHighWatermark, ownEndOffset);

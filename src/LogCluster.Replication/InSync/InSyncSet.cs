@@ -36,8 +36,16 @@ internal sealed record InSyncSet(ImmutableArray<NodeId> Members, int PartitionEp
     public InSyncSet Revert() => this with { Pending = null };
 }
 
-/// <summary>The ISR that a leader proposes to the controller (AlterPartition). Immutable; compared by reference, since each is proposed once.</summary>
-public sealed class InSyncProposal(Uuid topicId, int partition, LeaderEpoch leaderEpoch, int partitionEpoch, ImmutableArray<InSyncMember> members)
+/// <summary>
+/// The ISR that a leader proposes to the controller (AlterPartition). Immutable; compared by reference, since each is proposed once.
+/// </summary>
+public sealed class InSyncProposal(
+    Uuid topicId,
+    int partition,
+    LeaderEpoch leaderEpoch,
+    int partitionEpoch,
+    ImmutableArray<InSyncMember> members
+)
 {
     public Uuid TopicId => topicId;
 
@@ -73,7 +81,12 @@ public readonly record struct InSyncMember(NodeId Broker, long BrokerEpoch)
 
 /// <summary>The controller's answer to a proposal; with an error the other values mean nothing.</summary>
 /// <param name="PartitionEpoch">The new one, or that of the proposal when the ISR already was as proposed.</param>
-public sealed record AlterPartitionResult(ErrorCode Error, LeaderEpoch LeaderEpoch, int PartitionEpoch, ImmutableArray<NodeId> InSyncReplicas)
+public sealed record AlterPartitionResult(
+    ErrorCode Error,
+    LeaderEpoch LeaderEpoch,
+    int PartitionEpoch,
+    ImmutableArray<NodeId> InSyncReplicas
+)
 {
     public static AlterPartitionResult Refused(ErrorCode error) => new(error, LeaderEpoch.None, -1, []);
 }

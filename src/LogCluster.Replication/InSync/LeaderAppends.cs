@@ -5,7 +5,9 @@ using LogCluster.Storage;
 
 namespace LogCluster.Replication.InSync;
 
-/// <summary>How producers and coordinators append to a partition that this node leads, and wait for its in-sync replicas. Thread-safe.</summary>
+/// <summary>
+/// How producers and coordinators append to a partition that this node leads, and wait for its in-sync replicas. Thread-safe.
+/// </summary>
 public sealed class LeaderAppends
 {
     /// <summary>The batches that a producer has in flight arrive within this time.</summary>
@@ -28,12 +30,17 @@ public sealed class LeaderAppends
     private ErrorCode NoLeader => _partition.IsOffline ? ErrorCode.KafkaStorageError : ErrorCode.NotLeaderOrFollower;
 
     /// <summary>
-    /// Null when the batch may be appended at once. For the first batch of a transaction the coordinator has to confirm that the partition belongs to it, and the guard is
-    /// then passed to <see cref="Append(Memory{byte}, short, short, TransactionGuard?)"/>.
+    /// Null when the batch may be appended at once. For the first batch of a transaction the coordinator has to confirm that the partition
+    /// belongs to it, and the guard is then passed to <see cref="Append(Memory{byte}, short, short, TransactionGuard?)"/>.
     /// </summary>
     public TransactionGuard? GuardUnknownTransaction(ReadOnlySpan<byte> records)
     {
-        if (RecordBatchHeader.TryRead(records, out var batch) != BatchReadStatus.Complete || !batch.IsTransactional || !_partition.IsLeader || IsDuplicate(batch))
+        if (
+            RecordBatchHeader.TryRead(records, out var batch) != BatchReadStatus.Complete
+            || !batch.IsTransactional
+            || !_partition.IsLeader
+            || IsDuplicate(batch)
+        )
             return null;
         return _partition.Transactions.GuardUnknown(batch.ProducerId, batch.ProducerEpoch);
     }
@@ -41,8 +48,8 @@ public sealed class LeaderAppends
     private bool IsDuplicate(in RecordBatchHeader batch) => _partition.Log.FindProducer(batch.ProducerId)?.FindDuplicate(batch) is not null;
 
     /// <summary>
-    /// Appends a producer's batch. Assigns its offsets in place in <paramref name="records"/>, and does not keep them. Never waits: with acks=all the
-    /// caller then awaits <see cref="WaitForReplicasAsync"/>.
+    /// Appends a producer's batch. Assigns its offsets in place in <paramref name="records"/>, and does not keep them. Never waits: with
+    /// acks=all the caller then awaits <see cref="WaitForReplicasAsync"/>.
     /// </summary>
     /// <param name="confirmed">For the first batch of a transaction, after its coordinator has confirmed the partition.</param>
     public ProduceResult Append(Memory<byte> records, short acks, short produceVersion, TransactionGuard? confirmed = null)
@@ -73,17 +80,42 @@ public sealed class LeaderAppends
         }
     }
 
-    private ProduceResult Append(in ValidatedBatch batch, LeaderEpoch epoch, BatchValidationOptions validation, long nowMs, TransactionGuard? confirmed)
+    private ProduceResult Append(
+        in ValidatedBatch batch,
+        LeaderEpoch epoch,
+        BatchValidationOptions validation,
+        long nowMs,
+        TransactionGuard? confirmed
+    )
     {
         // The checksum covers timestamps. The log sets offsets and epoch, which it does not cover.
         batch.StampTime(nowMs);
-        var appended = _partition.AppendAsLeader(batch.Bytes, epoch, AppendOrigin.Client, nowMs, batch.Header.IsTransactional ? AdmissionOf(batch.Header, confirmed) : null);
+        var appended = _partition.AppendAsLeader(
+            batch.Bytes,
+            epoch,
+            AppendOrigin.Client,
+            nowMs,
+            batch.Header.IsTransactional ? AdmissionOf(batch.Header, confirmed) : null
+        );
         if (appended.Error == ErrorCode.OutOfOrderSequenceNumber && MayFollowPostponed(batch.Header))
-            return ProduceResult.Refused(ErrorCode.NotEnoughReplicas, "An earlier batch was refused a moment ago, and has to be sent again first.");
+            return ProduceResult.Refused(
+                ErrorCode.NotEnoughReplicas,
+                "An earlier batch was refused a moment ago, and has to be sent again first."
+            );
         if (!appended.Succeeded)
             return Refuse(appended.Error);
         var appendTimeMs = validation.TimestampType == TimestampType.LogAppendTime ? appended.MaxTimestampMs : -1;
-        return new ProduceResult(ErrorCode.None, null, appended.BaseOffset, appended.LastOffset, appendTimeMs, _partition.Log.LogStartOffset) { LeaderEpoch = epoch };
+        return new ProduceResult(
+            ErrorCode.None,
+            null,
+            appended.BaseOffset,
+            appended.LastOffset,
+            appendTimeMs,
+            _partition.Log.LogStartOffset
+        )
+        {
+            LeaderEpoch = epoch,
+        };
     }
 
     private ProduceResult Postpone(ErrorCode error)
@@ -93,12 +125,14 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// A node may become the leader between two batches that a producer sends again. After a sequence error for the second one, librdkafka takes another epoch and writes the first
-    /// one twice, if the log has it already. So for a moment such a batch gets an error that producers only retry.
+    /// A node may become the leader between two batches that a producer sends again. After a sequence error for the second one, librdkafka
+    /// takes another epoch and writes the first one twice, if the log has it already. So for a moment such a batch gets an error that
+    /// producers only retry.
     /// </summary>
     private bool MayFollowPostponed(in RecordBatchHeader batch) =>
-        Volatile.Read(ref _postponedAt) is var postponedAt and not long.MinValue && _context.Time.GetElapsedTime(postponedAt) < InFlightTimeMax &&
-        _partition.Log.FindProducer(batch.ProducerId) is not null;
+        Volatile.Read(ref _postponedAt) is var postponedAt and not long.MinValue
+        && _context.Time.GetElapsedTime(postponedAt) < InFlightTimeMax
+        && _partition.Log.FindProducer(batch.ProducerId) is not null;
 
     /// <summary>A method of its own, so that other batches allocate no closure.</summary>
     private Func<ErrorCode> AdmissionOf(RecordBatchHeader batch, TransactionGuard? confirmed) => () => Admit(batch, confirmed);
@@ -113,8 +147,9 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// Appends the marker that ends a transaction; the caller then awaits <see cref="WaitForReplicasAsync"/>. Errors beside those of a batch: INVALID_PRODUCER_EPOCH for a marker
-    /// that comes too late, TRANSACTION_COORDINATOR_FENCED when a newer coordinator has written since.
+    /// Appends the marker that ends a transaction; the caller then awaits <see cref="WaitForReplicasAsync"/>. Errors beside those of a
+    /// batch: INVALID_PRODUCER_EPOCH for a marker that comes too late, TRANSACTION_COORDINATOR_FENCED when a newer coordinator has written
+    /// since.
     /// </summary>
     public ProduceResult Append(TransactionMarker marker)
     {
@@ -126,11 +161,15 @@ public sealed class LeaderAppends
         marker.End.AppendTo(batch, marker.ProducerId, marker.ProducerEpoch, _context.NowMs);
         try
         {
-            var appended = _partition.AppendAsLeader(batch.Build(), leader.Epoch, AppendOrigin.Coordinator, _context.NowMs, () => _partition.Transactions.Check(marker));
+            var appended = _partition.AppendAsLeader(batch.Build(), leader.Epoch, AppendOrigin.Coordinator, _context.NowMs, () =>
+                _partition.Transactions.Check(marker)
+            );
             // The log has the marker already, but it may not be replicated yet.
             if (appended.Error == ErrorCode.DuplicateSequenceNumber)
                 appended = new AppendResult(ErrorCode.None, -1, _partition.Log.LogEndOffset - 1, -1, IsDuplicate: true);
-            return appended.Succeeded ? new ProduceResult(ErrorCode.None, null, appended.BaseOffset, appended.LastOffset, -1, -1) { LeaderEpoch = leader.Epoch } : ProduceResult.Refused(appended.Error);
+            return appended.Succeeded
+                ? new ProduceResult(ErrorCode.None, null, appended.BaseOffset, appended.LastOffset, -1, -1) { LeaderEpoch = leader.Epoch }
+                : ProduceResult.Refused(appended.Error);
         }
         catch (IOException e)
         {
@@ -138,34 +177,45 @@ public sealed class LeaderAppends
         }
     }
 
-    /// <summary>As in Kafka, the answer has the log start offset when the records are at fault, and not when their encoding or the log is.</summary>
+    /// <summary>
+    /// As in Kafka, the answer has the log start offset when the records are at fault, and not when their encoding or the log is.
+    /// </summary>
     private ProduceResult Refuse(ErrorCode error, string? message = null)
     {
         var outcome = ProduceResult.Refused(error, message);
-        return error is ErrorCode.CorruptMessage or ErrorCode.MessageTooLarge or ErrorCode.RecordListTooLarge or ErrorCode.KafkaStorageError
-            or ErrorCode.NotLeaderOrFollower
+        return
+            error
+                is ErrorCode.CorruptMessage
+                    or ErrorCode.MessageTooLarge
+                    or ErrorCode.RecordListTooLarge
+                    or ErrorCode.KafkaStorageError
+                    or ErrorCode.NotLeaderOrFollower
             ? outcome
-            : outcome with { LogStartOffset = _partition.Log.LogStartOffset };
+            : outcome with
+            {
+                LogStartOffset = _partition.Log.LogStartOffset,
+            };
     }
 
     /// <summary>
-    /// True when the batch is committed already. The high watermark is read before the epoch: once the epoch has ended, the high watermark may have passed
-    /// another leader's records.
+    /// True when the batch is committed already. The high watermark is read before the epoch: once the epoch has ended, the high watermark
+    /// may have passed another leader's records.
     /// </summary>
     public bool IsCommitted(ProduceResult appended) =>
         _partition.HighWatermark.Current > appended.LastOffset && _partition.Leader?.Epoch == appended.LeaderEpoch;
 
     /// <summary>True when a response with these acks may be sent at once.</summary>
-    public bool MayAcknowledge(ProduceResult appended, short acks) => acks switch
-    {
-        -1 => IsCommitted(appended),
-        1 => _partition.Log.AcknowledgeableOffset > appended.LastOffset,
-        _ => true,
-    };
+    public bool MayAcknowledge(ProduceResult appended, short acks) =>
+        acks switch
+        {
+            -1 => IsCommitted(appended),
+            1 => _partition.Log.AcknowledgeableOffset > appended.LastOffset,
+            _ => true,
+        };
 
     /// <summary>
-    /// Waits until a response with these acks may be sent. With acks=1 only flush.policy=group waits, for the disk of this node. Errors as of
-    /// <see cref="WaitForReplicasAsync"/>.
+    /// Waits until a response with these acks may be sent. With acks=1 only flush.policy=group waits, for the disk of this node. Errors as
+    /// of <see cref="WaitForReplicasAsync"/>.
     /// </summary>
     public ValueTask<ErrorCode> WaitAsync(ProduceResult appended, short acks, TimeSpan timeout) =>
         acks == -1 ? WaitForReplicasAsync(appended, timeout) : WaitForDiskAsync(appended, timeout);
@@ -181,9 +231,9 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// Waits until every in-sync replica has the appended batch. Errors: REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER when the epoch ends meanwhile,
-    /// KAFKA_STORAGE_ERROR when the log directory fails, NOT_ENOUGH_REPLICAS_AFTER_APPEND when the ISR became too small. The batch may still be
-    /// committed after any of them.
+    /// Waits until every in-sync replica has the appended batch. Errors: REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER when the epoch ends
+    /// meanwhile, KAFKA_STORAGE_ERROR when the log directory fails, NOT_ENOUGH_REPLICAS_AFTER_APPEND when the ISR became too small. The
+    /// batch may still be committed after any of them.
     /// </summary>
     public async ValueTask<ErrorCode> WaitForReplicasAsync(ProduceResult appended, TimeSpan timeout)
     {
@@ -208,8 +258,8 @@ public sealed class LeaderAppends
     public bool CanAppendAs(LeaderEpoch epoch) => _partition.CanAppend && _partition.Leader?.Epoch == epoch;
 
     /// <summary>
-    /// Appends a batch of a state machine on this node and returns the offset of its first record; null when this node does not lead this epoch. Throws
-    /// <see cref="IOException"/> when the disk fails or the ISR is too small, and then nothing was appended.
+    /// Appends a batch of a state machine on this node and returns the offset of its first record; null when this node does not lead this
+    /// epoch. Throws <see cref="IOException"/> when the disk fails or the ISR is too small, and then nothing was appended.
     /// </summary>
     public long? AppendAsCoordinator(Memory<byte> batch, LeaderEpoch epoch)
     {
@@ -218,7 +268,9 @@ public sealed class LeaderAppends
         if (!_partition.CanAppend || _partition.Leader is not { } leader || leader.Epoch != epoch)
             return null;
         if (!HasEnoughReplicas(leader, leader.InSync.Members.Length))
-            throw new IOException($"{_partition.TopicPartition} has {leader.InSync.Members.Length} in-sync replicas, fewer than min.insync.replicas.");
+            throw new IOException(
+                $"{_partition.TopicPartition} has {leader.InSync.Members.Length} in-sync replicas, fewer than min.insync.replicas."
+            );
         var appended = _partition.AppendAsLeader(batch, epoch, AppendOrigin.Coordinator, _context.NowMs);
         return appended.Succeeded ? appended.BaseOffset : null;
     }
@@ -227,7 +279,14 @@ public sealed class LeaderAppends
 /// <summary>The result of appending a producer's batch. Offsets are -1 when nothing was appended.</summary>
 /// <param name="LastOffset">The offset of the last record of the batch; acks=all waits until the high watermark has passed it.</param>
 /// <param name="LogAppendTimeMs">-1 unless the topic is configured for LogAppendTime.</param>
-public sealed record ProduceResult(ErrorCode Error, string? Message, long BaseOffset, long LastOffset, long LogAppendTimeMs, long LogStartOffset)
+public sealed record ProduceResult(
+    ErrorCode Error,
+    string? Message,
+    long BaseOffset,
+    long LastOffset,
+    long LogAppendTimeMs,
+    long LogStartOffset
+)
 {
     /// <summary>The epoch under which the batch was appended.</summary>
     public LeaderEpoch LeaderEpoch { get; init; } = LeaderEpoch.None;

@@ -9,8 +9,9 @@ namespace LogCluster.Replication.InSync;
 
 /// <summary>
 /// One replica of a partition with its log: the driver of an <see cref="PartitionCore"/>. It owns the only lock. Appends,
-/// truncations and changes of role happen here, under that lock, so that an append happens under the epoch in force or not at all. Reads of the log take no lock. Thread-safe.
-/// Requests use it through <see cref="Producing"/> and <see cref="Reading"/>, a fetcher through <see cref="ApplyFetchResponse"/>.
+/// truncations and changes of role happen here, under that lock, so that an append happens under the epoch in force or not at all. Reads of
+/// the log take no lock. Thread-safe. Requests use it through <see cref="Producing"/> and <see cref="Reading"/>, a fetcher through
+/// <see cref="ApplyFetchResponse"/>.
 /// </summary>
 public sealed class Partition
 {
@@ -31,7 +32,13 @@ public sealed class Partition
 
     /// <param name="highWatermark">As of the last checkpoint; the log may have been truncated or deleted past it since.</param>
     public Partition(
-        Uuid topicId, PartitionLog log, PartitionSettings settings, PartitionLeadership leadership, ReplicationContext context, long highWatermark = 0)
+        Uuid topicId,
+        PartitionLog log,
+        PartitionSettings settings,
+        PartitionLeadership leadership,
+        ReplicationContext context,
+        long highWatermark = 0
+    )
     {
         TopicId = topicId;
         Log = log;
@@ -40,7 +47,14 @@ public sealed class Partition
         _context = context;
         HighWatermark = new OffsetMonitor(context.Time, Math.Clamp(highWatermark, log.LogStartOffset, log.LogEndOffset));
         log.OnHighWatermarkAdvanced(HighWatermark.Current);
-        var parameters = new ReplicaParameters(context.Self, topicId, log.Partition.Partition, context.Brokers, context.Rules, context.ReplicaLagMsMax);
+        var parameters = new ReplicaParameters(
+            context.Self,
+            topicId,
+            log.Partition.Partition,
+            context.Brokers,
+            context.Rules,
+            context.ReplicaLagMsMax
+        );
         _core = new PartitionCore(parameters, leadership, HighWatermark.Current);
         Producing = new LeaderAppends(this, context);
         Reading = new PartitionReads(this, context);
@@ -85,7 +99,9 @@ public sealed class Partition
     /// <summary>True when another replica has all committed records, as far as the metadata here says.</summary>
     public bool HasOtherInSync => Leadership.InSyncReplicas.Any(replica => replica != _context.Self);
 
-    /// <summary>False while this replica leads and no other one in sync has fetched for a while: this node may be cut off, and another may lead.</summary>
+    /// <summary>
+    /// False while this replica leads and no other one in sync has fetched for a while: this node may be cut off, and another may lead.
+    /// </summary>
     internal bool HasFollowerContact
     {
         get
@@ -131,13 +147,21 @@ public sealed class Partition
             _context.Changed?.Invoke(this);
     }
 
-    /// <summary>The log cannot serve the batch at this offset. Each damaged file is reported once, not counting damage below the log start offset. From any thread.</summary>
+    /// <summary>
+    /// The log cannot serve the batch at this offset. Each damaged file is reported once, not counting damage below the log start offset.
+    /// From any thread.
+    /// </summary>
     public void ReportDamage(long offset)
     {
         var (damage, startOffset) = (new LogDamage(offset, Log.View.FileOf(offset)), Log.LogStartOffset);
-        if (offset >= startOffset && ImmutableInterlocked.Update(ref _damage, known => known.Exists(other => other.File == damage.File && other.Offset >= startOffset)
-            ? known
-            : known.RemoveAll(other => other.Offset < startOffset).Add(damage)))
+        if (
+            offset >= startOffset
+            && ImmutableInterlocked.Update(ref _damage, known =>
+                known.Exists(other => other.File == damage.File && other.Offset >= startOffset)
+                    ? known
+                    : known.RemoveAll(other => other.Offset < startOffset).Add(damage)
+            )
+        )
         {
             ReportFailure(new InvalidDataException($"{damage.File} is damaged at offset {offset}."));
         }
@@ -162,7 +186,10 @@ public sealed class Partition
     {
         if (reason is IOException fault && DiskFull.Is(fault))
             _lacksSpace = true;
-        _context.ReplicaFailed?.Invoke(this, reason ?? new IOException($"The log of {TopicPartition} has failed and takes no more records."));
+        _context.ReplicaFailed?.Invoke(
+            this,
+            reason ?? new IOException($"The log of {TopicPartition} has failed and takes no more records.")
+        );
     }
 
     /// <summary>Takes the role that the metadata gives to this node. Metadata older than what is known is ignored.</summary>
@@ -240,12 +267,14 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// False while the log has batches that flush.policy=group has not made durable. A follower must not fetch then: a fetch says that it has everything
-    /// below its offset.
+    /// False while the log has batches that flush.policy=group has not made durable. A follower must not fetch then: a fetch says that it
+    /// has everything below its offset.
     /// </summary>
     public bool IsSynced => Log.AcknowledgeableOffset >= Log.LogEndOffset;
 
-    /// <summary>Waits until everything below an offset may be acknowledged by this replica alone. The end of an epoch ends the wait.</summary>
+    /// <summary>
+    /// Waits until everything below an offset may be acknowledged by this replica alone. The end of an epoch ends the wait.
+    /// </summary>
     public ValueTask<WaitOutcome> WaitUntilSyncedAsync(long offset, TimeSpan timeout)
     {
         lock (_lock)
@@ -277,11 +306,17 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// Appends a batch as the leader of this epoch; NOT_LEADER_OR_FOLLOWER when the epoch has ended. Throws <see cref="IOException"/>, and then nothing
-    /// was appended.
+    /// Appends a batch as the leader of this epoch; NOT_LEADER_OR_FOLLOWER when the epoch has ended. Throws <see cref="IOException"/>, and
+    /// then nothing was appended.
     /// </summary>
     /// <param name="admit">Called right before the append, under the same lock. An error refuses the batch.</param>
-    internal AppendResult AppendAsLeader(Memory<byte> batch, LeaderEpoch epoch, AppendOrigin origin, long nowMs, Func<ErrorCode>? admit = null)
+    internal AppendResult AppendAsLeader(
+        Memory<byte> batch,
+        LeaderEpoch epoch,
+        AppendOrigin origin,
+        long nowMs,
+        Func<ErrorCode>? admit = null
+    )
     {
         AppendResult appended;
         _context.Interleave?.Invoke();
@@ -310,8 +345,8 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// Begins to wait until everything below an offset is committed. Returns false when this node does not lead the epoch any more. The end of an epoch
-    /// ends its waits: they begin under the lock, so none begins later.
+    /// Begins to wait until everything below an offset is committed. Returns false when this node does not lead the epoch any more. The end
+    /// of an epoch ends its waits: they begin under the lock, so none begins later.
     /// </summary>
     internal bool TryWaitForCommit(LeaderEpoch epoch, long offset, TimeSpan timeout, out ValueTask<WaitOutcome> committed)
     {
@@ -324,7 +359,9 @@ public sealed class Partition
         }
     }
 
-    /// <summary>Notes a replica's fetch from this leader; false when the epoch has ended or the fetch says nothing of the replica.</summary>
+    /// <summary>
+    /// Notes a replica's fetch from this leader; false when the epoch has ended or the fetch says nothing of the replica.
+    /// </summary>
     internal bool TryNoteFetch(in ReplicaFetch fetch, LeaderEpoch epoch, long logEndOffset)
     {
         _context.Interleave?.Invoke();
@@ -339,7 +376,10 @@ public sealed class Partition
         }
     }
 
-    /// <summary>Proposes removing lagging replicas from the ISR, and no longer waits for replicas outside the ISR that fell behind. To be called from time to time.</summary>
+    /// <summary>
+    /// Proposes removing lagging replicas from the ISR, and no longer waits for replicas outside the ISR that fell behind. To be called
+    /// from time to time.
+    /// </summary>
     public void CheckFollowers()
     {
         lock (_lock)
@@ -376,16 +416,20 @@ public sealed class Partition
             return Leader?.Find(follower) is { HasFetched: true } progress ? Math.Max(0, Log.LogEndOffset - progress.EndOffset) : null;
     }
 
-    /// <summary>The in-sync replicas that have an offset as far as the leader knows, the leader first; none while this node does not lead.</summary>
+    /// <summary>
+    /// The in-sync replicas that have an offset as far as the leader knows, the leader first; none while this node does not lead.
+    /// </summary>
     internal IReadOnlyList<ReplicaView> ReplicasWith(long offset)
     {
         lock (_lock)
-            return Leader is { } leader ? [new ReplicaView(_context.Self, Log.LogEndOffset, 0), .. leader.FollowersWith(offset, _context.MonotonicMs)] : [];
+            return Leader is { } leader
+                ? [new ReplicaView(_context.Self, Log.LogEndOffset, 0), .. leader.FollowersWith(offset, _context.MonotonicMs)]
+                : [];
     }
 
     /// <summary>
-    /// Deletes the leader's records below an offset (KIP-107). Returns the offset, and a monitor of the lowest log start offset of all live replicas; the
-    /// monitor is null when no other replica has to follow.
+    /// Deletes the leader's records below an offset (KIP-107). Returns the offset, and a monitor of the lowest log start offset of all live
+    /// replicas; the monitor is null when no other replica has to follow.
     /// </summary>
     /// <param name="offset"><see cref="RecordDeletion.UpToHighWatermark"/> deletes everything that is committed.</param>
     internal (ErrorCode Error, long Offset, OffsetMonitor? LowWatermark) DeleteBelow(long offset)
@@ -423,15 +467,25 @@ public sealed class Partition
             lock (_lock)
             {
                 var leadership = Leadership;
-                return NeedsRepair || !_core.Follows(leadership.Epoch) ? null : new FollowerPosition(
-                    leadership.Leader, leadership.Epoch, Log.LogEndOffset, Log.LeaderEpochs.Latest, Log.LogStartOffset, HighWatermark.Current);
+                return NeedsRepair || !_core.Follows(leadership.Epoch)
+                    ? null
+                    : new FollowerPosition(
+                        leadership.Leader,
+                        leadership.Epoch,
+                        Log.LogEndOffset,
+                        Log.LeaderEpochs.Latest,
+                        Log.LogStartOffset,
+                        HighWatermark.Current
+                    );
             }
         }
     }
 
     private LogState LogState => new(Log.LogStartOffset, Log.LogEndOffset, Log.LeaderEpochs);
 
-    /// <summary>Appends or truncates as the leader of <paramref name="epoch"/> answered, and takes over its high watermark and log start offset.</summary>
+    /// <summary>
+    /// Appends or truncates as the leader of <paramref name="epoch"/> answered, and takes over its high watermark and log start offset.
+    /// </summary>
     public FollowOutcome ApplyFetchResponse(LeaderEpoch epoch, in FetchedPartition answer)
     {
         FollowOutcome outcome;
@@ -477,19 +531,23 @@ public sealed class Partition
     {
         _core.OnFollowed(answer.HighWatermark, Log.LogEndOffset);
         PublishHighWatermark();
-        return answer.LogStartOffset > Log.LogStartOffset && answer.LogStartOffset <= Log.LogEndOffset ? Log.AdvanceLogStartOffset(answer.LogStartOffset) : ErrorCode.None;
+        return answer.LogStartOffset > Log.LogStartOffset && answer.LogStartOffset <= Log.LogEndOffset
+            ? Log.AdvanceLogStartOffset(answer.LogStartOffset)
+            : ErrorCode.None;
     }
 
     /// <summary>
-    /// OFFSET_OUT_OF_RANGE when the log is as it was. The leader would give the same answer again and again, so the follower has to compare the bounds of
-    /// both logs, see <see cref="FollowFromBounds"/>.
+    /// OFFSET_OUT_OF_RANGE when the log is as it was. The leader would give the same answer again and again, so the follower has to compare
+    /// the bounds of both logs, see <see cref="FollowFromBounds"/>.
     /// </summary>
     private FollowOutcome Truncate(in FollowerStep step)
     {
         var (end, latest) = (Log.LogEndOffset, Log.LeaderEpochs.Latest);
         var offset = step.TruncateTo!.Value;
         // After metadata was lost, the leader may have been elected from an outdated ISR.
-        var isSaved = offset < end && Leadership.Epoch.Value >= LeaderEpoch.RecoveryLeap
+        var isSaved =
+            offset < end
+            && Leadership.Epoch.Value >= LeaderEpoch.RecoveryLeap
             && Leadership.Epoch.Value - Log.LeaderEpochs.EpochAt(Math.Max(offset, Log.LogStartOffset)).Value > LeaderEpoch.RecoveryLeap / 2;
         if (isSaved)
             TruncatedRecords.Save(Log, offset);
@@ -513,7 +571,10 @@ public sealed class Partition
             try
             {
                 var step = _core.OnOutOfRange(leaderStartOffset, leaderEndOffset, LogState);
-                outcome = step.RestartAt is { } start ? Restart(start) : step.TruncateTo is null ? new(ErrorCode.None) : Truncate(step) with { Error = ErrorCode.None };
+                outcome =
+                    step.RestartAt is { } start ? Restart(start)
+                    : step.TruncateTo is null ? new(ErrorCode.None)
+                    : Truncate(step) with { Error = ErrorCode.None };
             }
             catch (Exception e) when (e is IOException or ObjectDisposedException)
             {
@@ -543,8 +604,8 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// The log directory has failed (KIP-112). The replica gives up its role and answers KAFKA_STORAGE_ERROR until the node is restarted, whatever
-    /// role the metadata gives.
+    /// The log directory has failed (KIP-112). The replica gives up its role and answers KAFKA_STORAGE_ERROR until the node is restarted,
+    /// whatever role the metadata gives.
     /// </summary>
     public void TakeOffline()
     {

@@ -6,9 +6,10 @@ using LogCluster.Storage;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// One replica of a partition as a plain object: its role, its high watermark and, while it leads, the ISR. Metadata, fetches and answers go in,
-/// with the time and the state of the log; decisions come out as small values. It takes no lock, reads no clock and does no I/O: all that is the
-/// work of its driver, <see cref="Partition"/>, which calls it under one lock. Only <see cref="Leadership"/> and <see cref="Leader"/> may be read without.
+/// One replica of a partition as a plain object: its role, its high watermark and, while it leads, the ISR. Metadata, fetches and answers
+/// go in, with the time and the state of the log; decisions come out as small values. It takes no lock, reads no clock and does no I/O: all
+/// that is the work of its driver, <see cref="Partition"/>, which calls it under one lock. Only <see cref="Leadership"/> and
+/// <see cref="Leader"/> may be read without.
 /// <code>
 /// any role --metadata of a later epoch--> leader, follower, or no role while the partition has no leader
 /// any role --Retire (closed, or log directory failed)--> no role, for good
@@ -33,7 +34,8 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     public long HighWatermark { get; private set; } = highWatermark;
 
     public bool IsOutdated(PartitionLeadership leadership) =>
-        leadership.Epoch < Leadership.Epoch || (leadership.Epoch == Leadership.Epoch && leadership.PartitionEpoch <= Leadership.PartitionEpoch);
+        leadership.Epoch < Leadership.Epoch
+        || (leadership.Epoch == Leadership.Epoch && leadership.PartitionEpoch <= Leadership.PartitionEpoch);
 
     /// <summary>Gives up the role until <see cref="StartEpoch"/>.</summary>
     public void EndEpoch() => _leader = null;
@@ -42,7 +44,8 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     public void StartEpoch(PartitionLeadership leadership, long logEndOffset, long nowMs)
     {
         _leadership = leadership;
-        _leader = !_isRetired && leadership.Leader == parameters.Self ? new InSyncLeader(parameters, leadership, logEndOffset, nowMs) : null;
+        _leader =
+            !_isRetired && leadership.Leader == parameters.Self ? new InSyncLeader(parameters, leadership, logEndOffset, nowMs) : null;
     }
 
     /// <summary>Applies newer metadata of the epoch in force.</summary>
@@ -55,17 +58,25 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     /// <summary>Gives up the role; no later metadata gives another.</summary>
     public void Retire() => (_isRetired, _leader) = (true, null);
 
-    /// <summary>Advances the high watermark to what the in-sync replicas have. The leader calls it when its log, a replica's progress or the ISR changed.</summary>
-    /// <param name="acknowledgeableOffset">The leader counts as a replica that ends here, see <see cref="PartitionLog.AcknowledgeableOffset"/>.</param>
+    /// <summary>
+    /// Advances the high watermark to what the in-sync replicas have. The leader calls it when its log, a replica's progress or the ISR
+    /// changed.
+    /// </summary>
+    /// <param name="acknowledgeableOffset">
+    /// The leader counts as a replica that ends here, see <see cref="PartitionLog.AcknowledgeableOffset"/>.
+    /// </param>
     public void Commit(long logEndOffset, long acknowledgeableOffset, int minInSyncReplicas, long nowMs)
     {
         if (_leader is { } leader)
-            HighWatermark = Math.Max(HighWatermark, Math.Min(acknowledgeableOffset, leader.CommittedUpTo(logEndOffset, minInSyncReplicas, nowMs)));
+            HighWatermark = Math.Max(
+                HighWatermark,
+                Math.Min(acknowledgeableOffset, leader.CommittedUpTo(logEndOffset, minInSyncReplicas, nowMs))
+            );
     }
 
     /// <summary>
-    /// Notes another replica's fetch. Returns false when the fetch says nothing of the replica: it came under an earlier broker epoch, or the
-    /// metadata does not have the replica.
+    /// Notes another replica's fetch. Returns false when the fetch says nothing of the replica: it came under an earlier broker epoch, or
+    /// the metadata does not have the replica.
     /// </summary>
     /// <param name="proposal">The change of the ISR that follows from the fetch; null without one.</param>
     public bool TryNoteFetch(in ReplicaFetch fetch, long logEndOffset, long nowMs, out InSyncProposal? proposal)
@@ -82,8 +93,9 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         _leader is { ReplicaCount: > 1 } leader ? leader.ProposeRecovered() ?? leader.ProposeRemovalOfLagging(logEndOffset, nowMs) : null;
 
     /// <summary>
-    /// Handles the controller's answer to a proposal. Returns true when the proposal has to be sent again. An answer that newer metadata has
-    /// overtaken changes nothing. After an error that says that the controller knows better, the larger ISR stays in force until its metadata comes.
+    /// Handles the controller's answer to a proposal. Returns true when the proposal has to be sent again. An answer that newer metadata
+    /// has overtaken changes nothing. After an error that says that the controller knows better, the larger ISR stays in force until its
+    /// metadata comes.
     /// </summary>
     public bool OnAlterPartitionResult(InSyncProposal proposal, AlterPartitionResult answer)
     {
@@ -99,8 +111,12 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
                 // No controller has carried out this proposal, and none will.
                 leader.OnRejected();
                 return false;
-            case ErrorCode.UnknownTopicOrPartition or ErrorCode.UnknownTopicId or ErrorCode.FencedLeaderEpoch or ErrorCode.InvalidUpdateVersion
-                or ErrorCode.InvalidRequest or ErrorCode.NewLeaderElected:
+            case ErrorCode.UnknownTopicOrPartition
+            or ErrorCode.UnknownTopicId
+            or ErrorCode.FencedLeaderEpoch
+            or ErrorCode.InvalidUpdateVersion
+            or ErrorCode.InvalidRequest
+            or ErrorCode.NewLeaderElected:
                 return false;
             default:
                 return true;
@@ -111,18 +127,25 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     public bool Follows(LeaderEpoch epoch) =>
         !_isRetired && _leader is null && Leadership.Leader != NodeId.None && Leadership.Epoch == epoch;
 
-    /// <summary>What the follower does to its log after an answer of its leader; null for an answer to an earlier fetch, which changes nothing.</summary>
+    /// <summary>
+    /// What the follower does to its log after an answer of its leader; null for an answer to an earlier fetch, which changes nothing.
+    /// </summary>
     public FollowerStep? OnFetched(in FetchedPartition answer, in LogState log)
     {
         if (answer.FetchOffset != log.EndOffset)
             return null;
         if (answer.Diverging is { } diverging)
-            return new FollowerStep { TruncateTo = Math.Min(parameters.Rules.TruncationOffset(log.EndOf(diverging.Epoch), diverging), log.EndOffset) };
+            return new FollowerStep
+            {
+                TruncateTo = Math.Min(parameters.Rules.TruncationOffset(log.EndOf(diverging.Epoch), diverging), log.EndOffset),
+            };
         var batches = WholeBatches(answer.Records, log.EndOffset);
         return new FollowerStep { RestartAt = FirstOffsetAround(batches.Span, log), Batches = batches };
     }
 
-    /// <summary>After its records were deleted, the leader's log may start in the middle of a batch. An empty log then starts with that whole batch.</summary>
+    /// <summary>
+    /// After its records were deleted, the leader's log may start in the middle of a batch. An empty log then starts with that whole batch.
+    /// </summary>
     private static long? FirstOffsetAround(ReadOnlySpan<byte> batches, in LogState log)
     {
         if (batches.IsEmpty || log.StartOffset != log.EndOffset)
@@ -133,9 +156,11 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
 
     /// <summary>
     /// The batches to append. The last one of an answer may be incomplete. Bytes that are no batch are left for the log to refuse.
-    /// <para>A leader that is replaced while it answers may already have its successor's records in the same place. They have a later epoch and must not be
-    /// appended: this log may lack what comes before them. The old leader does not answer the next fetch. If that answer has a later epoch too, a disk changed
-    /// the epoch, which no checksum covers.</para>
+    /// <para>
+    /// A leader that is replaced while it answers may already have its successor's records in the same place. They have a later epoch and
+    /// must not be appended: this log may lack what comes before them. The old leader does not answer the next fetch. If that answer has a
+    /// later epoch too, a disk changed the epoch, which no checksum covers.
+    /// </para>
     /// </summary>
     private ReadOnlyMemory<byte> WholeBatches(ReadOnlyMemory<byte> records, long logEndOffset)
     {
@@ -157,9 +182,9 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     }
 
     /// <summary>
-    /// What the follower does to its log when the leader's log does not contain its end. If the leader's log ends earlier, the follower truncates. If it
-    /// starts later, the follower starts again there. If neither is so and this log has later epochs than the leader's, a disk changed
-    /// those epochs: no checksum covers the epoch of a batch.
+    /// What the follower does to its log when the leader's log does not contain its end. If the leader's log ends earlier, the follower
+    /// truncates. If it starts later, the follower starts again there. If neither is so and this log has later epochs than the leader's, a
+    /// disk changed those epochs: no checksum covers the epoch of a batch.
     /// </summary>
     public FollowerStep OnOutOfRange(long leaderStartOffset, long leaderEndOffset, in LogState log)
     {
@@ -175,8 +200,8 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         HighWatermark = Math.Max(HighWatermark, parameters.Rules.FollowerHighWatermark(leaderHighWatermark, logEndOffset));
 
     /// <summary>
-    /// The follower's log ends here now. Returns how many committed records were lost: only an unclean election, or disks that lost acknowledged records,
-    /// can cause that.
+    /// The follower's log ends here now. Returns how many committed records were lost: only an unclean election, or disks that lost
+    /// acknowledged records, can cause that.
     /// </summary>
     public long OnTruncated(long logEndOffset)
     {

@@ -9,7 +9,12 @@ namespace LogCluster.Replication.InSync;
 /// <param name="Replicas">All replicas, including those being added or removed (KIP-455).</param>
 /// <param name="InSyncReplicas">The ISR that the controller last committed.</param>
 public sealed record PartitionLeadership(
-    NodeId Leader, LeaderEpoch Epoch, int PartitionEpoch, ImmutableArray<NodeId> Replicas, ImmutableArray<NodeId> InSyncReplicas)
+    NodeId Leader,
+    LeaderEpoch Epoch,
+    int PartitionEpoch,
+    ImmutableArray<NodeId> Replicas,
+    ImmutableArray<NodeId> InSyncReplicas
+)
 {
     public ImmutableArray<NodeId> AddingReplicas { get; init; } = [];
 

@@ -18,11 +18,17 @@ public sealed class PartitionReads
     private PartitionLog Log => _partition.Log;
 
     /// <summary>
-    /// Reads for a consumer: below the high watermark, or with <paramref name="readCommitted"/> below the last stable offset. A follower serves
-    /// consumers only with <paramref name="alsoFromFollower"/> (KIP-392), up to the high watermark that it knows.
+    /// Reads for a consumer: below the high watermark, or with <paramref name="readCommitted"/> below the last stable offset. A follower
+    /// serves consumers only with <paramref name="alsoFromFollower"/> (KIP-392), up to the high watermark that it knows.
     /// </summary>
     public PartitionRead Read(
-        long offset, LeaderEpoch currentEpoch, int bytesMax, bool minOneBatch, bool readCommitted, bool alsoFromFollower = false)
+        long offset,
+        LeaderEpoch currentEpoch,
+        int bytesMax,
+        bool minOneBatch,
+        bool readCommitted,
+        bool alsoFromFollower = false
+    )
     {
         if (Check(currentEpoch, alsoFromFollower) is var fault and not ErrorCode.None)
             return PartitionRead.Failed(fault);
@@ -50,8 +56,8 @@ public sealed class PartitionReads
     /// <summary>
     /// Reads for another replica, up to the end of the log. A replica whose log diverges from this one learns where instead (KIP-595). With
     /// <paramref name="noteProgress"/> the fetch says that the replica has everything below its offset. Errors beside those of a consumer:
-    /// UNKNOWN_LEADER_EPOCH when the metadata here does not have the replica yet, NOT_LEADER_OR_FOLLOWER for a fetch under an earlier broker epoch,
-    /// OFFSET_OUT_OF_RANGE when this log does not know the replica's last epoch.
+    /// UNKNOWN_LEADER_EPOCH when the metadata here does not have the replica yet, NOT_LEADER_OR_FOLLOWER for a fetch under an earlier
+    /// broker epoch, OFFSET_OUT_OF_RANGE when this log does not know the replica's last epoch.
     /// </summary>
     public PartitionRead ReadAsReplica(in ReplicaFetch fetch, int bytesMax, bool minOneBatch, bool noteProgress)
     {
@@ -60,10 +66,15 @@ public sealed class PartitionReads
         if (_partition.Leader is not { } leader)
             return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
         if (leader.Find(fetch.Replica) is null)
-            return PartitionRead.Failed(fetch.CurrentEpoch == LeaderEpoch.None ? ErrorCode.NotLeaderOrFollower : ErrorCode.UnknownLeaderEpoch);
+            return PartitionRead.Failed(
+                fetch.CurrentEpoch == LeaderEpoch.None ? ErrorCode.NotLeaderOrFollower : ErrorCode.UnknownLeaderEpoch
+            );
         // Taken before the read, so that records appended meanwhile do not make the replica look as if it lagged.
         var (highWatermark, endOffset) = (_partition.HighWatermark.Current, Log.LogEndOffset);
-        var found = new PartitionRead(ErrorCode.None, highWatermark, Log.LastStableOffset(highWatermark), Log.LogStartOffset, null) { LogEndOffset = endOffset };
+        var found = new PartitionRead(ErrorCode.None, highWatermark, Log.LastStableOffset(highWatermark), Log.LogStartOffset, null)
+        {
+            LogEndOffset = endOffset,
+        };
         try
         {
             if (fetch.LastFetchedEpoch != LeaderEpoch.None && DivergenceOf(fetch) is { } diverging)
@@ -88,8 +99,11 @@ public sealed class PartitionReads
         }
     }
 
-    private OffsetAndEpoch? DivergenceOf(in ReplicaFetch fetch) => _context.Rules.DivergenceOf(
-        Log.LeaderEpochs.EndOffsetFor(fetch.LastFetchedEpoch, Log.LogEndOffset), new OffsetAndEpoch(fetch.Offset, fetch.LastFetchedEpoch));
+    private OffsetAndEpoch? DivergenceOf(in ReplicaFetch fetch) =>
+        _context.Rules.DivergenceOf(
+            Log.LeaderEpochs.EndOffsetFor(fetch.LastFetchedEpoch, Log.LogEndOffset),
+            new OffsetAndEpoch(fetch.Offset, fetch.LastFetchedEpoch)
+        );
 
     /// <summary>Clients retry KAFKA_STORAGE_ERROR, and then find the replica that takes over. CORRUPT_MESSAGE is final.</summary>
     private PartitionRead Fail(in ReadResult read, long offset)
@@ -97,7 +111,10 @@ public sealed class PartitionReads
         if (read.Error != ErrorCode.CorruptMessage)
             return PartitionRead.Failed(read.Error);
         _partition.ReportDamage(offset);
-        return PartitionRead.Failed(_partition.HasOtherInSync ? ErrorCode.KafkaStorageError : read.Error) with { OffsetAfterDamage = read.NextOffset };
+        return PartitionRead.Failed(_partition.HasOtherInSync ? ErrorCode.KafkaStorageError : read.Error) with
+        {
+            OffsetAfterDamage = read.NextOffset,
+        };
     }
 
     private PartitionRead Fail(IOException fault, long offset)
@@ -109,36 +126,57 @@ public sealed class PartitionReads
 
     /// <summary>True when this read, which found no records, would give the same answer again. Costs far less than to read.</summary>
     public bool IsUnchangedSince(in PartitionRead read) =>
-        _partition.IsLeader && Log.LogEndOffset == read.LogEndOffset && Log.LogStartOffset == read.LogStartOffset && _partition.HighWatermark.Current == read.HighWatermark;
+        _partition.IsLeader
+        && Log.LogEndOffset == read.LogEndOffset
+        && Log.LogStartOffset == read.LogStartOffset
+        && _partition.HighWatermark.Current == read.HighWatermark;
 
-    /// <summary>The in-sync replicas that have an offset as far as the leader knows, the leader first; none while this node does not lead.</summary>
+    /// <summary>
+    /// The in-sync replicas that have an offset as far as the leader knows, the leader first; none while this node does not lead.
+    /// </summary>
     public IReadOnlyList<ReplicaView> ReplicasWith(long offset) => _partition.ReplicasWith(offset);
 
-    /// <summary>Tells a consumer to read from another replica: the answer has the offsets of this one, and no records. Errors as of <see cref="CheckLeader"/>.</summary>
+    /// <summary>
+    /// Tells a consumer to read from another replica: the answer has the offsets of this one, and no records. Errors as of
+    /// <see cref="CheckLeader"/>.
+    /// </summary>
     public PartitionRead Redirect(LeaderEpoch currentEpoch, NodeId replica)
     {
         if (CheckLeader(currentEpoch) is var fault and not ErrorCode.None)
             return PartitionRead.Failed(fault);
         var highWatermark = _partition.HighWatermark.Current;
-        return new PartitionRead(ErrorCode.None, highWatermark, Log.LastStableOffset(highWatermark), Log.LogStartOffset, null) { PreferredReplica = replica };
+        return new PartitionRead(ErrorCode.None, highWatermark, Log.LastStableOffset(highWatermark), Log.LogStartOffset, null)
+        {
+            PreferredReplica = replica,
+        };
     }
 
     /// <summary>True for a member of the ISR that the controller last committed; false while this node does not lead.</summary>
     public bool IsInSync(NodeId replica) => _partition.Leader is { } leader && leader.InSync.Members.Contains(replica);
 
-    /// <summary>What a reader waits on for more records: the high watermark, or for a replica the end of the log. Null when this node does not lead any more.</summary>
+    /// <summary>
+    /// What a reader waits on for more records: the high watermark, or for a replica the end of the log. Null when this node does not lead
+    /// any more.
+    /// </summary>
     public OffsetMonitor? MonitorFor(bool isReplica) => isReplica ? _partition.LogEnd : _partition.HighWatermark;
 
     /// <summary>
-    /// Finds the first record at or after a time, or an offset of <see cref="OffsetQuery"/>. A consumer sees records below the high watermark, with
-    /// <paramref name="readCommitted"/> below the last stable offset; a replica sees the whole log. Null when there is no such record.
-    /// OFFSET_NOT_AVAILABLE from a new leader that does not know yet how far the log is committed (KIP-207). Throws <see cref="IOException"/>.
+    /// Finds the first record at or after a time, or an offset of <see cref="OffsetQuery"/>. A consumer sees records below the high
+    /// watermark, with <paramref name="readCommitted"/> below the last stable offset; a replica sees the whole log. Null when there is no
+    /// such record. OFFSET_NOT_AVAILABLE from a new leader that does not know yet how far the log is committed (KIP-207). Throws
+    /// <see cref="IOException"/>.
     /// </summary>
     public ErrorCode FindOffset(long timestamp, bool readCommitted, bool forReplica, out FoundRecord? found)
     {
         var highWatermark = _partition.HighWatermark.Current;
-        var limit = forReplica ? Log.LogEndOffset : readCommitted ? Log.LastStableOffset(highWatermark) : highWatermark;
-        var unknown = !forReplica && _partition.Leader is { } leader && leader.EpochStartOffset > highWatermark ? ErrorCode.OffsetNotAvailable : ErrorCode.None;
+        var limit =
+            forReplica ? Log.LogEndOffset
+            : readCommitted ? Log.LastStableOffset(highWatermark)
+            : highWatermark;
+        var unknown =
+            !forReplica && _partition.Leader is { } leader && leader.EpochStartOffset > highWatermark
+                ? ErrorCode.OffsetNotAvailable
+                : ErrorCode.None;
         found = null;
         switch (timestamp)
         {
@@ -162,7 +200,10 @@ public sealed class PartitionReads
     /// <summary>Where an epoch ended in this log (KIP-101); both parts -1 for an epoch that the log does not know.</summary>
     public OffsetAndEpoch EndOfEpoch(LeaderEpoch epoch) => Log.LeaderEpochs.EndOffsetFor(epoch, Log.LogEndOffset);
 
-    /// <summary>Checks that this node leads, and that the client knows the current epoch (KIP-320). A request without an epoch is not checked for it.</summary>
+    /// <summary>
+    /// Checks that this node leads, and that the client knows the current epoch (KIP-320). A request without an epoch is not checked for
+    /// it.
+    /// </summary>
     public ErrorCode CheckLeader(LeaderEpoch currentEpoch) => Check(currentEpoch, alsoFollower: false);
 
     /// <summary>As <see cref="CheckLeader"/>, but a follower may do as well.</summary>
@@ -179,8 +220,16 @@ public sealed class PartitionReads
     }
 }
 
-/// <summary>The result of a fetch of one partition. The receiver disposes the slice. Offsets are -1 after errors that say nothing of them.</summary>
-public readonly record struct PartitionRead(ErrorCode Error, long HighWatermark, long LastStableOffset, long LogStartOffset, LogSlice? Slice)
+/// <summary>
+/// The result of a fetch of one partition. The receiver disposes the slice. Offsets are -1 after errors that say nothing of them.
+/// </summary>
+public readonly record struct PartitionRead(
+    ErrorCode Error,
+    long HighWatermark,
+    long LastStableOffset,
+    long LogStartOffset,
+    LogSlice? Slice
+)
 {
     /// <summary>For a replica: the end of the log before this read; -1 otherwise.</summary>
     public long LogEndOffset { get; init; } = -1;
@@ -229,13 +278,14 @@ public static class OffsetQuery
     /// <summary>The first offset not yet in tiered storage (KIP-1023).</summary>
     public const long EarliestPendingUpload = -6;
 
-    public static bool IsKnown(long timestamp, short version) => timestamp switch
-    {
-        >= Earliest => true,
-        MaxTimestamp => version >= 7,
-        EarliestLocal => version >= 8,
-        LatestTiered => version >= 9,
-        EarliestPendingUpload => version >= 11,
-        _ => false,
-    };
+    public static bool IsKnown(long timestamp, short version) =>
+        timestamp switch
+        {
+            >= Earliest => true,
+            MaxTimestamp => version >= 7,
+            EarliestLocal => version >= 8,
+            LatestTiered => version >= 9,
+            EarliestPendingUpload => version >= 11,
+            _ => false,
+        };
 }

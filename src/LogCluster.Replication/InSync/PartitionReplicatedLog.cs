@@ -6,8 +6,8 @@ using LogCluster.Storage;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// A partition as the log of a state machine, for one leader epoch: the coordinator appends to it and waits for its in-sync replicas. A later epoch
-/// needs a new object. Thread-safe.
+/// A partition as the log of a state machine, for one leader epoch: the coordinator appends to it and waits for its in-sync replicas. A
+/// later epoch needs a new object. Thread-safe.
 /// </summary>
 public sealed class PartitionReplicatedLog(Partition partition, LeaderEpoch epoch) : IReplicatedLog
 {

@@ -12,9 +12,9 @@ public static class RecordDeletion
     private const long NoOffset = -1;
 
     /// <summary>
-    /// Deletes the records below the offset. Returns the lowest log start offset of all live replicas. Errors: OFFSET_OUT_OF_RANGE beyond the high
-    /// watermark, POLICY_VIOLATION when the topic is not configured to delete, REQUEST_TIMED_OUT when a live replica takes longer; the leader has deleted
-    /// the records then.
+    /// Deletes the records below the offset. Returns the lowest log start offset of all live replicas. Errors: OFFSET_OUT_OF_RANGE beyond
+    /// the high watermark, POLICY_VIOLATION when the topic is not configured to delete, REQUEST_TIMED_OUT when a live replica takes longer;
+    /// the leader has deleted the records then.
     /// </summary>
     public static async ValueTask<(ErrorCode Error, long LowWatermark)> DeleteAsync(Partition partition, long offset, TimeSpan timeout)
     {

@@ -11,15 +11,27 @@ namespace LogCluster.Replication.InSync;
 /// <param name="LacksSpace">The replica asks for no bytes, because its disk is full. It must not join the ISR.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct ReplicaFetch(
-    NodeId Replica, long BrokerEpoch, LeaderEpoch CurrentEpoch, LeaderEpoch LastFetchedEpoch, long Offset, long LogStartOffset,
-    bool LacksSpace = false);
+    NodeId Replica,
+    long BrokerEpoch,
+    LeaderEpoch CurrentEpoch,
+    LeaderEpoch LastFetchedEpoch,
+    long Offset,
+    long LogStartOffset,
+    bool LacksSpace = false
+);
 
 /// <summary>Where a follower's next fetch begins, and from which leader it fetches.</summary>
 /// <param name="Offset">The end of the follower's log.</param>
 /// <param name="LastFetchedEpoch">The epoch of the follower's last record; none with an empty log.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct FollowerPosition(
-    NodeId Leader, LeaderEpoch Epoch, long Offset, LeaderEpoch LastFetchedEpoch, long LogStartOffset, long HighWatermark);
+    NodeId Leader,
+    LeaderEpoch Epoch,
+    long Offset,
+    LeaderEpoch LastFetchedEpoch,
+    long LogStartOffset,
+    long HighWatermark
+);
 
 /// <summary>A leader's answer to a follower's fetch of one partition.</summary>
 /// <param name="FetchOffset">The offset that the follower asked for.</param>
@@ -27,15 +39,26 @@ public readonly record struct FollowerPosition(
 /// <param name="Diverging">Where the follower's log diverges from the leader's (KIP-595); there are no records then.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct FetchedPartition(
-    long FetchOffset, ReadOnlyMemory<byte> Records, long HighWatermark, long LogStartOffset, OffsetAndEpoch? Diverging);
+    long FetchOffset,
+    ReadOnlyMemory<byte> Records,
+    long HighWatermark,
+    long LogStartOffset,
+    OffsetAndEpoch? Diverging
+);
 
 /// <summary>
-/// The result of applying a leader's answer. Errors: FENCED_LEADER_EPOCH when the replica does not follow in that epoch any more, CORRUPT_MESSAGE,
-/// OFFSET_OUT_OF_RANGE when the follower has to compare the bounds of both logs, KAFKA_STORAGE_ERROR.
+/// The result of applying a leader's answer. Errors: FENCED_LEADER_EPOCH when the replica does not follow in that epoch any more,
+/// CORRUPT_MESSAGE, OFFSET_OUT_OF_RANGE when the follower has to compare the bounds of both logs, KAFKA_STORAGE_ERROR.
 /// </summary>
 /// <param name="TruncatedFrom">The end of the log before it was truncated; null when it was not.</param>
-/// <param name="LostBelowHighWatermark">How many committed records were truncated: only an unclean election, or disks that lost acknowledged records, can cause that.</param>
+/// <param name="LostBelowHighWatermark">
+/// How many committed records were truncated: only an unclean election, or disks that lost acknowledged records, can cause that.
+/// </param>
 /// <param name="IsSaved">The truncated records were copied to files beside the log.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct FollowOutcome(
-    ErrorCode Error, long? TruncatedFrom = null, long LostBelowHighWatermark = 0, bool IsSaved = false);
+    ErrorCode Error,
+    long? TruncatedFrom = null,
+    long LostBelowHighWatermark = 0,
+    bool IsSaved = false
+);

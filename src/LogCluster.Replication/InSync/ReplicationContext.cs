@@ -9,29 +9,31 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
     public long ReplicaLagMsMax { get; init; } = 30_000;
 
     /// <summary>
-    /// Called when the log or the settings of a partition changed, and not again until <see cref="Partition.Acknowledge"/>: log maintenance skips idle
-    /// partitions. Runs on the thread that made the change, so it must be quick.
+    /// Called when the log or the settings of a partition changed, and not again until <see cref="Partition.Acknowledge"/>: log maintenance
+    /// skips idle partitions. Runs on the thread that made the change, so it must be quick.
     /// </summary>
     public Action<Partition>? Changed { get; init; }
 
-    /// <summary>Called when a partition has a proposal for the controller. Runs under the partition's lock, so it must only take a note.</summary>
+    /// <summary>
+    /// Called when a partition has a proposal for the controller. Runs under the partition's lock, so it must only take a note.
+    /// </summary>
     public Action<Partition>? Proposed { get; init; }
 
     /// <summary>
-    /// Called when a replica cannot do what its role requires: its log has failed, a record is damaged, or its disk is full. May be called from any thread
-    /// and again and again, so it must only take a note.
+    /// Called when a replica cannot do what its role requires: its log has failed, a record is damaged, or its disk is full. May be called
+    /// from any thread and again and again, so it must only take a note.
     /// </summary>
     public Action<Partition, Exception>? ReplicaFailed { get; init; }
 
     /// <summary>
-    /// Called where another thread may overtake an append or a read: after the role was checked and before the lock is taken. The simulator runs
-    /// something else there; production sets nothing.
+    /// Called where another thread may overtake an append or a read: after the role was checked and before the lock is taken. The simulator
+    /// runs something else there; production sets nothing.
     /// </summary>
     internal Action? Interleave { get; init; }
 
     /// <summary>
-    /// Called before each step in which the owner of a partition changes it: its role, its end, and the deletion of its log. The owner may hold locks of its own.
-    /// In the simulator everything else goes on meanwhile; production sets nothing.
+    /// Called before each step in which the owner of a partition changes it: its role, its end, and the deletion of its log. The owner may
+    /// hold locks of its own. In the simulator everything else goes on meanwhile; production sets nothing.
     /// </summary>
     public Action<Partition>? InterleaveChange { get; init; }
 
@@ -50,6 +52,8 @@ public interface IReplicaBrokers
     /// <summary>The epoch of this broker's registration.</summary>
     long OwnEpoch { get; }
 
-    /// <summary>The epoch of a broker whose replicas may join an ISR; null for a broker that is not registered, fenced, or shutting down (KIP-841).</summary>
+    /// <summary>
+    /// The epoch of a broker whose replicas may join an ISR; null for a broker that is not registered, fenced, or shutting down (KIP-841).
+    /// </summary>
     long? EligibleEpochOf(NodeId broker);
 }

@@ -6,10 +6,12 @@ using LogCluster.Storage;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>The snapshots of a <see cref="RaftDriver"/>'s log, as state machines use them.</summary>
-/// <param name="describe">Returns the epoch of the last record below an offset, and the voters at that offset; null when the log no longer has it.</param>
+/// <param name="describe">
+/// Returns the epoch of the last record below an offset, and the voters at that offset; null when the log no longer has it.
+/// </param>
 /// <param name="onTaken">Called when a new snapshot is complete and durable.</param>
-internal sealed class DriverSnapshots(
-    SnapshotStore store, Func<long, (LeaderEpoch Epoch, VoterSet? Voters)?> describe, Action onTaken) : ILogSnapshots
+internal sealed class DriverSnapshots(SnapshotStore store, Func<long, (LeaderEpoch Epoch, VoterSet? Voters)?> describe, Action onTaken)
+    : ILogSnapshots
 {
     public OffsetAndEpoch? Newest => store.Newest is { Id.Offset: > 0 } newest ? newest.Id : null;
 
@@ -42,9 +44,9 @@ internal sealed class DriverSnapshots(
 internal static class SnapshotStart
 {
     /// <summary>
-    /// Returns the snapshot that the log starts after; offset 0 and no epoch for a complete log. If the log ends before the newest snapshot, or lacks its last
-    /// epoch, the node stopped while the snapshot replaced the log; that is finished now. Throws <see cref="InvalidDataException"/> when records are missing that
-    /// no snapshot covers.
+    /// Returns the snapshot that the log starts after; offset 0 and no epoch for a complete log. If the log ends before the newest
+    /// snapshot, or lacks its last epoch, the node stopped while the snapshot replaced the log; that is finished now. Throws
+    /// <see cref="InvalidDataException"/> when records are missing that no snapshot covers.
     /// </summary>
     public static OffsetAndEpoch Reconcile(PartitionLog log, SnapshotStore snapshots, long nowMs)
     {
@@ -53,13 +55,19 @@ internal static class SnapshotStart
         if (log.LogStartOffset == 0)
             return new OffsetAndEpoch(0, LeaderEpoch.None);
         var start = snapshots.All.FirstOrDefault(snapshot => snapshot.Id.Offset >= log.LogStartOffset)
-            ?? throw new InvalidDataException($"The log of {log.Partition} starts at offset {log.LogStartOffset}, and no snapshot in {log.Directory} covers the missing records.");
+            ?? throw new InvalidDataException(
+                $"The log of {log.Partition} starts at offset {log.LogStartOffset}, "
+                    + $"and no snapshot in {log.Directory} covers the missing records."
+            );
         log.AdvanceLogStartOffset(start.Id.Offset);
         snapshots.DeleteBelow(start.Id.Offset);
         return start.Id;
     }
 
-    /// <summary>The log lacks committed records that the snapshot covers. A log with a later epoch has everything that was committed before that epoch.</summary>
+    /// <summary>
+    /// The log lacks committed records that the snapshot covers. A log with a later epoch has everything that was committed before that
+    /// epoch.
+    /// </summary>
     private static bool IsBehind(PartitionLog log, OffsetAndEpoch snapshot)
     {
         if (snapshot.Offset == 0 || log.LogEndOffset < snapshot.Offset)

@@ -6,7 +6,9 @@ namespace LogCluster.Replication.Quorum;
 /// <summary>Vote, BeginQuorumEpoch and EndQuorumEpoch, both sides (KIP-595, KIP-853, KIP-996).</summary>
 internal sealed class ElectionProtocol(QuorumState state)
 {
-    /// <summary>Starts a campaign with a pre-vote, so that a voter that was cut off does not disturb the others when it comes back.</summary>
+    /// <summary>
+    /// Starts a campaign with a pre-vote, so that a voter that was cut off does not disturb the others when it comes back.
+    /// </summary>
     public void Campaign(long nowMs)
     {
         state.BecomeProspective(nowMs);
@@ -71,19 +73,22 @@ internal sealed class ElectionProtocol(QuorumState state)
 
         if (request.Epoch > state.Epoch)
             state.BecomeUnattached(request.Epoch, nowMs);
-        var granted = state.Rules.IsUpToDate(request.End, state.Rules.LostEnd(state.Log) ?? state.Log.End) && (request.IsPreVote ? WouldGrantVote() : state.Rules.IsVoteFree(state.Election, request.From));
+        var granted =
+            state.Rules.IsUpToDate(request.End, state.Rules.LostEnd(state.Log) ?? state.Log.End)
+            && (request.IsPreVote ? WouldGrantVote() : state.Rules.IsVoteFree(state.Election, request.From));
         if (granted && !request.IsPreVote)
             GrantVote(request.From, nowMs);
         Answer(request, ErrorCode.None, granted);
     }
 
     /// <summary>A voter that still hears from its leader rejects pre-votes (KIP-996).</summary>
-    private bool WouldGrantVote() => state.Role switch
-    {
-        LeaderRole => false,
-        FollowerRole follower => !follower.HasLeaderContact,
-        _ => true,
-    };
+    private bool WouldGrantVote() =>
+        state.Role switch
+        {
+            LeaderRole => false,
+            FollowerRole follower => !follower.HasLeaderContact,
+            _ => true,
+        };
 
     private void GrantVote(ReplicaKey candidate, long nowMs)
     {
@@ -93,8 +98,19 @@ internal sealed class ElectionProtocol(QuorumState state)
             state.Vote(candidate, nowMs);
     }
 
-    private void Answer(RaftVoteRequest request, ErrorCode error, bool isGranted) => state.Send(
-        new RaftVoteResponse(state.Self, request.From, request.RequestId, error, state.Epoch, state.KnownLeader, isGranted, request.IsPreVote));
+    private void Answer(RaftVoteRequest request, ErrorCode error, bool isGranted) =>
+        state.Send(
+            new RaftVoteResponse(
+                state.Self,
+                request.From,
+                request.RequestId,
+                error,
+                state.Epoch,
+                state.KnownLeader,
+                isGranted,
+                request.IsPreVote
+            )
+        );
 
     public void OnVoteResponse(RaftVoteResponse response, long nowMs)
     {
@@ -109,7 +125,9 @@ internal sealed class ElectionProtocol(QuorumState state)
     /// <summary>Announces the new leader to voters that have not fetched in this epoch.</summary>
     public void AnnounceEpoch(LeaderRole leader, long nowMs)
     {
-        var unaware = state.Voters.Keys.Where(voter => voter.Id != state.Self.Id && leader.FindVoter(voter) is not { HasFetched: true }).ToList();
+        var unaware = state
+            .Voters.Keys.Where(voter => voter.Id != state.Self.Id && leader.FindVoter(voter) is not { HasFetched: true })
+            .ToList();
         foreach (var voter in unaware)
             state.Send(new BeginEpochRequest(state.Self, voter, state.NextRequestId(), state.Epoch));
         leader.NextBeginEpochMs = unaware.Count == 0 ? long.MaxValue : nowMs + (state.Options.FetchTimeoutMs / 2);
@@ -117,9 +135,11 @@ internal sealed class ElectionProtocol(QuorumState state)
 
     public void OnBeginEpoch(BeginEpochRequest request, long nowMs)
     {
-        var error = !state.Rules.IsAddressee(request.To, state.Self) ? ErrorCode.InvalidVoterKey
+        var error =
+            !state.Rules.IsAddressee(request.To, state.Self) ? ErrorCode.InvalidVoterKey
             : request.Epoch < state.Epoch ? ErrorCode.FencedLeaderEpoch
-            : request.Epoch == state.Epoch && state.Election.Leader != NodeId.None && state.Election.Leader != request.From.Id ? ErrorCode.InvalidRequest
+            : request.Epoch == state.Epoch && state.Election.Leader != NodeId.None && state.Election.Leader != request.From.Id
+                ? ErrorCode.InvalidRequest
             : ErrorCode.None;
         if (error == ErrorCode.None)
             state.Learn(request.Epoch, request.From.Id, nowMs);
@@ -131,8 +151,10 @@ internal sealed class ElectionProtocol(QuorumState state)
     {
         List<ReplicaKey> successors =
         [
-            .. state.Voters.Keys.Where(voter => voter.Id != state.Self.Id)
-                .OrderByDescending(voter => leader.FindVoter(voter)?.EndOffset ?? -1).ThenBy(voter => voter.Id),
+            .. state
+                .Voters.Keys.Where(voter => voter.Id != state.Self.Id)
+                .OrderByDescending(voter => leader.FindVoter(voter)?.EndOffset ?? -1)
+                .ThenBy(voter => voter.Id),
         ];
         state.BecomeResigned(successors, nowMs);
         foreach (var voter in successors)
@@ -160,6 +182,9 @@ internal sealed class ElectionProtocol(QuorumState state)
         if (place == 0)
             Campaign(nowMs);
         else
-            follower.FetchDeadlineMs = Math.Min(follower.FetchDeadlineMs, nowMs + Math.Min(place * state.Options.ElectionBackoffMaxMs / 4, state.Options.ElectionBackoffMaxMs));
+            follower.FetchDeadlineMs = Math.Min(
+                follower.FetchDeadlineMs,
+                nowMs + Math.Min(place * state.Options.ElectionBackoffMaxMs / 4, state.Options.ElectionBackoffMaxMs)
+            );
     }
 }

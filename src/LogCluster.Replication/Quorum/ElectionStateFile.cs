@@ -15,7 +15,9 @@ public sealed class ElectionStateFile(IDisk disk, string directory)
 
     private string FilePath => Path.Combine(directory, FileName);
 
-    /// <summary>Returns the initial state when there is no file. Throws <see cref="InvalidDataException"/> for one that cannot be read.</summary>
+    /// <summary>
+    /// Returns the initial state when there is no file. Throws <see cref="InvalidDataException"/> for one that cannot be read.
+    /// </summary>
     public ElectionState Read()
     {
         if (!disk.FileExists(FilePath))
@@ -24,29 +26,37 @@ public sealed class ElectionStateFile(IDisk disk, string directory)
         {
             using var json = JsonDocument.Parse(disk.ReadAllBytes(FilePath));
             var root = json.RootElement;
-            var directoryId = root.TryGetProperty("votedDirectoryId", out var text) && Uuid.TryParse(text.GetString(), out var id) ? id : Uuid.Zero;
+            var directoryId =
+                root.TryGetProperty("votedDirectoryId", out var text) && Uuid.TryParse(text.GetString(), out var id) ? id : Uuid.Zero;
             return new ElectionState(
                 new NodeId(root.GetProperty("leaderId").GetInt32()),
                 new LeaderEpoch(root.GetProperty("leaderEpoch").GetInt32()),
                 new NodeId(root.GetProperty("votedId").GetInt32()),
-                directoryId);
+                directoryId
+            );
         }
         catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException or FormatException)
         {
             throw new InvalidDataException(
-                $"{FilePath} is damaged, and it holds this node's vote. Restore it from a backup. If this is the only controller, deleting the file is safe; where others have a leader, delete {directory}.", e);
+                $"{FilePath} is damaged, and it holds this node's vote. Restore it from a backup. "
+                    + $"If this is the only controller, deleting the file is safe; where others have a leader, delete {directory}.",
+                e
+            );
         }
     }
 
     public void Write(ElectionState state)
     {
-        var json = $"{{\"leaderId\":{state.Leader},\"leaderEpoch\":{state.Epoch},\"votedId\":{state.VotedFor}," +
-            $"\"votedDirectoryId\":\"{state.VotedForDirectory}\",\"data_version\":1}}";
+        var json =
+            $"{{\"leaderId\":{state.Leader},\"leaderEpoch\":{state.Epoch},\"votedId\":{state.VotedFor},"
+            + $"\"votedDirectoryId\":\"{state.VotedForDirectory}\",\"data_version\":1}}";
         disk.ReplaceFile(FilePath, Encoding.UTF8.GetBytes(json));
     }
 }
 
-/// <summary>What a voter must remember over a restart: the epoch, its leader, and the replica that it voted for (KIP-595, KIP-853).</summary>
+/// <summary>
+/// What a voter must remember over a restart: the epoch, its leader, and the replica that it voted for (KIP-595, KIP-853).
+/// </summary>
 public readonly record struct ElectionState(NodeId Leader, LeaderEpoch Epoch, NodeId VotedFor, Uuid VotedForDirectory)
 {
     public static readonly ElectionState Initial = new(NodeId.None, LeaderEpoch.None, NodeId.None, Uuid.Zero);

@@ -26,7 +26,13 @@ internal sealed class FetchProtocol(QuorumState state)
         if (request.End.Offset < state.Log.Start.Offset || (divergence == state.Log.Start && state.Log.Start.Offset > 0))
         {
             // The log no longer contains the place where the two logs diverge.
-            state.Send(ResponseTo(request, ErrorCode.None) with { HighWatermark = ServedHighWatermark(leader), Snapshot = state.Log.Start });
+            state.Send(
+                ResponseTo(request, ErrorCode.None) with
+                {
+                    HighWatermark = ServedHighWatermark(leader),
+                    Snapshot = state.Log.Start,
+                }
+            );
         }
         else if (divergence is { } diverging)
         {
@@ -43,8 +49,11 @@ internal sealed class FetchProtocol(QuorumState state)
         ExtendLeadership(leader, nowMs);
     }
 
-    /// <summary>-1 until a new leader has committed a record of its epoch: its own high watermark may be behind that of the previous leader.</summary>
-    private long ServedHighWatermark(LeaderRole leader) => state.Rules.IsOfEpoch(state.HighWatermark, leader.EpochStartOffset) ? state.HighWatermark : -1;
+    /// <summary>
+    /// -1 until a new leader has committed a record of its epoch: its own high watermark may be behind that of the previous leader.
+    /// </summary>
+    private long ServedHighWatermark(LeaderRole leader) =>
+        state.Rules.IsOfEpoch(state.HighWatermark, leader.EpochStartOffset) ? state.HighWatermark : -1;
 
     private RaftFetchResponse ResponseTo(RaftFetchRequest request, ErrorCode error) =>
         new(state.Self, request.From, request.RequestId, error, state.Epoch, state.KnownLeader);
@@ -55,8 +64,10 @@ internal sealed class FetchProtocol(QuorumState state)
     public void ExtendLeadership(LeaderRole leader, long nowMs)
     {
         var voters = state.Voters;
-        var majorityContactMs = voters.Keys.Select(voter => voter.Id == state.Self.Id ? nowMs : leader.FindVoter(voter)?.LastFetchMs ?? ReplicaProgress.Never)
-            .OrderDescending().ElementAt(voters.MajorityCount - 1);
+        var majorityContactMs = voters
+            .Keys.Select(voter => voter.Id == state.Self.Id ? nowMs : leader.FindVoter(voter)?.LastFetchMs ?? ReplicaProgress.Never)
+            .OrderDescending()
+            .ElementAt(voters.MajorityCount - 1);
         if (majorityContactMs != ReplicaProgress.Never)
             leader.CheckQuorumDeadlineMs = Math.Max(leader.CheckQuorumDeadlineMs, majorityContactMs + state.Options.CheckQuorumTimeoutMs);
     }
@@ -81,7 +92,13 @@ internal sealed class FetchProtocol(QuorumState state)
 
     /// <summary>Fetches the records after this log's end from the leader.</summary>
     public void Fetch(FollowerRole follower, long nowMs) =>
-        Send(follower.Fetch, follower.IsLookingForLeader ? AnyVoter() : new ReplicaKey(follower.Leader, state.Voters.Find(follower.Leader)?.Key.DirectoryId ?? Uuid.Zero), nowMs);
+        Send(
+            follower.Fetch,
+            follower.IsLookingForLeader
+                ? AnyVoter()
+                : new ReplicaKey(follower.Leader, state.Voters.Find(follower.Leader)?.Key.DirectoryId ?? Uuid.Zero),
+            nowMs
+        );
 
     /// <summary>Fetches from any voter, to learn who leads.</summary>
     public void Fetch(UnattachedRole unattached, long nowMs) => Send(unattached.Fetch, AnyVoter(), nowMs);
@@ -108,7 +125,12 @@ internal sealed class FetchProtocol(QuorumState state)
         var loop = (state.Role as FollowerRole)?.Fetch ?? (state.Role as UnattachedRole)?.Fetch;
         if (loop is null || loop.RequestId != response.RequestId)
             return;
-        if (response.Error != ErrorCode.None || response.Epoch != state.Epoch || state.Role is not FollowerRole follower || follower.Leader != response.From.Id)
+        if (
+            response.Error != ErrorCode.None
+            || response.Epoch != state.Epoch
+            || state.Role is not FollowerRole follower
+            || follower.Leader != response.From.Id
+        )
         {
             loop.OnEnded(nowMs + state.Options.RetryBackoffMs);
             OnRefused(response, nowMs);
@@ -165,8 +187,8 @@ internal sealed class FetchProtocol(QuorumState state)
     }
 
     /// <summary>
-    /// The batches before the first damaged one. No checksum covers the epoch of a batch, so a disk may have changed it. A batch that cannot begin an epoch has
-    /// that of the batch before, which repairs it.
+    /// The batches before the first damaged one. No checksum covers the epoch of a batch, so a disk may have changed it. A batch that
+    /// cannot begin an epoch has that of the batch before, which repairs it.
     /// </summary>
     private IEnumerable<RaftBatch> ValidBatches(IReadOnlyList<RaftBatch> batches)
     {
@@ -206,7 +228,9 @@ internal sealed class FetchProtocol(QuorumState state)
         state.Emit(new RaftOutput.FlushLog());
     }
 
-    /// <summary>The connection to a node broke, or could not be made. So a follower notices a dead leader long before the fetch timeout.</summary>
+    /// <summary>
+    /// The connection to a node broke, or could not be made. So a follower notices a dead leader long before the fetch timeout.
+    /// </summary>
     public void OnUnreachable(NodeId node, long nowMs)
     {
         switch (state.Role)

@@ -8,14 +8,14 @@ namespace LogCluster.Replication.Quorum;
 public interface IRaftTransport
 {
     /// <summary>
-    /// Sends a request and returns its response, batches of a fetch included. A request to <see cref="ReplicaKey.None"/> goes to any node that
-    /// may know the leader. Throws <see cref="IOException"/> when no valid answer comes in time.
+    /// Sends a request and returns its response, batches of a fetch included. A request to <see cref="ReplicaKey.None"/> goes to any node
+    /// that may know the leader. Throws <see cref="IOException"/> when no valid answer comes in time.
     /// </summary>
     Task<RaftResponse> SendAsync(RaftRequest request);
 
     /// <summary>
-    /// Asks the leader for the part of a snapshot that begins at <paramref name="position"/>, about <paramref name="bytesMax"/> of it (FetchSnapshot,
-    /// KIP-630). Throws <see cref="IOException"/> when no valid answer comes in time.
+    /// Asks the leader for the part of a snapshot that begins at <paramref name="position"/>, about <paramref name="bytesMax"/> of it
+    /// (FetchSnapshot, KIP-630). Throws <see cref="IOException"/> when no valid answer comes in time.
     /// </summary>
     Task<SnapshotChunk> FetchSnapshotAsync(NodeId leader, LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax);
 }

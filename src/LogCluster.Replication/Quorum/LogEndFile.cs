@@ -6,9 +6,9 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// The <c>log-end</c> file of a metadata log: up to where it was flushed, with the epoch of the last record and a checksum. A log that ends earlier has lost
-/// records that this replica had acknowledged; when the whole log is gone, nothing else shows that. The file is overwritten in place and seldom flushed.
-/// After a power failure it may be old, damaged or missing, and then only shows less.
+/// The <c>log-end</c> file of a metadata log: up to where it was flushed, with the epoch of the last record and a checksum. A log that ends
+/// earlier has lost records that this replica had acknowledged; when the whole log is gone, nothing else shows that. The file is
+/// overwritten in place and seldom flushed. After a power failure it may be old, damaged or missing, and then only shows less.
 /// </summary>
 internal sealed class LogEndFile(IDisk disk, string directory)
 {
@@ -23,7 +23,10 @@ internal sealed class LogEndFile(IDisk disk, string directory)
     {
         var words = disk.TryReadHint(FilePath)?.Split('\n')[0].Split(' ') ?? [];
         if (words.Length == 3 && words[2] == Checksum($"{words[0]} {words[1]}"))
-            _written = new OffsetAndEpoch(long.Parse(words[0], CultureInfo.InvariantCulture), new LeaderEpoch(int.Parse(words[1], CultureInfo.InvariantCulture)));
+            _written = new OffsetAndEpoch(
+                long.Parse(words[0], CultureInfo.InvariantCulture),
+                new LeaderEpoch(int.Parse(words[1], CultureInfo.InvariantCulture))
+            );
         return _written;
     }
 
@@ -42,7 +45,10 @@ internal sealed class LogEndFile(IDisk disk, string directory)
         }
     }
 
-    /// <summary>The log is about to end here, because the leader has other records. To be called before, so that a crash between the two looks like no loss.</summary>
+    /// <summary>
+    /// The log is about to end here, because the leader has other records. To be called before, so that a crash between the two looks like
+    /// no loss.
+    /// </summary>
     public void OnTruncating(OffsetAndEpoch end)
     {
         if (_written is { } written && !end.Reaches(written))
@@ -59,5 +65,6 @@ internal sealed class LogEndFile(IDisk disk, string directory)
         _written = end;
     }
 
-    private static string Checksum(string text) => Crc32C.Compute(Encoding.ASCII.GetBytes(text)).ToString("x8", CultureInfo.InvariantCulture);
+    private static string Checksum(string text) =>
+        Crc32C.Compute(Encoding.ASCII.GetBytes(text)).ToString("x8", CultureInfo.InvariantCulture);
 }

@@ -6,16 +6,23 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// What a <see cref="RaftNode"/> needs to know of its log: where it starts and ends, and where each epoch began. It always matches the log on disk, since
-/// every change of that log is an output of the node.
+/// What a <see cref="RaftNode"/> needs to know of its log: where it starts and ends, and where each epoch began. It always matches the log
+/// on disk, since every change of that log is an output of the node.
 /// </summary>
 public sealed class LogOutline
 {
     private readonly List<EpochStart> _epochs = [];
 
     /// <param name="start">The end of the snapshot that the log starts after; offset 0 and no epoch for a complete log.</param>
-    /// <param name="flushedEnd">Where the log ended when it was last flushed, if that is known. A log that ends earlier has lost records.</param>
-    public LogOutline(OffsetAndEpoch start, IEnumerable<(LeaderEpoch Epoch, long StartOffset)> epochs, long endOffset, OffsetAndEpoch? flushedEnd = null)
+    /// <param name="flushedEnd">
+    /// Where the log ended when it was last flushed, if that is known. A log that ends earlier has lost records.
+    /// </param>
+    public LogOutline(
+        OffsetAndEpoch start,
+        IEnumerable<(LeaderEpoch Epoch, long StartOffset)> epochs,
+        long endOffset,
+        OffsetAndEpoch? flushedEnd = null
+    )
     {
         Invariant.Check(endOffset >= start.Offset);
         Start = start;

@@ -22,7 +22,12 @@ public static class QuorumBatches
             if (!view.IsCrcValid())
                 throw new InvalidDataException($"The batch at {view.BaseOffset} is damaged.");
             var header = view.Header;
-            batches.Add(new RaftBatch(header.BaseOffset, header.LastOffset, header.LeaderEpoch, bytes[..view.SizeBytes], LastVoters(view, format)) { MayBeginEpoch = header.IsControl });
+            batches.Add(
+                new RaftBatch(header.BaseOffset, header.LastOffset, header.LeaderEpoch, bytes[..view.SizeBytes], LastVoters(view, format))
+                {
+                    MayBeginEpoch = header.IsControl,
+                }
+            );
             bytes = bytes[view.SizeBytes..];
         }
 
@@ -55,11 +60,13 @@ public static class QuorumBatches
         return history;
     }
 
-    public static LogOutline Outline(PartitionLog log, OffsetAndEpoch start, OffsetAndEpoch? flushedEnd) => new(
-        start,
-        log.LeaderEpochs.Entries.Where(entry => entry.StartOffset < log.LogEndOffset).Select(entry => (entry.Epoch, entry.StartOffset)),
-        log.LogEndOffset,
-        flushedEnd);
+    public static LogOutline Outline(PartitionLog log, OffsetAndEpoch start, OffsetAndEpoch? flushedEnd) =>
+        new(
+            start,
+            log.LeaderEpochs.Entries.Where(entry => entry.StartOffset < log.LogEndOffset).Select(entry => (entry.Epoch, entry.StartOffset)),
+            log.LogEndOffset,
+            flushedEnd
+        );
 
     private static (long Offset, VoterSet Set)? LastVoters(in RecordBatchView batch, IQuorumRecordFormat format)
     {

@@ -8,12 +8,14 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// One replica of a quorum whose majority is lost for good, while its node is stopped. <see cref="KeepOnly"/> lets the log go on without the others. Records that
-/// only they had are lost.
+/// One replica of a quorum whose majority is lost for good, while its node is stopped. <see cref="KeepOnly"/> lets the log go on without
+/// the others. Records that only they had are lost.
 /// </summary>
 public sealed class QuorumRemains
 {
-    /// <summary>The lost voters may have held elections without this replica. Their epochs must not come again: brokers may have records of them.</summary>
+    /// <summary>
+    /// The lost voters may have held elections without this replica. Their epochs must not come again: brokers may have records of them.
+    /// </summary>
     private const int EpochLeap = 1_000;
 
     /// <summary>Readers hold one batch in memory.</summary>
@@ -35,15 +37,24 @@ public sealed class QuorumRemains
     /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence for a log that is damaged or has lost records.</summary>
     public static QuorumRemains Read(PartitionLog log, SnapshotStore snapshots, IDisk disk, IQuorumRecordFormat format, long nowMs)
     {
-        var outline = QuorumBatches.Outline(log, SnapshotStart.Reconcile(log, snapshots, nowMs), new LogEndFile(disk, log.Directory).Read());
+        var outline = QuorumBatches.Outline(
+            log,
+            SnapshotStart.Reconcile(log, snapshots, nowMs),
+            new LogEndFile(disk, log.Directory).Read()
+        );
         if (outline.LostEnd is { } lost)
-            throw new InvalidDataException($"The metadata log in {log.Directory} ends at offset {outline.EndOffset}, but once had records up to offset {lost.Offset}. Use another controller, or delete its log-end file if there is none.");
+            throw new InvalidDataException(
+                $"The metadata log in {log.Directory} ends at offset {outline.EndOffset}, but once had records up to offset "
+                    + $"{lost.Offset}. Use another controller, or delete its log-end file if there is none."
+            );
         var election = new ElectionStateFile(disk, log.Directory).Read();
         var voters = QuorumBatches.ReadVoters(log, VoterSet.Empty, snapshots.Newest?.Voters, format).Latest;
         return new QuorumRemains(log, format, voters, outline.End, election.Epoch > outline.LastEpoch ? election.Epoch : outline.LastEpoch);
     }
 
-    /// <summary>Makes this replica the only voter, and appends records for the state machine. Durable on return. Other nodes can join it later.</summary>
+    /// <summary>
+    /// Makes this replica the only voter, and appends records for the state machine. Durable on return. Other nodes can join it later.
+    /// </summary>
     public void KeepOnly(Voter self, IEnumerable<byte[]> records, long nowMs)
     {
         var epoch = NextEpoch;

@@ -16,7 +16,9 @@ internal class QuorumRules : DivergenceRules
     /// <summary>A voter votes only for a log that is as up to date as its own (Raft, 5.4.1).</summary>
     public virtual bool IsUpToDate(OffsetAndEpoch candidate, OffsetAndEpoch own) => candidate.Reaches(own);
 
-    /// <summary>A voter that lost the end of its log still votes as if it had it, and does not campaign. Others may have counted on its copy.</summary>
+    /// <summary>
+    /// A voter that lost the end of its log still votes as if it had it, and does not campaign. Others may have counted on its copy.
+    /// </summary>
     public virtual OffsetAndEpoch? LostEnd(LogOutline log) => log.LostEnd;
 
     /// <summary>A voter has one vote in each epoch, and none once the leader is known.</summary>
@@ -40,12 +42,14 @@ internal class QuorumRules : DivergenceRules
     public virtual long OwnEndOffset(long flushedOffset, long endOffset) => flushedOffset;
 
     /// <summary>
-    /// The voter set may change when the previous change is committed, and so is a record of the leader's own epoch. Otherwise two sets could have majorities
-    /// without a common voter (KIP-853).
+    /// The voter set may change when the previous change is committed, and so is a record of the leader's own epoch. Otherwise two sets
+    /// could have majorities without a common voter (KIP-853).
     /// </summary>
     public virtual bool MayChangeVoters(long latestVotersOffset, long highWatermark, long epochStartOffset) =>
         latestVotersOffset < highWatermark && IsOfEpoch(highWatermark, epochStartOffset);
 
-    /// <summary>A leader does not lead on after a restart: it may have lost part of its log, and it does not know what the others have.</summary>
+    /// <summary>
+    /// A leader does not lead on after a restart: it may have lost part of its log, and it does not know what the others have.
+    /// </summary>
     public virtual bool LeadsAfterRestart(ElectionState election, ReplicaKey self) => false;
 }

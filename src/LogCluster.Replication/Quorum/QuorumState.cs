@@ -20,7 +20,15 @@ namespace LogCluster.Replication.Quorum;
 /// any         Unattached  a later epoch is known, its leader is not
 /// </code>
 /// </summary>
-internal sealed class QuorumState(ReplicaKey self, RaftOptions options, QuorumRules rules, LogOutline log, VoterHistory voters, ElectionState election, Random random)
+internal sealed class QuorumState(
+    ReplicaKey self,
+    RaftOptions options,
+    QuorumRules rules,
+    LogOutline log,
+    VoterHistory voters,
+    ElectionState election,
+    Random random
+)
 {
     private readonly Queue<RaftOutput> _outputs = new();
 
@@ -42,10 +50,11 @@ internal sealed class QuorumState(ReplicaKey self, RaftOptions options, QuorumRu
     public bool IsVoter => Voters.Contains(Self);
 
     /// <summary>
-    /// Voters may campaign, and so may one whose removal is not known to be committed: it may be the only replica left with the whole log. Its own vote
-    /// counts only if it is a voter (Ongaro's dissertation, 4.2.2). A replica that lost records must not lead.
+    /// Voters may campaign, and so may one whose removal is not known to be committed: it may be the only replica left with the whole log.
+    /// Its own vote counts only if it is a voter (Ongaro's dissertation, 4.2.2). A replica that lost records must not lead.
     /// </summary>
-    public bool MayCampaign => Rules.LostEnd(Log) is null && (IsVoter || (VoterHistory.LatestOffset >= HighWatermark && VoterHistory.Previous.Contains(Self)));
+    public bool MayCampaign =>
+        Rules.LostEnd(Log) is null && (IsVoter || (VoterHistory.LatestOffset >= HighWatermark && VoterHistory.Previous.Contains(Self)));
 
     public ElectionState Election { get; private set; } = election;
 
@@ -82,10 +91,13 @@ internal sealed class QuorumState(ReplicaKey self, RaftOptions options, QuorumRu
     {
         Invariant.Check(epoch > Epoch || (epoch == Epoch && Election.Leader == NodeId.None && Role is CampaignRole or UnattachedRole));
         // Later epochs must not postpone the election timeout again and again.
-        var electionDeadlineMs = Role is UnattachedRole { ElectionDeadlineMs: < long.MaxValue } before ? before.ElectionDeadlineMs : ElectionDeadline(nowMs);
+        var electionDeadlineMs = Role is UnattachedRole { ElectionDeadlineMs: < long.MaxValue } before
+            ? before.ElectionDeadlineMs
+            : ElectionDeadline(nowMs);
         Enter(
             epoch > Epoch ? new ElectionState(NodeId.None, epoch, NodeId.None, Uuid.Zero) : Election,
-            new UnattachedRole(electionDeadlineMs, new FetchLoop(nowMs)));
+            new UnattachedRole(electionDeadlineMs, new FetchLoop(nowMs))
+        );
     }
 
     /// <summary>Votes for a candidate, and waits for another election timeout.</summary>
@@ -93,8 +105,13 @@ internal sealed class QuorumState(ReplicaKey self, RaftOptions options, QuorumRu
     {
         Invariant.Check(Election.Leader == NodeId.None);
         Enter(
-            Election with { VotedFor = candidate.Id, VotedForDirectory = candidate.DirectoryId },
-            new UnattachedRole(ElectionDeadline(nowMs), new FetchLoop(nowMs + Options.RetryBackoffMs)));
+            Election with
+            {
+                VotedFor = candidate.Id,
+                VotedForDirectory = candidate.DirectoryId,
+            },
+            new UnattachedRole(ElectionDeadline(nowMs), new FetchLoop(nowMs + Options.RetryBackoffMs))
+        );
     }
 
     public void BecomeFollower(LeaderEpoch epoch, NodeId leader, long nowMs)
@@ -116,7 +133,8 @@ internal sealed class QuorumState(ReplicaKey self, RaftOptions options, QuorumRu
         Invariant.Check(MayCampaign && Role is not LeaderRole);
         Enter(
             new ElectionState(NodeId.None, new LeaderEpoch(Math.Max(Epoch.Value, 0) + 1), Self.Id, Self.DirectoryId),
-            new CampaignRole(isPreVote: false, Voters, ElectionDeadline(nowMs)));
+            new CampaignRole(isPreVote: false, Voters, ElectionDeadline(nowMs))
+        );
     }
 
     /// <summary>The candidate cannot win any more, and backs off before its next campaign.</summary>

@@ -9,7 +9,13 @@ namespace LogCluster.Replication.Quorum;
 /// <param name="LogEndOffset">The end of this replica's log.</param>
 /// <param name="Replicas">The voters and observers that fetch from this leader; empty when this replica does not lead.</param>
 public sealed record QuorumView(
-    NodeId Leader, LeaderEpoch Epoch, long HighWatermark, long LogEndOffset, VoterSet Voters, IReadOnlyList<QuorumView.Replica> Replicas)
+    NodeId Leader,
+    LeaderEpoch Epoch,
+    long HighWatermark,
+    long LogEndOffset,
+    VoterSet Voters,
+    IReadOnlyList<QuorumView.Replica> Replicas
+)
 {
     /// <summary>The replica leads, or the leader answers its fetches. <see cref="Leader"/> may be dead otherwise.</summary>
     public bool HasLeaderContact { get; init; }

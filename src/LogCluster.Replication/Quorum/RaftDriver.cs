@@ -10,9 +10,9 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// Runs a <see cref="RaftNode"/> on a real log: carries out its outputs in order, wakes it at its deadlines, and offers the log to state machines as an
-/// <see cref="IReplicatedLog"/>. Thread-safe: one lock orders everything, including disk operations. Only a leader's flushes run outside, beside the fetches of
-/// its followers. When the disk fails, this replica leaves the quorum (<see cref="Failed"/>).
+/// Runs a <see cref="RaftNode"/> on a real log: carries out its outputs in order, wakes it at its deadlines, and offers the log to state
+/// machines as an <see cref="IReplicatedLog"/>. Thread-safe: one lock orders everything, including disk operations. Only a leader's flushes
+/// run outside, beside the fetches of its followers. When the disk fails, this replica leaves the quorum (<see cref="Failed"/>).
 /// </summary>
 public sealed class RaftDriver : IReplicatedLog, IDisposable
 {
@@ -51,8 +51,18 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     /// <param name="self">This replica, with the id of its log directory.</param>
     /// <param name="initialVoters">The voters until the log or a snapshot has a set: the configured ones, or this node alone.</param>
     public RaftDriver(
-        PartitionLog log, SnapshotStore snapshots, IDisk disk, ReplicaKey self, VoterSet initialVoters, RaftOptions options,
-        SnapshotOptions snapshotOptions, IRaftTransport transport, IQuorumRecordFormat format, TimeProvider time, Random random)
+        PartitionLog log,
+        SnapshotStore snapshots,
+        IDisk disk,
+        ReplicaKey self,
+        VoterSet initialVoters,
+        RaftOptions options,
+        SnapshotOptions snapshotOptions,
+        IRaftTransport transport,
+        IQuorumRecordFormat format,
+        TimeProvider time,
+        Random random
+    )
     {
         (_log, _snapshots, _transport, _format, _time) = (log, snapshots, transport, format, time);
         (_election, _logEnd) = (new ElectionStateFile(disk, log.Directory), new LogEndFile(disk, log.Directory));
@@ -124,15 +134,16 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     private long WallClockMs => _time.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>Joins the quorum. A single voter leads when this returns.</summary>
-    public void Start() => Run(node =>
-    {
-        // After a crash of the process some records may be in the page cache alone, and the first fetch acknowledges them.
-        _log.Flush(WallClockMs);
-        node.Start(NowMs, _snapshots.Newest?.Id.Offset ?? 0);
-        _logEnd.OnFlushed(node.FlushedEnd);
-        // No output announces a leader that is the same as before the restart.
-        (LeaderEpoch, Leader) = (node.Epoch, node.Leader);
-    });
+    public void Start() =>
+        Run(node =>
+        {
+            // After a crash of the process some records may be in the page cache alone, and the first fetch acknowledges them.
+            _log.Flush(WallClockMs);
+            node.Start(NowMs, _snapshots.Newest?.Id.Offset ?? 0);
+            _logEnd.OnFlushed(node.FlushedEnd);
+            // No output announces a leader that is the same as before the restart.
+            (LeaderEpoch, Leader) = (node.Epoch, node.Leader);
+        });
 
     /// <summary>
     /// Answers another replica. A fetch that finds nothing new is held for up to <paramref name="wait"/>; one that finds something
@@ -168,7 +179,17 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
                 _node.HighWatermark,
                 _log.LogEndOffset,
                 _node.Voters,
-                [.. _node.Replicas().Select(replica => new QuorumView.Replica(replica.Replica, replica.EndOffset, Wall(replica.LastFetchMs), Wall(replica.LastCaughtUpMs)))])
+                [
+                    .. _node
+                        .Replicas()
+                        .Select(replica => new QuorumView.Replica(
+                            replica.Replica,
+                            replica.EndOffset,
+                            Wall(replica.LastFetchMs),
+                            Wall(replica.LastCaughtUpMs)
+                        )),
+                ]
+            )
             {
                 HasLeaderContact = _node.HasLeaderContact,
             };
@@ -223,7 +244,10 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         Run(node =>
         {
             // The quorum may have appended a record of its own since the caller built its batch, such as a new voter set.
-            if (!IsLeader || (RecordBatchView.TryRead(batch.Span, out var view) == BatchReadStatus.Complete && view.BaseOffset != _log.LogEndOffset))
+            if (
+                !IsLeader
+                || (RecordBatchView.TryRead(batch.Span, out var view) == BatchReadStatus.Complete && view.BaseOffset != _log.LogEndOffset)
+            )
                 return;
             try
             {
@@ -289,7 +313,9 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         return messages;
     }
 
-    /// <summary>Flushes outside the lock, so that followers can fetch the same records meanwhile. Several appends may share a flush.</summary>
+    /// <summary>
+    /// Flushes outside the lock, so that followers can fetch the same records meanwhile. Several appends may share a flush.
+    /// </summary>
     private void FlushAsLeader()
     {
         while (_hasUnflushed)
@@ -337,7 +363,10 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
             _changes.Advance(_changes.Current + 1);
         _announced = now;
         var due = _node.NextDeadlineMs - NowMs;
-        _timer.Change(due == long.MaxValue - NowMs ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(Math.Clamp(due, 0, int.MaxValue)), Timeout.InfiniteTimeSpan);
+        _timer.Change(
+            due == long.MaxValue - NowMs ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(Math.Clamp(due, 0, int.MaxValue)),
+            Timeout.InfiniteTimeSpan
+        );
     }
 
     private void CarryOut(RaftOutput output)
@@ -387,7 +416,10 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
                 HighWatermark.Advance(advanced.Offset);
                 break;
             case RaftOutput.Send { Message: RaftResponse response }:
-                _answer = new RaftAnswer(response, response is RaftFetchResponse { ReadFrom: { } offset } ? Read(offset, _answerBytesMax) : null);
+                _answer = new RaftAnswer(
+                    response,
+                    response is RaftFetchResponse { ReadFrom: { } offset } ? Read(offset, _answerBytesMax) : null
+                );
                 break;
             case RaftOutput.Send send:
                 _toSend.Add((RaftRequest)send.Message);
@@ -406,15 +438,17 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     }
 
     private void AppendLeaderChange(RaftOutput.AppendLeaderChange change) => AppendControl(change.Epoch, (batch, nowMs) =>
-    {
-        _format.AppendLeaderChange(batch, nowMs, _node.Self.Id, change.Voters, change.Granting);
-        if (change.FirstVoters is not { } voters)
-            return;
-        _format.AppendVersion(batch, nowMs);
-        _format.AppendVoters(batch, nowMs, voters);
-    });
+        {
+            _format.AppendLeaderChange(batch, nowMs, _node.Self.Id, change.Voters, change.Granting);
+            if (change.FirstVoters is not { } voters)
+                return;
+            _format.AppendVersion(batch, nowMs);
+            _format.AppendVoters(batch, nowMs, voters);
+        });
 
-    /// <summary>All records of the batch get the same timestamp: Kafka's controllers fail on a batch of the metadata log whose timestamps differ.</summary>
+    /// <summary>
+    /// All records of the batch get the same timestamp: Kafka's controllers fail on a batch of the metadata log whose timestamps differ.
+    /// </summary>
     private void AppendControl(LeaderEpoch epoch, Action<RecordBatchBuilder, long> fill)
     {
         var nowMs = WallClockMs;
@@ -441,16 +475,19 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     }
 
     /// <summary>
-    /// Reads a part of a snapshot for another replica, or for an observer without an id (FetchSnapshot, KIP-630). Only the leader serves snapshots, and only to
-    /// replicas that know its epoch. Null when this replica has stopped.
+    /// Reads a part of a snapshot for another replica, or for an observer without an id (FetchSnapshot, KIP-630). Only the leader serves
+    /// snapshots, and only to replicas that know its epoch. Null when this replica has stopped.
     /// </summary>
     public SnapshotChunk? ReadSnapshot(ReplicaKey from, LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax)
     {
         SnapshotChunk? answer = null;
         Run(node =>
         {
-            var error = epoch < node.Epoch ? ErrorCode.FencedLeaderEpoch : epoch > node.Epoch ? ErrorCode.UnknownLeaderEpoch
-                : !node.IsLeader ? ErrorCode.NotLeaderOrFollower : ErrorCode.None;
+            var error =
+                epoch < node.Epoch ? ErrorCode.FencedLeaderEpoch
+                : epoch > node.Epoch ? ErrorCode.UnknownLeaderEpoch
+                : !node.IsLeader ? ErrorCode.NotLeaderOrFollower
+                : ErrorCode.None;
             // The snapshot at offset 0, which a new quorum starts with, has no records.
             var found = snapshot.Offset > 0 ? _snapshots.Find(snapshot) : null;
             if (error == ErrorCode.None && found is null)
@@ -531,27 +568,30 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         }
     }
 
-    /// <summary>Deletes old snapshots, and log that a later one covers. Both are kept for a while, for replicas that are only a little behind.</summary>
-    private void OnSnapshotTaken() => Run(node =>
-    {
-        while (_snapshotOptions.MustDeleteOldest(_snapshots.All, _log.SizeBytes, WallClockMs))
+    /// <summary>
+    /// Deletes old snapshots, and log that a later one covers. Both are kept for a while, for replicas that are only a little behind.
+    /// </summary>
+    private void OnSnapshotTaken() =>
+        Run(node =>
         {
-            var start = _snapshots.All[1].Id;
-            if (start.Offset > _log.LogStartOffset)
+            while (_snapshotOptions.MustDeleteOldest(_snapshots.All, _log.SizeBytes, WallClockMs))
             {
-                // Otherwise the records would stay as long as the active segment.
-                if (start == _snapshots.Newest!.Id)
-                    _log.Roll(WallClockMs);
-                Invariant.Check(_log.AdvanceLogStartOffset(start.Offset) == ErrorCode.None);
-                _log.DeleteOldSegments(HighWatermark.Current, WallClockMs);
-                node.OnLogStartAdvanced(start);
+                var start = _snapshots.All[1].Id;
+                if (start.Offset > _log.LogStartOffset)
+                {
+                    // Otherwise the records would stay as long as the active segment.
+                    if (start == _snapshots.Newest!.Id)
+                        _log.Roll(WallClockMs);
+                    Invariant.Check(_log.AdvanceLogStartOffset(start.Offset) == ErrorCode.None);
+                    _log.DeleteOldSegments(HighWatermark.Current, WallClockMs);
+                    node.OnLogStartAdvanced(start);
+                }
+
+                _snapshots.DeleteBelow(start.Offset);
             }
 
-            _snapshots.DeleteBelow(start.Offset);
-        }
-
-        _log.PurgeDeleted(WallClockMs);
-    });
+            _log.PurgeDeleted(WallClockMs);
+        });
 
     private void Fail(Exception reason)
     {

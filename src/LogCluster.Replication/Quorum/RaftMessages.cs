@@ -4,8 +4,8 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// A message between replicas of a quorum: Kafka's Vote, BeginQuorumEpoch, EndQuorumEpoch and Fetch (KIP-595), without the fields that only the wire needs.
-/// Immutable.
+/// A message between replicas of a quorum: Kafka's Vote, BeginQuorumEpoch, EndQuorumEpoch and Fetch (KIP-595), without the fields that only
+/// the wire needs. Immutable.
 /// </summary>
 /// <param name="From">The sender.</param>
 /// <param name="To">The receiver; <see cref="ReplicaKey.None"/> stands for any node that may know the leader.</param>
@@ -24,8 +24,16 @@ public abstract record RaftResponse(ReplicaKey From, ReplicaKey To, long Request
 public sealed record RaftVoteRequest(ReplicaKey From, ReplicaKey To, long RequestId, LeaderEpoch Epoch, OffsetAndEpoch End, bool IsPreVote)
     : RaftRequest(From, To, RequestId, Epoch);
 
-public sealed record RaftVoteResponse(ReplicaKey From, ReplicaKey To, long RequestId, ErrorCode Error, LeaderEpoch Epoch, NodeId Leader, bool IsGranted, bool IsPreVote)
-    : RaftResponse(From, To, RequestId, Error, Epoch, Leader);
+public sealed record RaftVoteResponse(
+    ReplicaKey From,
+    ReplicaKey To,
+    long RequestId,
+    ErrorCode Error,
+    LeaderEpoch Epoch,
+    NodeId Leader,
+    bool IsGranted,
+    bool IsPreVote
+) : RaftResponse(From, To, RequestId, Error, Epoch, Leader);
 
 /// <summary>The leader of a new epoch announces itself to the voters.</summary>
 public sealed record BeginEpochRequest(ReplicaKey From, ReplicaKey To, long RequestId, LeaderEpoch Epoch)
@@ -35,8 +43,13 @@ public sealed record BeginEpochResponse(ReplicaKey From, ReplicaKey To, long Req
     : RaftResponse(From, To, RequestId, Error, Epoch, Leader);
 
 /// <summary>A leader resigns. The first of <paramref name="Successors"/> has the longest log and campaigns at once.</summary>
-public sealed record EndEpochRequest(ReplicaKey From, ReplicaKey To, long RequestId, LeaderEpoch Epoch, IReadOnlyList<ReplicaKey> Successors)
-    : RaftRequest(From, To, RequestId, Epoch);
+public sealed record EndEpochRequest(
+    ReplicaKey From,
+    ReplicaKey To,
+    long RequestId,
+    LeaderEpoch Epoch,
+    IReadOnlyList<ReplicaKey> Successors
+) : RaftRequest(From, To, RequestId, Epoch);
 
 public sealed record EndEpochResponse(ReplicaKey From, ReplicaKey To, long RequestId, ErrorCode Error, LeaderEpoch Epoch, NodeId Leader)
     : RaftResponse(From, To, RequestId, Error, Epoch, Leader);
@@ -44,12 +57,18 @@ public sealed record EndEpochResponse(ReplicaKey From, ReplicaKey To, long Reque
 /// <summary>A replica fetches the records after its log, and so acknowledges everything before.</summary>
 /// <param name="End">The end of its log: the offset to fetch and the epoch of the record before it.</param>
 /// <param name="HighWatermark">As the replica knows it; -1 when it knows none (KIP-1166).</param>
-public sealed record RaftFetchRequest(ReplicaKey From, ReplicaKey To, long RequestId, LeaderEpoch Epoch, OffsetAndEpoch End, long HighWatermark)
-    : RaftRequest(From, To, RequestId, Epoch);
+public sealed record RaftFetchRequest(
+    ReplicaKey From,
+    ReplicaKey To,
+    long RequestId,
+    LeaderEpoch Epoch,
+    OffsetAndEpoch End,
+    long HighWatermark
+) : RaftRequest(From, To, RequestId, Epoch);
 
 /// <summary>
-/// The leader's answer: batches, or where the logs diverge, or a snapshot to fetch first. The driver adds the batches from <see cref="ReadFrom"/> on when it
-/// sends the answer.
+/// The leader's answer: batches, or where the logs diverge, or a snapshot to fetch first. The driver adds the batches from
+/// <see cref="ReadFrom"/> on when it sends the answer.
 /// </summary>
 public sealed record RaftFetchResponse(ReplicaKey From, ReplicaKey To, long RequestId, ErrorCode Error, LeaderEpoch Epoch, NodeId Leader)
     : RaftResponse(From, To, RequestId, Error, Epoch, Leader)
@@ -69,8 +88,17 @@ public sealed record RaftFetchResponse(ReplicaKey From, ReplicaKey To, long Requ
 
 /// <summary>A record batch on its way into the log. Only the driver looks into its bytes.</summary>
 /// <param name="Voters">The last voter set among its control records, with the offset of its record; null when it has none.</param>
-public sealed record RaftBatch(long BaseOffset, long LastOffset, LeaderEpoch Epoch, ReadOnlyMemory<byte> Bytes, (long Offset, VoterSet Set)? Voters = null)
+public sealed record RaftBatch(
+    long BaseOffset,
+    long LastOffset,
+    LeaderEpoch Epoch,
+    ReadOnlyMemory<byte> Bytes,
+    (long Offset, VoterSet Set)? Voters = null
+)
 {
-    /// <summary>False for a batch without control records. Every epoch begins with a control record, so such a batch has the epoch of the batch before.</summary>
+    /// <summary>
+    /// False for a batch without control records. Every epoch begins with a control record, so such a batch has the epoch of the batch
+    /// before.
+    /// </summary>
     public bool MayBeginEpoch { get; init; } = true;
 }

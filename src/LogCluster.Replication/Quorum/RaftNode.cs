@@ -5,9 +5,9 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// One replica of a quorum as a plain object: messages, the time and the results of disk operations go in, an ordered list of <see cref="RaftOutput"/> comes
-/// out. It has no clock, disk, network or lock. After every call the caller carries out the outputs in order, and the next call relies on them. Times are
-/// milliseconds of a monotonic clock.
+/// One replica of a quorum as a plain object: messages, the time and the results of disk operations go in, an ordered list of
+/// <see cref="RaftOutput"/> comes out. It has no clock, disk, network or lock. After every call the caller carries out the outputs in
+/// order, and the next call relies on them. Times are milliseconds of a monotonic clock.
 /// <para>Follows KIP-595 (Raft by pull), KIP-630 (snapshots), KIP-853 (voters in the log) and KIP-996 (pre-vote).</para>
 /// </summary>
 public sealed class RaftNode
@@ -22,11 +22,17 @@ public sealed class RaftNode
     /// <param name="log">The log as it is on disk; from now on only outputs of this node change it.</param>
     /// <param name="voters">The voter sets in that log.</param>
     public RaftNode(ReplicaKey self, RaftOptions options, ElectionState election, LogOutline log, VoterHistory voters, Random random)
-        : this(self, options, QuorumRules.Right, election, log, voters, random)
-    {
-    }
+        : this(self, options, QuorumRules.Right, election, log, voters, random) { }
 
-    internal RaftNode(ReplicaKey self, RaftOptions options, QuorumRules rules, ElectionState election, LogOutline log, VoterHistory voters, Random random)
+    internal RaftNode(
+        ReplicaKey self,
+        RaftOptions options,
+        QuorumRules rules,
+        ElectionState election,
+        LogOutline log,
+        VoterHistory voters,
+        Random random
+    )
     {
         // If the election state was lost, the log may know a later epoch.
         if (log.LastEpoch > election.Epoch)
@@ -71,12 +77,13 @@ public sealed class RaftNode
     /// <summary>When <see cref="Tick"/> is due.</summary>
     public long NextDeadlineMs => _state.Role.DeadlineMs;
 
-    public string RoleName => _state.Role switch
-    {
-        CampaignRole { IsPreVote: true } => "Prospective",
-        CampaignRole => "Candidate",
-        var role => role.GetType().Name[..^"Role".Length],
-    };
+    public string RoleName =>
+        _state.Role switch
+        {
+            CampaignRole { IsPreVote: true } => "Prospective",
+            CampaignRole => "Candidate",
+            var role => role.GetType().Name[..^"Role".Length],
+        };
 
     /// <summary>Starts with the state that the replica had when it stopped.</summary>
     /// <param name="committedOffset">The end of the newest snapshot: everything below it is committed.</param>
@@ -200,14 +207,16 @@ public sealed class RaftNode
                 break;
             case LeaderRole leader when nowMs >= leader.NextBeginEpochMs:
                 _elections.AnnounceEpoch(leader, nowMs);
-                leader.Forget((replica, progress) => !Voters.Contains(replica) && nowMs - progress.LastFetchMs > _state.Options.ObserverExpiryMs);
+                leader.Forget(
+                    (replica, progress) => !Voters.Contains(replica) && nowMs - progress.LastFetchMs > _state.Options.ObserverExpiryMs
+                );
                 break;
         }
     }
 
     /// <summary>
-    /// The caller has appended records to the log as the leader of this epoch; an output asks for the flush. Returns false when this node does not lead: then
-    /// nothing may be appended.
+    /// The caller has appended records to the log as the leader of this epoch; an output asks for the flush. Returns false when this node
+    /// does not lead: then nothing may be appended.
     /// </summary>
     public bool TryAppend(int recordCount)
     {
@@ -328,9 +337,15 @@ public sealed class RaftNode
     public ErrorCode TryUpgradeVoters(Voter self, bool isDryRun = false) => _changes.TryUpgrade(self, isDryRun);
 
     /// <summary>The replicas that fetch from this leader; times are those of the monotonic clock. Empty when it does not lead.</summary>
-    public IReadOnlyList<(ReplicaKey Replica, long EndOffset, long LastFetchMs, long LastCaughtUpMs)> Replicas() => _state.Role is LeaderRole leader
-        ? [.. leader.Replicas.Select(replica => (replica.Key, replica.Value.EndOffset, replica.Value.LastFetchMs, replica.Value.LastCaughtUpMs))]
-        : [];
+    public IReadOnlyList<(ReplicaKey Replica, long EndOffset, long LastFetchMs, long LastCaughtUpMs)> Replicas() =>
+        _state.Role is LeaderRole leader
+            ?
+            [
+                .. leader.Replicas.Select(replica =>
+                    (replica.Key, replica.Value.EndOffset, replica.Value.LastFetchMs, replica.Value.LastCaughtUpMs)
+                ),
+            ]
+            : [];
 
     /// <summary>The next step to carry out; false when there is none.</summary>
     public bool TryTakeOutput([MaybeNullWhen(false)] out RaftOutput output) => _state.TryTakeOutput(out output);

@@ -6,7 +6,9 @@ public sealed record RaftOptions
     /// <summary><c>controller.quorum.election.timeout.ms</c>: a voter without a leader campaigns after once to twice this time.</summary>
     public int ElectionTimeoutMs { get; init; } = 1_000;
 
-    /// <summary><c>controller.quorum.fetch.timeout.ms</c>: a follower without an answer from its leader campaigns after this time.</summary>
+    /// <summary>
+    /// <c>controller.quorum.fetch.timeout.ms</c>: a follower without an answer from its leader campaigns after this time.
+    /// </summary>
     public int FetchTimeoutMs { get; init; } = 2_000;
 
     /// <summary><c>controller.quorum.election.backoff.max.ms</c>: the longest wait after a lost election.</summary>
@@ -16,8 +18,8 @@ public sealed record RaftOptions
     public int RequestTimeoutMs { get; init; } = 2_000;
 
     /// <summary>
-    /// When the connection to the leader broke and cannot be made again, a follower campaigns after once to twice this time, long before the fetch timeout:
-    /// a process that died closes its connections, a slow one does not.
+    /// When the connection to the leader broke and cannot be made again, a follower campaigns after once to twice this time, long before
+    /// the fetch timeout: a process that died closes its connections, a slow one does not.
     /// </summary>
     public int UnreachableGraceMs { get; init; } = 200;
 

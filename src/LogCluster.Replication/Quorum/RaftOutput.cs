@@ -4,14 +4,12 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// A step that <see cref="RaftNode"/> wants carried out. The driver carries them out in order, one after the other: a message must not leave before what it
-/// promises is durable.
+/// A step that <see cref="RaftNode"/> wants carried out. The driver carries them out in order, one after the other: a message must not
+/// leave before what it promises is durable.
 /// </summary>
 public abstract record RaftOutput
 {
-    private RaftOutput()
-    {
-    }
+    private RaftOutput() { }
 
     /// <summary>Make the election state durable.</summary>
     public sealed record PersistElectionState(ElectionState State) : RaftOutput;
@@ -23,10 +21,15 @@ public abstract record RaftOutput
     public sealed record AppendBatches(IReadOnlyList<RaftBatch> Batches) : RaftOutput;
 
     /// <summary>
-    /// Append the first record of the leader's epoch, with the leader, the voters and those that voted for it. In a new log the batch has two more records: the
-    /// kraft.version and the first voter set.
+    /// Append the first record of the leader's epoch, with the leader, the voters and those that voted for it. In a new log the batch has
+    /// two more records: the kraft.version and the first voter set.
     /// </summary>
-    public sealed record AppendLeaderChange(LeaderEpoch Epoch, IReadOnlyList<ReplicaKey> Voters, IReadOnlyList<ReplicaKey> Granting, VoterSet? FirstVoters) : RaftOutput;
+    public sealed record AppendLeaderChange(
+        LeaderEpoch Epoch,
+        IReadOnlyList<ReplicaKey> Voters,
+        IReadOnlyList<ReplicaKey> Granting,
+        VoterSet? FirstVoters
+    ) : RaftOutput;
 
     /// <summary>Append a record with a new voter set. An upgrade writes the kraft.version before it, in the same batch.</summary>
     public sealed record AppendVoters(LeaderEpoch Epoch, VoterSet Voters, bool IsUpgrade = false) : RaftOutput;
@@ -34,7 +37,9 @@ public abstract record RaftOutput
     /// <summary>Flush the log, then call <see cref="RaftNode.OnFlushed"/>.</summary>
     public sealed record FlushLog : RaftOutput;
 
-    /// <summary>Fetch a snapshot from the leader, flush it, start the log after it, then call <see cref="RaftNode.OnSnapshotInstalled"/>.</summary>
+    /// <summary>
+    /// Fetch a snapshot from the leader, flush it, start the log after it, then call <see cref="RaftNode.OnSnapshotInstalled"/>.
+    /// </summary>
     public sealed record InstallSnapshot(NodeId Leader, OffsetAndEpoch Snapshot) : RaftOutput;
 
     public sealed record Send(RaftMessage Message) : RaftOutput;

@@ -4,8 +4,8 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// The role of a quorum replica, with only the data of that role. Epoch, vote and leader outlive a role and are in <see cref="ElectionState"/>.
-/// <see cref="QuorumState"/> has the allowed transitions.
+/// The role of a quorum replica, with only the data of that role. Epoch, vote and leader outlive a role and are in
+/// <see cref="ElectionState"/>. <see cref="QuorumState"/> has the allowed transitions.
 /// </summary>
 internal abstract class Role
 {
@@ -55,13 +55,15 @@ internal sealed class FetchLoop(long nextFetchMs)
 
     public void OnSent(long requestId, long timeoutAtMs) => (RequestId, DeadlineMs) = (requestId, timeoutAtMs);
 
-    /// <summary>The open fetch has ended; the next one is due at <paramref name="nextFetchMs"/>, never at <see cref="long.MaxValue"/>.</summary>
+    /// <summary>
+    /// The open fetch has ended; the next one is due at <paramref name="nextFetchMs"/>, never at <see cref="long.MaxValue"/>.
+    /// </summary>
     public void OnEnded(long nextFetchMs) => (RequestId, DeadlineMs) = (null, nextFetchMs);
 }
 
 /// <summary>
-/// Asks the voters whether they would vote for this replica (prospective, KIP-996), or for their vote (candidate). The voters in force at the start of the
-/// campaign decide it.
+/// Asks the voters whether they would vote for this replica (prospective, KIP-996), or for their vote (candidate). The voters in force at
+/// the start of the campaign decide it.
 /// </summary>
 internal sealed class CampaignRole(bool isPreVote, VoterSet voters, long deadlineMs) : Role
 {
@@ -92,7 +94,9 @@ internal sealed class LeaderRole(long epochStartOffset, long nowMs) : Role
 {
     private readonly SortedDictionary<ReplicaKey, ReplicaProgress> _replicas = [];
 
-    /// <summary>The offset of the epoch's first record. Records below it are committed only together with one of this epoch (Raft, 5.4.2).</summary>
+    /// <summary>
+    /// The offset of the epoch's first record. Records below it are committed only together with one of this epoch (Raft, 5.4.2).
+    /// </summary>
     public long EpochStartOffset { get; } = epochStartOffset;
 
     public long CheckQuorumDeadlineMs { get; set; } = long.MaxValue;
@@ -100,7 +104,10 @@ internal sealed class LeaderRole(long epochStartOffset, long nowMs) : Role
     /// <summary>When to announce the epoch again to voters that have not fetched yet.</summary>
     public long NextBeginEpochMs { get; set; } = nowMs;
 
-    /// <summary>Endpoints and versions that voters have reported to this leader. Under kraft.version 0 they are in no log, so voters report them to each new leader.</summary>
+    /// <summary>
+    /// Endpoints and versions that voters have reported to this leader. Under kraft.version 0 they are in no log, so voters report them to
+    /// each new leader.
+    /// </summary>
     public SortedDictionary<NodeId, Voter> ReportedVoters { get; } = [];
 
     public IReadOnlyDictionary<ReplicaKey, ReplicaProgress> Replicas => _replicas;
@@ -110,9 +117,13 @@ internal sealed class LeaderRole(long epochStartOffset, long nowMs) : Role
     public ReplicaProgress? Find(ReplicaKey replica) => _replicas.GetValueOrDefault(replica);
 
     /// <summary>If the voter set has no directory id of the voter, the replica of that node that fetched last.</summary>
-    public ReplicaProgress? FindVoter(ReplicaKey voter) => voter.DirectoryId.IsZero
-        ? _replicas.Where(replica => replica.Key.Id == voter.Id).Select(replica => replica.Value).MaxBy(progress => progress.LastFetchMs)
-        : Find(voter);
+    public ReplicaProgress? FindVoter(ReplicaKey voter) =>
+        voter.DirectoryId.IsZero
+            ? _replicas
+                .Where(replica => replica.Key.Id == voter.Id)
+                .Select(replica => replica.Value)
+                .MaxBy(progress => progress.LastFetchMs)
+            : Find(voter);
 
     public ReplicaProgress GetOrAdd(ReplicaKey replica)
     {
@@ -129,8 +140,8 @@ internal sealed class LeaderRole(long epochStartOffset, long nowMs) : Role
 }
 
 /// <summary>
-/// Led this epoch and does not any more: it resigned, or it was restarted and does not know which records the others have. It gives no vote in this epoch,
-/// and campaigns if no other voter does.
+/// Led this epoch and does not any more: it resigned, or it was restarted and does not know which records the others have. It gives no vote
+/// in this epoch, and campaigns if no other voter does.
 /// </summary>
 internal sealed class ResignedRole(long electionDeadlineMs, IReadOnlyList<ReplicaKey> successors) : Role
 {

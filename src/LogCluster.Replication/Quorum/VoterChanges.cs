@@ -4,8 +4,8 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter on the leader (KIP-853): one voter at a time, and the next change only after the previous one is
-/// committed. Also the upgrade to kraft.version 1, which writes the configured voters into the log.
+/// AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter on the leader (KIP-853): one voter at a time, and the next change only after the
+/// previous one is committed. Also the upgrade to kraft.version 1, which writes the configured voters into the log.
 /// </summary>
 internal sealed class VoterChanges(QuorumState state)
 {
@@ -13,8 +13,8 @@ internal sealed class VoterChanges(QuorumState state)
     private int ActiveMs => state.Options.FetchTimeoutMs;
 
     /// <summary>
-    /// NOT_LEADER_OR_FOLLOWER, DUPLICATE_VOTER, or REQUEST_TIMED_OUT while another change is not committed or the replica has not caught up; the caller may
-    /// retry. Without an error the change is in the log, and in force.
+    /// NOT_LEADER_OR_FOLLOWER, DUPLICATE_VOTER, or REQUEST_TIMED_OUT while another change is not committed or the replica has not caught
+    /// up; the caller may retry. Without an error the change is in the log, and in force.
     /// </summary>
     public ErrorCode TryAdd(Voter voter, long nowMs)
     {
@@ -23,7 +23,11 @@ internal sealed class VoterChanges(QuorumState state)
         if (state.Voters.TryAdd(voter) is not { } added)
             return ErrorCode.DuplicateVoter;
         var leader = (LeaderRole)state.Role;
-        if (leader.Find(voter.Key) is not { } progress || nowMs - progress.LastFetchMs > ActiveMs || nowMs - progress.LastCaughtUpMs > ActiveMs)
+        if (
+            leader.Find(voter.Key) is not { } progress
+            || nowMs - progress.LastFetchMs > ActiveMs
+            || nowMs - progress.LastCaughtUpMs > ActiveMs
+        )
             return ErrorCode.RequestTimedOut;
         Append(added);
         return ErrorCode.None;
@@ -41,8 +45,9 @@ internal sealed class VoterChanges(QuorumState state)
     }
 
     /// <summary>
-    /// Changes the endpoints or versions of a voter. Errors as of <see cref="TryRemove"/>, and INVALID_REQUEST, as in Kafka, for a voter that does not support
-    /// the current kraft.version. Under kraft.version 0 nothing is written: the leader remembers the voter for <see cref="TryUpgrade"/>.
+    /// Changes the endpoints or versions of a voter. Errors as of <see cref="TryRemove"/>, and INVALID_REQUEST, as in Kafka, for a voter
+    /// that does not support the current kraft.version. Under kraft.version 0 nothing is written: the leader remembers the voter for
+    /// <see cref="TryUpgrade"/>.
     /// </summary>
     public ErrorCode TryUpdate(Voter voter)
     {
@@ -60,9 +65,10 @@ internal sealed class VoterChanges(QuorumState state)
     }
 
     /// <summary>
-    /// Upgrades from kraft.version 0 to 1: writes the version and the voters into the log, in one batch. The voters are the same nodes, now with directory ids, so a
-    /// majority of one set is a majority of the other. Errors as of <see cref="TryAdd"/>, and INVALID_UPDATE_VERSION while a voter has not reported to this
-    /// leader, or does not support the version. With <paramref name="isDryRun"/> it only checks.
+    /// Upgrades from kraft.version 0 to 1: writes the version and the voters into the log, in one batch. The voters are the same nodes, now
+    /// with directory ids, so a majority of one set is a majority of the other. Errors as of <see cref="TryAdd"/>, and
+    /// INVALID_UPDATE_VERSION while a voter has not reported to this leader, or does not support the version. With
+    /// <paramref name="isDryRun"/> it only checks.
     /// </summary>
     /// <param name="self">This leader, as the voter set will describe it.</param>
     public ErrorCode TryUpgrade(Voter self, bool isDryRun)
@@ -72,8 +78,14 @@ internal sealed class VoterChanges(QuorumState state)
         if (state.Voters.KRaftVersion > 0)
             return ErrorCode.None;
         var reported = ((LeaderRole)state.Role).ReportedVoters;
-        var voters = VoterSet.Of(state.Voters.Keys.Select(key => key.Id == self.Key.Id ? self : reported.GetValueOrDefault(key.Id)).OfType<Voter>());
-        if (voters.Count < state.Voters.Count || voters.KRaftVersion == 0 || voters.Voters.Any(voter => voter.KRaftVersionMax < voters.KRaftVersion))
+        var voters = VoterSet.Of(
+            state.Voters.Keys.Select(key => key.Id == self.Key.Id ? self : reported.GetValueOrDefault(key.Id)).OfType<Voter>()
+        );
+        if (
+            voters.Count < state.Voters.Count
+            || voters.KRaftVersion == 0
+            || voters.Voters.Any(voter => voter.KRaftVersionMax < voters.KRaftVersion)
+        )
             return ErrorCode.InvalidUpdateVersion;
         if (!isDryRun)
             Append(voters, isUpgrade: true);

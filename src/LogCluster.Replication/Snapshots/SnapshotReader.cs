@@ -7,8 +7,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Replication.Snapshots;
 
 /// <summary>
-/// Reads a snapshot batch by batch. A snapshot starts with a header record, the kraft.version and the voters, and ends with a footer record (KIP-630,
-/// KIP-853). Not thread-safe; the caller disposes it. Throws <see cref="InvalidDataException"/> for a damaged or incomplete file.
+/// Reads a snapshot batch by batch. A snapshot starts with a header record, the kraft.version and the voters, and ends with a footer record
+/// (KIP-630, KIP-853). Not thread-safe; the caller disposes it. Throws <see cref="InvalidDataException"/> for a damaged or incomplete file.
 /// </summary>
 public sealed class SnapshotReader : IDisposable
 {

@@ -6,8 +6,9 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Snapshots;
 
 /// <summary>
-/// The snapshots in the directory of a quorum's log, in Kafka's file format (KIP-630). A snapshot gets its name when it is complete and durable. Opening the
-/// store deletes incomplete files, and renames a damaged newest snapshot so that the one before it is used. Thread-safe.
+/// The snapshots in the directory of a quorum's log, in Kafka's file format (KIP-630). A snapshot gets its name when it is complete and
+/// durable. Opening the store deletes incomplete files, and renames a damaged newest snapshot so that the one before it is used.
+/// Thread-safe.
 /// </summary>
 public sealed class SnapshotStore
 {
@@ -18,9 +19,12 @@ public sealed class SnapshotStore
     private SnapshotInfo[] _all = [];
     private int _parts;
 
-    private SnapshotStore(IDisk disk, string directory, IQuorumRecordFormat format) => (_disk, _directory, _format) = (disk, directory, format);
+    private SnapshotStore(IDisk disk, string directory, IQuorumRecordFormat format) =>
+        (_disk, _directory, _format) = (disk, directory, format);
 
-    /// <summary>Verifies the whole newest snapshot, and reads the headers of the others. <paramref name="directory"/> is that of the log.</summary>
+    /// <summary>
+    /// Verifies the whole newest snapshot, and reads the headers of the others. <paramref name="directory"/> is that of the log.
+    /// </summary>
     public static SnapshotStore Open(IDisk disk, string directory, IQuorumRecordFormat format)
     {
         var store = new SnapshotStore(disk, directory, format);
@@ -79,9 +83,7 @@ public sealed class SnapshotStore
     private SnapshotInfo Read(string path, OffsetAndEpoch id, bool toItsEnd)
     {
         using var reader = new SnapshotReader(_disk, path, id, _format);
-        while (reader.MoveNext() && toItsEnd)
-        {
-        }
+        while (reader.MoveNext() && toItsEnd) { }
 
         return new SnapshotInfo(id, _disk.Stat(path).LengthBytes, reader.LastLogTimestampMs, reader.Voters);
     }
@@ -97,7 +99,10 @@ public sealed class SnapshotStore
             onComplete?.Invoke();
         });
 
-    /// <summary>Writes a file of the same format under another name, such as the first records of a cluster. The name appears once the file is complete.</summary>
+    /// <summary>
+    /// Writes a file of the same format under another name, such as the first records of a cluster. The name appears once the file is
+    /// complete.
+    /// </summary>
     public static SnapshotWriter CreateNamed(IDisk disk, string directory, string name, IQuorumRecordFormat format)
     {
         var path = Path.Combine(directory, name);
@@ -111,9 +116,11 @@ public sealed class SnapshotStore
     }
 
     /// <summary>Reads a file that <see cref="CreateNamed"/> made.</summary>
-    public static SnapshotReader OpenNamed(IDisk disk, string path, IQuorumRecordFormat format) => new(disk, path, new OffsetAndEpoch(0, new LeaderEpoch(0)), format);
+    public static SnapshotReader OpenNamed(IDisk disk, string path, IQuorumRecordFormat format) =>
+        new(disk, path, new OffsetAndEpoch(0, new LeaderEpoch(0)), format);
 
-    internal SnapshotPart CreatePart(OffsetAndEpoch id) => new(_disk, Path.Combine(_directory, SnapshotName.OfPart(id, Interlocked.Increment(ref _parts))), id);
+    internal SnapshotPart CreatePart(OffsetAndEpoch id) =>
+        new(_disk, Path.Combine(_directory, SnapshotName.OfPart(id, Interlocked.Increment(ref _parts))), id);
 
     /// <summary>Reads a complete part file; throws <see cref="InvalidDataException"/> when it is no complete snapshot.</summary>
     internal SnapshotInfo Verify(SnapshotPart part) => Read(part.Path, part.Id, toItsEnd: true);
@@ -128,7 +135,10 @@ public sealed class SnapshotStore
             _all = [.. _all.Where(snapshot => snapshot.Id != info.Id).Append(info).OrderBy(snapshot => snapshot.Id.Offset)];
     }
 
-    /// <summary>Bytes from <paramref name="position"/> on, at most <paramref name="bytesMax"/>. Throws <see cref="IOException"/> when the snapshot was deleted meanwhile.</summary>
+    /// <summary>
+    /// Bytes from <paramref name="position"/> on, at most <paramref name="bytesMax"/>. Throws <see cref="IOException"/> when the snapshot
+    /// was deleted meanwhile.
+    /// </summary>
     internal byte[] ReadBytes(SnapshotInfo snapshot, long position, int bytesMax)
     {
         using var file = _disk.Open(PathOf(snapshot.Id), DiskOpen.ReadOnly);
@@ -174,18 +184,24 @@ internal static class SnapshotName
 
     public static string Of(OffsetAndEpoch id) => Stem(id) + Suffix;
 
-    public static string OfPart(OffsetAndEpoch id, int number) => string.Create(CultureInfo.InvariantCulture, $"{Stem(id)}-{number}{PartSuffix}");
+    public static string OfPart(OffsetAndEpoch id, int number) =>
+        string.Create(CultureInfo.InvariantCulture, $"{Stem(id)}-{number}{PartSuffix}");
 
-    private static string Stem(OffsetAndEpoch id) =>
-        string.Create(CultureInfo.InvariantCulture, $"{id.Offset:D20}-{id.Epoch.Value:D10}");
+    private static string Stem(OffsetAndEpoch id) => string.Create(CultureInfo.InvariantCulture, $"{id.Offset:D20}-{id.Epoch.Value:D10}");
 
     public static bool TryParse(string name, out OffsetAndEpoch id)
     {
         id = default;
-        if (name.Length != OffsetDigits + 1 + EpochDigits + Suffix.Length || name[OffsetDigits] != '-' || !name.EndsWith(Suffix, StringComparison.Ordinal))
+        if (
+            name.Length != OffsetDigits + 1 + EpochDigits + Suffix.Length
+            || name[OffsetDigits] != '-'
+            || !name.EndsWith(Suffix, StringComparison.Ordinal)
+        )
             return false;
-        if (!long.TryParse(name.AsSpan(0, OffsetDigits), NumberStyles.None, CultureInfo.InvariantCulture, out var offset) ||
-            !int.TryParse(name.AsSpan(OffsetDigits + 1, EpochDigits), NumberStyles.None, CultureInfo.InvariantCulture, out var epoch))
+        if (
+            !long.TryParse(name.AsSpan(0, OffsetDigits), NumberStyles.None, CultureInfo.InvariantCulture, out var offset)
+            || !int.TryParse(name.AsSpan(OffsetDigits + 1, EpochDigits), NumberStyles.None, CultureInfo.InvariantCulture, out var epoch)
+        )
         {
             return false;
         }

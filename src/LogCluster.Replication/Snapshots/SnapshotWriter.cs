@@ -6,8 +6,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Snapshots;
 
 /// <summary>
-/// Writes a snapshot. Equal records give equal files: every batch has the timestamp of the last batch that the snapshot covers. Not thread-safe. Disposing the
-/// writer without <see cref="Complete"/> deletes the file.
+/// Writes a snapshot. Equal records give equal files: every batch has the timestamp of the last batch that the snapshot covers. Not
+/// thread-safe. Disposing the writer without <see cref="Complete"/> deletes the file.
 /// </summary>
 public sealed class SnapshotWriter : IDisposable
 {
@@ -23,7 +23,12 @@ public sealed class SnapshotWriter : IDisposable
     private long _nextOffset;
 
     internal SnapshotWriter(
-        SnapshotPart part, long lastLogTimestampMs, VoterSet? voters, IQuorumRecordFormat format, Action<SnapshotPart, SnapshotInfo> onComplete)
+        SnapshotPart part,
+        long lastLogTimestampMs,
+        VoterSet? voters,
+        IQuorumRecordFormat format,
+        Action<SnapshotPart, SnapshotInfo> onComplete
+    )
     {
         (_part, _format, _timestampMs, _voters, _onComplete) = (part, format, lastLogTimestampMs, voters, onComplete);
         WriteControl(batch =>
@@ -90,8 +95,8 @@ public sealed class SnapshotWriter : IDisposable
 }
 
 /// <summary>
-/// The file of a snapshot that is not complete yet, under a name that the next start deletes. Not thread-safe. The owner lets the store adopt it, or disposes
-/// it, which deletes the file.
+/// The file of a snapshot that is not complete yet, under a name that the next start deletes. Not thread-safe. The owner lets the store
+/// adopt it, or disposes it, which deletes the file.
 /// </summary>
 internal sealed class SnapshotPart : IDisposable
 {

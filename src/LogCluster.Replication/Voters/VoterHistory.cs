@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Replication.Voters;
 
 /// <summary>
-/// The voter sets in a log, with the offsets of their records. A set is in force as soon as it is in the log, committed or not (KIP-853); truncation undoes
-/// it. Before the first record, the set of the snapshot or of the configuration is in force.
+/// The voter sets in a log, with the offsets of their records. A set is in force as soon as it is in the log, committed or not (KIP-853);
+/// truncation undoes it. Before the first record, the set of the snapshot or of the configuration is in force.
 /// </summary>
 /// <param name="configured">In force as long as neither the log nor a snapshot has a voter set.</param>
 /// <param name="ofSnapshot">The set of the snapshot that the log starts after; null when it has none.</param>

@@ -12,7 +12,8 @@ public sealed class VoterSet : IEquatable<VoterSet>
 
     public static VoterSet Empty { get; } = new(ImmutableSortedDictionary<NodeId, Voter>.Empty);
 
-    public static VoterSet Of(params IEnumerable<Voter> voters) => new(voters.ToImmutableSortedDictionary(voter => voter.Key.Id, voter => voter));
+    public static VoterSet Of(params IEnumerable<Voter> voters) =>
+        new(voters.ToImmutableSortedDictionary(voter => voter.Key.Id, voter => voter));
 
     /// <summary>In the order of the node ids.</summary>
     public IEnumerable<Voter> Voters => _voters.Values;
@@ -53,7 +54,10 @@ public sealed class VoterSet : IEquatable<VoterSet>
 public sealed record Voter(ReplicaKey Key, ImmutableArray<VoterEndpoint> Endpoints, short KRaftVersionMin = 0, short KRaftVersionMax = 1)
 {
     public bool Equals(Voter? other) =>
-        other is not null && Key == other.Key && KRaftVersionMin == other.KRaftVersionMin && KRaftVersionMax == other.KRaftVersionMax
+        other is not null
+        && Key == other.Key
+        && KRaftVersionMin == other.KRaftVersionMin
+        && KRaftVersionMax == other.KRaftVersionMax
         && Endpoints.AsSpan().SequenceEqual(other.Endpoints.AsSpan());
 
     public override int GetHashCode() => Key.GetHashCode();
@@ -66,8 +70,8 @@ public readonly record struct VoterEndpoint(string Listener, string Host, ushort
 }
 
 /// <summary>
-/// One replica of a quorum: a node and its log directory (KIP-853). A node with a new disk is another replica, since the votes and records of the old one are
-/// gone. The directory is <see cref="Uuid.Zero"/> when it is not known, as for voters of the configuration.
+/// One replica of a quorum: a node and its log directory (KIP-853). A node with a new disk is another replica, since the votes and records
+/// of the old one are gone. The directory is <see cref="Uuid.Zero"/> when it is not known, as for voters of the configuration.
 /// </summary>
 public readonly record struct ReplicaKey(NodeId Id, Uuid DirectoryId) : IComparable<ReplicaKey>
 {

@@ -5,14 +5,17 @@ using LogCluster.Metadata.Configuration;
 namespace LogCluster.Server.Configuration;
 
 /// <summary>
-/// Kafka's <c>config.providers</c> (KIP-297): a value may refer to an environment variable as <c>${env:NAME}</c>, to an entry of another properties file as
-/// <c>${file:PATH:KEY}</c>, or to a whole file as <c>${directory:PATH:FILE}</c>. Each provider has the name that the configuration gives it.
+/// Kafka's <c>config.providers</c> (KIP-297): a value may refer to an environment variable as <c>${env:NAME}</c>, to an entry of another
+/// properties file as <c>${file:PATH:KEY}</c>, or to a whole file as <c>${directory:PATH:FILE}</c>. Each provider has the name that the
+/// configuration gives it.
 /// </summary>
 internal static partial class ConfigProviders
 {
     private const string Key = "config.providers";
 
-    /// <summary>The same values with every reference replaced. Null if one is wrong; <paramref name="fault"/> is then one plain sentence.</summary>
+    /// <summary>
+    /// The same values with every reference replaced. Null if one is wrong; <paramref name="fault"/> is then one plain sentence.
+    /// </summary>
     public static List<ConfigValue>? Resolve(List<ConfigValue> values, IDictionary environment, out string? fault)
     {
         fault = null;
@@ -25,14 +28,27 @@ internal static partial class ConfigProviders
             providers[name] = className?.Split('.')[^1] ?? "";
             if (providers[name] is "EnvVarConfigProvider" or "FileConfigProvider" or "DirectoryConfigProvider")
                 continue;
-            fault = $"{Key}.{name}.class is {className ?? "not set"}; there are EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider.";
+            fault =
+                $"{Key}.{name}.class is {className ?? "not set"}; "
+                + "there are EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider.";
             return null;
         }
 
         try
         {
-            return [.. values.Where(value => !value.Key.StartsWith($"{Key}.", StringComparison.Ordinal))
-                .Select(value => value with { Value = value.Value is null ? null : Reference().Replace(value.Value, found => Find(found, value.Key, providers, environment)) })];
+            return
+            [
+                .. values
+                    .Where(value => !value.Key.StartsWith($"{Key}.", StringComparison.Ordinal))
+                    .Select(value =>
+                        value with
+                        {
+                            Value = value.Value is null
+                                ? null
+                                : Reference().Replace(value.Value, found => Find(found, value.Key, providers, environment)),
+                        }
+                    ),
+            ];
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

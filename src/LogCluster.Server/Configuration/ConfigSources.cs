@@ -13,7 +13,12 @@ internal static class ConfigSources
     /// <summary>Null if something is wrong; <paramref name="fault"/> is then one plain sentence.</summary>
     /// <param name="exists">Whether a file or directory exists; null asks the file system.</param>
     public static NodeConfig? Load(
-        string? file, IDictionary environment, IEnumerable<string> assignments, out string? fault, Func<string, bool>? exists = null)
+        string? file,
+        IDictionary environment,
+        IEnumerable<string> assignments,
+        out string? fault,
+        Func<string, bool>? exists = null
+    )
     {
         var images = new ContainerImages(environment, exists ?? Path.Exists);
         var values = new List<ConfigValue>();
@@ -42,9 +47,11 @@ internal static class ConfigSources
             values.Add(new ConfigValue(assignment[..equals].Trim(), assignment[(equals + 1)..].Trim(), ConfigSource.StaticBroker, "--set"));
         }
 
-        if (images.Complete(values, out fault) is not { } added
+        if (
+            images.Complete(values, out fault) is not { } added
             || ConfigProviders.Resolve([.. added, .. values], environment, out fault) is not { } resolved
-            || NodeConfig.TryCreate(resolved, out fault) is not { } config)
+            || NodeConfig.TryCreate(resolved, out fault) is not { } config
+        )
         {
             return null;
         }
@@ -72,6 +79,7 @@ internal static class ConfigSources
     }
 
     private static IEnumerable<ConfigValue> FromFile(string file) =>
-        PropertiesFile.Parse(File.ReadAllLines(file))
+        PropertiesFile
+            .Parse(File.ReadAllLines(file))
             .Select(entry => new ConfigValue(entry.Key, entry.Value, ConfigSource.StaticBroker, $"{file}:{entry.Line}"));
 }

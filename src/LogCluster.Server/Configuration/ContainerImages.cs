@@ -35,10 +35,19 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
 
     /// <summary>Bitnami's image sets these to 1, so that groups and transactions work with any number of brokers.</summary>
     private static readonly string[] BitnamiSingleCopies =
-        ["offsets.topic.replication.factor", "transaction.state.log.replication.factor", "transaction.state.log.min.isr"];
+    [
+        "offsets.topic.replication.factor",
+        "transaction.state.log.replication.factor",
+        "transaction.state.log.min.isr",
+    ];
 
     private static readonly string[] Passwords =
-        ["KAFKA_CLIENT_PASSWORDS", "KAFKA_INTER_BROKER_PASSWORD", "KAFKA_CONTROLLER_PASSWORD", "KAFKA_CERTIFICATE_PASSWORD"];
+    [
+        "KAFKA_CLIENT_PASSWORDS",
+        "KAFKA_INTER_BROKER_PASSWORD",
+        "KAFKA_CONTROLLER_PASSWORD",
+        "KAFKA_CERTIFICATE_PASSWORD",
+    ];
 
     /// <summary>The configuration file that a user has mounted for such an image; null without one.</summary>
     public string? MountedFile => Array.Find(MountedFiles, path => exists(path));
@@ -75,37 +84,54 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
         var volume = IsGiven("log.dirs") || IsGiven("log.dir") ? null : Volume;
         if (volume is not null)
             added.Add(Default("log.dirs", volume));
-        fault = volume is not null && exists(OwnData)
-            ? $"This node has data in ./data, but the image keeps it in {volume}. Set log.dirs to the one that you mean."
-            : environment.Keys.OfType<string>().Order(StringComparer.Ordinal).Select(RefusalOf)
-                .FirstOrDefault(refusal => refusal is not null);
+        fault =
+            volume is not null && exists(OwnData)
+                ? $"This node has data in ./data, but the image keeps it in {volume}. Set log.dirs to the one that you mean."
+                : environment
+                    .Keys.OfType<string>()
+                    .Order(StringComparer.Ordinal)
+                    .Select(RefusalOf)
+                    .FirstOrDefault(refusal => refusal is not null);
         return fault is null ? added : null;
     }
 
     private string? Volume => IsImage ? Array.Find(IsBitnami ? BitnamiVolumes : Volumes, volume => exists(volume.Mount)).Directory : null;
 
-    private string? RefusalOf(string name) => name switch
-    {
-        _ when Text(name) is null => null,
-        _ when Passwords.Any(password => name == password || name == $"{password}_FILE") =>
-            $"{name} is set, but passwords and TLS are not supported: every client may do everything. "
-                + "Remove it to run without this protection.",
-        "KAFKA_INITIAL_CONTROLLERS" or "KAFKA_INITIAL_CONTROLLERS_FILE" or "KAFKA_INITIAL_CONTROLLERS_COMMAND" =>
-            $"{name} is not supported. Set KAFKA_CFG_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE=true: new controllers then create a cluster.",
-        "KAFKA_NODE_ID_COMMAND" or "KAFKA_BROKER_ID_COMMAND" or "BROKER_ID_COMMAND" or "KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND"
+    private string? RefusalOf(string name) =>
+        name switch
+        {
+            _ when Text(name) is null => null,
+            _ when Passwords.Any(password => name == password || name == $"{password}_FILE") =>
+                $"{name} is set, but passwords and TLS are not supported: every client may do everything. "
+                    + "Remove it to run without this protection.",
+            "KAFKA_INITIAL_CONTROLLERS" or "KAFKA_INITIAL_CONTROLLERS_FILE" or "KAFKA_INITIAL_CONTROLLERS_COMMAND" =>
+                $"{name} is not supported. Set KAFKA_CFG_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE=true: new controllers then create a cluster.",
+            "KAFKA_NODE_ID_COMMAND"
+            or "KAFKA_BROKER_ID_COMMAND"
+            or "BROKER_ID_COMMAND"
+            or "KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND"
             or "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS_COMMAND" =>
-            $"{name} is set, but the node runs no commands. Set the value itself.",
-        "KAFKA_CLUSTER_ID_FILE" or "KAFKA_KRAFT_CLUSTER_ID_FILE" => $"{name} is not supported. Set KAFKA_CLUSTER_ID instead.",
-        _ => null,
-    };
+                $"{name} is set, but the node runs no commands. Set the value itself.",
+            "KAFKA_CLUSTER_ID_FILE" or "KAFKA_KRAFT_CLUSTER_ID_FILE" => $"{name} is not supported. Set KAFKA_CLUSTER_ID instead.",
+            _ => null,
+        };
 
     /// <summary>The scripts take an empty variable for one that is not set.</summary>
     private string? Text(string variable) => environment[variable] is string { Length: > 0 } value ? value : null;
 
     private static ConfigValue Default(string key, string value) => new(key, value, ConfigSource.Default, "default of the container image");
 
-    private static string OnAllAddresses(string listeners) => string.Join(',', ConfigDefinition.SplitList(listeners).Select(listener =>
-        listener.IndexOf("://", StringComparison.Ordinal) is var scheme and > 0 && listener.LastIndexOf(':') is var port && port > scheme
-            ? $"{listener[..scheme]}://{listener[port..]}"
-            : listener));
+    private static string OnAllAddresses(string listeners) =>
+        string.Join(
+            ',',
+            ConfigDefinition
+                .SplitList(listeners)
+                .Select(listener =>
+                    listener.IndexOf("://", StringComparison.Ordinal) is var scheme and > 0
+                    && listener.LastIndexOf(':') is var port
+                    && port > scheme
+                        ? $"{listener[..scheme]}://{listener[port..]}"
+                        : listener
+                )
+        );
 }

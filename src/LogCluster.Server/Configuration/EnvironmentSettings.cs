@@ -20,15 +20,31 @@ internal static partial class EnvironmentSettings
     /// <summary>Variables with our prefix that are not configuration: the file to read, and those of images, logctl and tests.</summary>
     private static readonly string[] NotKeys =
     [
-        "LOGCLUSTER_CONFIG", "LOGCLUSTER_VERSION", "LOGCLUSTER_BOOTSTRAP", "LOGCLUSTER_CONTEXT", "LOGCLUSTER_GOLDEN",
+        "LOGCLUSTER_CONFIG",
+        "LOGCLUSTER_VERSION",
+        "LOGCLUSTER_BOOTSTRAP",
+        "LOGCLUSTER_CONTEXT",
+        "LOGCLUSTER_GOLDEN",
         "LOGCLUSTER_UPDATE_SNAPSHOTS",
     ];
 
     /// <summary>Variables of Kafka's scripts and image that concern the JVM, its logging or the installation.</summary>
     private static readonly string[] KafkaNotKeys =
     [
-        "KAFKA_VERSION", "KAFKA_HOME", "KAFKA_DEBUG", "KAFKA_HEAP_OPTS", "KAFKA_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_GC_LOG_OPTS", "KAFKA_JMX_OPTS",
-        "KAFKA_JMX_HOSTNAME", "KAFKA_JMX_PORT", "KAFKA_LOG4J_OPTS", "KAFKA_LOG4J_ROOT_LOGLEVEL", "KAFKA_LOG4J_LOGGERS", "KAFKA_TOOLS_LOG4J_LOGLEVEL",
+        "KAFKA_VERSION",
+        "KAFKA_HOME",
+        "KAFKA_DEBUG",
+        "KAFKA_HEAP_OPTS",
+        "KAFKA_OPTS",
+        "KAFKA_JVM_PERFORMANCE_OPTS",
+        "KAFKA_GC_LOG_OPTS",
+        "KAFKA_JMX_OPTS",
+        "KAFKA_JMX_HOSTNAME",
+        "KAFKA_JMX_PORT",
+        "KAFKA_LOG4J_OPTS",
+        "KAFKA_LOG4J_ROOT_LOGLEVEL",
+        "KAFKA_LOG4J_LOGGERS",
+        "KAFKA_TOOLS_LOG4J_LOGLEVEL",
     ];
 
     /// <summary>The images take these for not set when they are empty.</summary>
@@ -38,21 +54,25 @@ internal static partial class EnvironmentSettings
     /// Later values override earlier ones. With the prefix of Bitnami or our own, an unknown name is a typo, so it stays in.
     /// </summary>
     public static List<ConfigValue> Read(IDictionary environment) =>
-    [
-        .. OfKafka(environment).Where(IsKnown).Concat(Of(environment, BitnamiPrefix, []))
-            .Where(value => value.Value is not "" || !NeverEmpty.Contains(value.Key)),
-        .. Of(environment, Prefix, NotKeys),
-    ];
+        [
+            .. OfKafka(environment)
+                .Where(IsKnown)
+                .Concat(Of(environment, BitnamiPrefix, []))
+                .Where(value => value.Value is not "" || !NeverEmpty.Contains(value.Key)),
+            .. Of(environment, Prefix, NotKeys),
+        ];
 
     /// <summary>The <c>KAFKA_</c> variables that name no setting, each with the nearest key. They are ignored, as in Kafka.</summary>
     public static IReadOnlyList<string> Ignored(IDictionary environment) =>
-    [
-        .. OfKafka(environment).Where(value => !IsKnown(value))
-            .Select(value => $"{value.Origin} (the nearest known key is {ConfigTable.Nearest(ConfigScope.Broker, value.Key)})"),
-    ];
+        [
+            .. OfKafka(environment)
+                .Where(value => !IsKnown(value))
+                .Select(value => $"{value.Origin} (the nearest known key is {ConfigTable.Nearest(ConfigScope.Broker, value.Key)})"),
+        ];
 
-    private static IEnumerable<ConfigValue> OfKafka(IDictionary environment) => Of(environment, KafkaPrefix, KafkaNotKeys)
-        .Where(value => !value.Origin.StartsWith(BitnamiPrefix, StringComparison.Ordinal) && !ContainerImages.Reads(value.Origin));
+    private static IEnumerable<ConfigValue> OfKafka(IDictionary environment) =>
+        Of(environment, KafkaPrefix, KafkaNotKeys)
+            .Where(value => !value.Origin.StartsWith(BitnamiPrefix, StringComparison.Ordinal) && !ContainerImages.Reads(value.Origin));
 
     public static void LogIgnored(IDictionary environment, ILoggerFactory logging)
     {
@@ -61,15 +81,19 @@ internal static partial class EnvironmentSettings
     }
 
     private static IEnumerable<ConfigValue> Of(IDictionary environment, string prefix, string[] notKeys) =>
-        environment.Keys.OfType<string>()
+        environment
+            .Keys.OfType<string>()
             .Where(name => name.StartsWith(prefix, StringComparison.Ordinal) && !notKeys.Contains(name))
             .Where(name => !IsServiceLink(name[prefix.Length..].Split('_'), environment[name] as string ?? ""))
             .Order(StringComparer.Ordinal)
             .Select(name => new ConfigValue(KeyOf(name[prefix.Length..]), environment[name] as string, ConfigSource.StaticBroker, name));
 
     /// <summary>Two underscores stand for one, and three for a hyphen.</summary>
-    private static string KeyOf(string name) => name.ToLowerInvariant()
-        .Replace('_', '.').Replace("...", "-", StringComparison.Ordinal).Replace("..", "_", StringComparison.Ordinal);
+    private static string KeyOf(string name) =>
+        name.ToLowerInvariant()
+            .Replace('_', '.')
+            .Replace("...", "-", StringComparison.Ordinal)
+            .Replace("..", "_", StringComparison.Ordinal);
 
     private static bool IsKnown(ConfigValue value) =>
         ConfigTable.Find(ConfigScope.Broker, value.Key) is not null || ForeignKeys.Contains(value.Key);
@@ -79,17 +103,21 @@ internal static partial class EnvironmentSettings
     /// <c>LOGCLUSTER_UI_PORT_80_TCP</c> for logcluster-ui.
     /// </summary>
     /// <param name="words">The parts of the name after the prefix.</param>
-    private static bool IsServiceLink(string[] words, string value) => words switch
-    {
-        ["PORT"] or [.., "SERVICE", "HOST"] => true,
-        [.., "PORT", _, "TCP" or "UDP" or "SCTP"] or [.., "PORT", _, "TCP" or "UDP" or "SCTP", "ADDR" or "PORT" or "PROTO"] => true,
-        _ when words.Zip(words.Skip(1)).Contains(("SERVICE", "PORT")) => true,
-        // With a plain number it is a mistyped setting.
-        [.., "PORT"] => value.Split("://") is ["tcp" or "udp" or "sctp", _],
-        _ => false,
-    };
+    private static bool IsServiceLink(string[] words, string value) =>
+        words switch
+        {
+            ["PORT"] or [.., "SERVICE", "HOST"] => true,
+            [.., "PORT", _, "TCP" or "UDP" or "SCTP"] or [.., "PORT", _, "TCP" or "UDP" or "SCTP", "ADDR" or "PORT" or "PROTO"] => true,
+            _ when words.Zip(words.Skip(1)).Contains(("SERVICE", "PORT")) => true,
+            // With a plain number it is a mistyped setting.
+            [.., "PORT"] => value.Split("://") is ["tcp" or "udp" or "sctp", _],
+            _ => false,
+        };
 
-    [LoggerMessage(EventId = EventIds.VariablesIgnored, Level = LogLevel.Warning,
-        Message = "No setting has the name of these environment variables, which are ignored: {Names}")]
+    [LoggerMessage(
+        EventId = EventIds.VariablesIgnored,
+        Level = LogLevel.Warning,
+        Message = "No setting has the name of these environment variables, which are ignored: {Names}"
+    )]
     private static partial void LogVariablesIgnored(ILogger logger, string names);
 }

@@ -64,14 +64,27 @@ internal static class PropertiesFile
             }
 
             var escaped = text[++i];
-            if (escaped == 'u' && i + 4 < text.Length && ushort.TryParse(text.AsSpan(i + 1, 4), NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var code))
+            if (
+                escaped == 'u'
+                && i + 4 < text.Length
+                && ushort.TryParse(text.AsSpan(i + 1, 4), NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var code)
+            )
             {
                 result.Append((char)code);
                 i += 4;
                 continue;
             }
 
-            result.Append(escaped switch { 't' => '\t', 'n' => '\n', 'r' => '\r', 'f' => '\f', _ => escaped });
+            result.Append(
+                escaped switch
+                {
+                    't' => '\t',
+                    'n' => '\n',
+                    'r' => '\r',
+                    'f' => '\f',
+                    _ => escaped,
+                }
+            );
         }
 
         return result.ToString();

@@ -7,8 +7,8 @@ using LogCluster.Core;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// <c>/groups</c> and <c>/groups/NAME/lag</c>: the groups that this node coordinates, as JSON. 503 while the node starts or loads groups, 404 for an unknown
-/// group. Thread-safe.
+/// <c>/groups</c> and <c>/groups/NAME/lag</c>: the groups that this node coordinates, as JSON. 503 while the node starts or loads groups,
+/// 404 for an unknown group. Thread-safe.
 /// </summary>
 internal sealed class GroupPages(BrokerNode node)
 {
@@ -16,7 +16,12 @@ internal sealed class GroupPages(BrokerNode node)
     private const string Suffix = "/lag";
 
     public static bool Knows(string path) =>
-        path == "/groups" || (path.Length > Prefix.Length + Suffix.Length && path.StartsWith(Prefix, StringComparison.Ordinal) && path.EndsWith(Suffix, StringComparison.Ordinal));
+        path == "/groups"
+        || (
+            path.Length > Prefix.Length + Suffix.Length
+            && path.StartsWith(Prefix, StringComparison.Ordinal)
+            && path.EndsWith(Suffix, StringComparison.Ordinal)
+        );
 
     public async Task<HttpPage> FindAsync(string path)
     {
@@ -51,7 +56,10 @@ internal sealed class GroupPages(BrokerNode node)
     {
         var (error, lags) = await groups.LagAsync(group);
         if (error != ErrorCode.None)
-            return Error(error == ErrorCode.GroupIdNotFound ? 404 : 503, error == ErrorCode.GroupIdNotFound ? $"There is no group {group} here." : $"{error}");
+            return Error(
+                error == ErrorCode.GroupIdNotFound ? 404 : 503,
+                error == ErrorCode.GroupIdNotFound ? $"There is no group {group} here." : $"{error}"
+            );
         return Page(json =>
         {
             json.WriteString("group", group);

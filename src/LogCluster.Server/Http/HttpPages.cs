@@ -9,8 +9,9 @@ using LogCluster.Server.Metrics;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// The pages: <c>/health/live</c>, <c>/health/ready</c> (503 with the reasons while the node should get no work), <c>/health/safe-to-stop</c> (503 with the
-/// reasons while its stop would harm the cluster), <c>/metrics</c>, <c>/log</c> with the last lines, and those of <see cref="GroupPages"/>. Thread-safe.
+/// The pages: <c>/health/live</c>, <c>/health/ready</c> (503 with the reasons while the node should get no work),
+/// <c>/health/safe-to-stop</c> (503 with the reasons while its stop would harm the cluster), <c>/metrics</c>, <c>/log</c> with the last
+/// lines, and those of <see cref="GroupPages"/>. Thread-safe.
 /// </summary>
 internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, RecentLines log)
 {
@@ -33,13 +34,18 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
             return new(MetricsAsync());
         if (path == "/health/safe-to-stop")
             return new(SafeToStopAsync(query, aborted));
-        return new(path switch
-        {
-            "/log" => new HttpPage(200, "text/plain; charset=utf-8", Encoding.UTF8.GetBytes(log.ToString())),
-            "/health/live" => HttpPage.Json(200, """{"live":true}"""),
-            "/health/ready" => Health("ready", ("reasons", node.ReasonsNotReady)),
-            _ => HttpPage.Json(404, """{"error":"There are /health/live, /health/ready, /health/safe-to-stop, /metrics, /log, /groups and /groups/NAME/lag."}"""),
-        });
+        return new(
+            path switch
+            {
+                "/log" => new HttpPage(200, "text/plain; charset=utf-8", Encoding.UTF8.GetBytes(log.ToString())),
+                "/health/live" => HttpPage.Json(200, """{"live":true}"""),
+                "/health/ready" => Health("ready", ("reasons", node.ReasonsNotReady)),
+                _ => HttpPage.Json(
+                    404,
+                    """{"error":"There are /health/live, /health/ready, /health/safe-to-stop, /metrics, /log, /groups and /groups/NAME/lag."}"""
+                ),
+            }
+        );
     }
 
     private async Task<HttpPage> MetricsAsync()
@@ -49,18 +55,26 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
     }
 
     /// <summary>
-    /// <c>?wait=60</c> announces that the node will stop, and waits until it may, but at most for so many seconds: a preStop hook of Kubernetes asks only once.
+    /// <c>?wait=60</c> announces that the node will stop, and waits until it may, but at most for so many seconds: a preStop hook of
+    /// Kubernetes asks only once.
     /// </summary>
     private async Task<HttpPage> SafeToStopAsync(string query, CancellationToken aborted)
     {
         var waitSeconds = 0;
-        if (query.Length > 0 && !(query.StartsWith(WaitParameter, StringComparison.Ordinal) &&
-            int.TryParse(query.AsSpan(WaitParameter.Length), NumberStyles.None, CultureInfo.InvariantCulture, out waitSeconds) && waitSeconds <= WaitSecondsMax))
+        if (
+            query.Length > 0
+            && !(
+                query.StartsWith(WaitParameter, StringComparison.Ordinal)
+                && int.TryParse(query.AsSpan(WaitParameter.Length), NumberStyles.None, CultureInfo.InvariantCulture, out waitSeconds)
+                && waitSeconds <= WaitSecondsMax
+            )
+        )
         {
             return HttpPage.Json(400, $$"""{"error":"The only parameter is wait, with up to {{WaitSecondsMax}} seconds."}""");
         }
 
-        var safety = query.Length > 0 ? await node.WaitForStopAsync(TimeSpan.FromSeconds(waitSeconds), aborted) : await node.CheckStopAsync();
+        var safety =
+            query.Length > 0 ? await node.WaitForStopAsync(TimeSpan.FromSeconds(waitSeconds), aborted) : await node.CheckStopAsync();
         return Health("safe", ("reasons", safety.Reasons), ("interruptions", safety.Interruptions));
     }
 

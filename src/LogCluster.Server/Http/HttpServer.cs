@@ -14,7 +14,8 @@ using Microsoft.Extensions.Options;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// Kestrel for a few GET requests, without host, routing and services: those take longer to start than the node does. Started once; disposing stops it.
+/// Kestrel for a few GET requests, without host, routing and services: those take longer to start than the node does. Started once;
+/// disposing stops it.
 /// </summary>
 internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposable
 {
@@ -38,7 +39,11 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
             listen.Protocols = HttpProtocols.Http1;
             listen.Use(next => connection => _connections.ServeAsync(connection, next));
         });
-        _kestrel = new KestrelServer(Options.Create(options), new SocketTransportFactory(Options.Create(new SocketTransportOptions()), logging), logging);
+        _kestrel = new KestrelServer(
+            Options.Create(options),
+            new SocketTransportFactory(Options.Create(new SocketTransportOptions()), logging),
+            logging
+        );
     }
 
     /// <summary>Throws <see cref="IOException"/> with one plain sentence if the address cannot be used.</summary>
@@ -75,7 +80,12 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
     public async Task ProcessRequestAsync(HttpContext context)
     {
         _connections.OnRequest(context.Connection.Id, isRunning: true);
-        var page = await _pages.FindAsync(context.Request.Method, context.Request.Path.Value ?? "/", context.Request.QueryString.Value ?? "", context.RequestAborted);
+        var page = await _pages.FindAsync(
+            context.Request.Method,
+            context.Request.Path.Value ?? "/",
+            context.Request.QueryString.Value ?? "",
+            context.RequestAborted
+        );
         context.Response.StatusCode = page.Status;
         // Through a loopback address a program cannot know which node it reached.
         context.Response.Headers["LogCluster-Node"] = $"{_pages.Node}";
@@ -108,13 +118,19 @@ internal static class HttpListenerAddress
 {
     public const string Key = "logcluster.http.listener";
 
-    /// <summary>HOST:PORT, :PORT for every address of the machine, or [IPv6]:PORT. Throws with one plain sentence for anything else.</summary>
+    /// <summary>
+    /// HOST:PORT, :PORT for every address of the machine, or [IPv6]:PORT. Throws with one plain sentence for anything else.
+    /// </summary>
     public static PeerAddress Parse(string text)
     {
         var colon = text.LastIndexOf(':');
         var host = colon < 0 ? "" : text[..colon].Trim('[', ']');
-        if (colon < 0 || host.Contains('/', StringComparison.Ordinal) ||
-            !int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port) || port > 65535)
+        if (
+            colon < 0
+            || host.Contains('/', StringComparison.Ordinal)
+            || !int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
+            || port > 65535
+        )
         {
             throw new BrokerConfigurationException($"{Key} is {text}, which is no host:port.");
         }

@@ -8,8 +8,9 @@ using LogCluster.Server.Metrics;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// Health and metrics over HTTP: served if <c>logcluster.http.listener</c> is set, and metrics sent if <c>logcluster.otlp.endpoint</c> is. Without either,
-/// nothing is measured and no code for HTTP is even loaded. Created before the node, which takes its meters from here. Disposing stops it.
+/// Health and metrics over HTTP: served if <c>logcluster.http.listener</c> is set, and metrics sent if <c>logcluster.otlp.endpoint</c> is.
+/// Without either, nothing is measured and no code for HTTP is even loaded. Created before the node, which takes its meters from here.
+/// Disposing stops it.
 /// </summary>
 internal sealed class HttpSide : IAsyncDisposable
 {
@@ -51,7 +52,11 @@ internal sealed class HttpSide : IAsyncDisposable
         if (!IsSet(_config, HttpListenerAddress.Key))
             return;
         _bridge = new PrometheusBridge(Metrics);
-        _server = new HttpServer(HttpListenerAddress.Parse(_config.Text(HttpListenerAddress.Key)!), new HttpPages(node, _bridge, _log.Recent), _log.Loggers);
+        _server = new HttpServer(
+            HttpListenerAddress.Parse(_config.Text(HttpListenerAddress.Key)!),
+            new HttpPages(node, _bridge, _log.Recent),
+            _log.Loggers
+        );
         await _server.StartAsync();
     }
 

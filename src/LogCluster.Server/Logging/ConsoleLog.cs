@@ -4,7 +4,10 @@ using Microsoft.Extensions.Options;
 
 namespace LogCluster.Server.Logging;
 
-/// <summary>The node's log on standard output. A thread of its own writes it, so that a slow terminal does not slow the node; one that takes nothing loses lines. Disposing writes the last lines.</summary>
+/// <summary>
+/// The node's log on standard output. A thread of its own writes it, so that a slow terminal does not slow the node; one that takes nothing
+/// loses lines. Disposing writes the last lines.
+/// </summary>
 internal sealed class ConsoleLog : IDisposable
 {
     private readonly ConsoleLoggerProvider _provider;
@@ -12,9 +15,21 @@ internal sealed class ConsoleLog : IDisposable
 
     public ConsoleLog()
     {
-        _provider = new ConsoleLoggerProvider(new FixedOptions(new ConsoleLoggerOptions { FormatterName = _lines.Name, QueueFullMode = ConsoleLoggerQueueFullMode.DropWrite }), [_lines]);
+        _provider = new ConsoleLoggerProvider(
+            new FixedOptions(
+                new ConsoleLoggerOptions { FormatterName = _lines.Name, QueueFullMode = ConsoleLoggerQueueFullMode.DropWrite }
+            ),
+            [_lines]
+        );
         // The node applies the levels of its own areas.
-        Loggers = new LoggerFactory([_provider], new LoggerFilterOptions { MinLevel = LogLevel.Trace, Rules = { new LoggerFilterRule(null, "Microsoft", LogLevel.Warning, null) } });
+        Loggers = new LoggerFactory(
+            [_provider],
+            new LoggerFilterOptions
+            {
+                MinLevel = LogLevel.Trace,
+                Rules = { new LoggerFilterRule(null, "Microsoft", LogLevel.Warning, null) },
+            }
+        );
     }
 
     public ILoggerFactory Loggers { get; }

@@ -11,8 +11,8 @@ using Microsoft.Extensions.Logging.Console;
 namespace LogCluster.Server.Logging;
 
 /// <summary>
-/// Writes a log entry in one of the formats of <c>logcluster.log.format</c>. An entry is one line, except for the stack trace of an exception in the format
-/// <c>text</c>.
+/// Writes a log entry in one of the formats of <c>logcluster.log.format</c>. An entry is one line, except for the stack trace of an
+/// exception in the format <c>text</c>.
 /// </summary>
 internal sealed class LineFormatter() : ConsoleFormatter("logcluster")
 {
@@ -34,29 +34,49 @@ internal sealed class LineFormatter() : ConsoleFormatter("logcluster")
     public override void Write<TState>(in LogEntry<TState> logEntry, IExternalScopeProvider? scopeProvider, TextWriter textWriter)
     {
         var message = logEntry.Formatter(logEntry.State, logEntry.Exception);
-        var text = string.Create(CultureInfo.InvariantCulture, $"{DateTime.UtcNow:yyyy-MM-dd HH:mm:ss.fff} {LogLine.Of(logEntry.LogLevel, logEntry.Category, logEntry.EventId, message)}") +
-            (logEntry.Exception is null ? "" : $"\n{logEntry.Exception}");
+        var text =
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{DateTime.UtcNow:yyyy-MM-dd HH:mm:ss.fff} {LogLine.Of(logEntry.LogLevel, logEntry.Category, logEntry.EventId, message)}"
+            ) + (logEntry.Exception is null ? "" : $"\n{logEntry.Exception}");
         Recent.Add(text);
-        textWriter.WriteLine(_format switch
-        {
-            "json" => Json(logEntry.LogLevel, logEntry.Category, logEntry.EventId, message, logEntry.State as IReadOnlyList<KeyValuePair<string, object?>>, logEntry.Exception),
-            "systemd" => $"<{PriorityOf(logEntry.LogLevel)}>{LogLine.Of(logEntry.LogLevel, logEntry.Category, logEntry.EventId, logEntry.Exception is { } exception ? $"{message} {exception}" : message)}",
-            _ => text,
-        });
+        textWriter.WriteLine(
+            _format switch
+            {
+                "json" => Json(
+                    logEntry.LogLevel,
+                    logEntry.Category,
+                    logEntry.EventId,
+                    message,
+                    logEntry.State as IReadOnlyList<KeyValuePair<string, object?>>,
+                    logEntry.Exception
+                ),
+                "systemd" =>
+                    $"<{PriorityOf(logEntry.LogLevel)}>{LogLine.Of(logEntry.LogLevel, logEntry.Category, logEntry.EventId, logEntry.Exception is { } exception ? $"{message} {exception}" : message)}",
+                _ => text,
+            }
+        );
     }
 
     /// <summary>The priorities of syslog, which the journal reads from the beginning of a line.</summary>
-    private static int PriorityOf(LogLevel level) => level switch
-    {
-        LogLevel.Critical => 2,
-        LogLevel.Error => 3,
-        LogLevel.Warning => 4,
-        LogLevel.Information => 6,
-        _ => 7,
-    };
+    private static int PriorityOf(LogLevel level) =>
+        level switch
+        {
+            LogLevel.Critical => 2,
+            LogLevel.Error => 3,
+            LogLevel.Warning => 4,
+            LogLevel.Information => 6,
+            _ => 7,
+        };
 
     private static string Json(
-        LogLevel level, string area, EventId id, string message, IReadOnlyList<KeyValuePair<string, object?>>? fields, Exception? exception)
+        LogLevel level,
+        string area,
+        EventId id,
+        string message,
+        IReadOnlyList<KeyValuePair<string, object?>>? fields,
+        Exception? exception
+    )
     {
         using var buffer = new MemoryStream();
         using (var json = new Utf8JsonWriter(buffer, JsonOptions))

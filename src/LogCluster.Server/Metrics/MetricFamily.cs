@@ -2,7 +2,9 @@ using System.Diagnostics.Metrics;
 
 namespace LogCluster.Server.Metrics;
 
-/// <summary>One instrument with its series. Thread-safe: every request adds measurements, so a known series costs one look-up and no allocation.</summary>
+/// <summary>
+/// One instrument with its series. Thread-safe: every request adds measurements, so a known series costs one look-up and no allocation.
+/// </summary>
 internal sealed class MetricFamily
 {
     /// <summary>The most series of one instrument. Beyond that, measurements share a series without labels.</summary>
@@ -22,7 +24,8 @@ internal sealed class MetricFamily
         Instrument = instrument;
         _byTags = _series.GetAlternateLookup<ReadOnlySpan<KeyValuePair<string, object?>>>();
         var type = instrument.GetType().GetGenericTypeDefinition();
-        (Kind, _isAbsolute) = type == typeof(Counter<>) ? (MetricKind.Counter, false)
+        (Kind, _isAbsolute) =
+            type == typeof(Counter<>) ? (MetricKind.Counter, false)
             : type == typeof(ObservableCounter<>) ? (MetricKind.Counter, true)
             : type == typeof(Histogram<>) ? (MetricKind.Histogram, false)
             : type == typeof(UpDownCounter<>) ? (MetricKind.Gauge, false)

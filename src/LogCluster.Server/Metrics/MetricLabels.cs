@@ -27,10 +27,13 @@ internal sealed class MetricLabels
     private static string TextOf(object? value) => value as string ?? value?.ToString() ?? "";
 
     /// <summary>Finds labels by the tags of a measurement, without creating any.</summary>
-    internal sealed class TagComparer : IEqualityComparer<MetricLabels>, IAlternateEqualityComparer<ReadOnlySpan<KeyValuePair<string, object?>>, MetricLabels>
+    internal sealed class TagComparer
+        : IEqualityComparer<MetricLabels>,
+            IAlternateEqualityComparer<ReadOnlySpan<KeyValuePair<string, object?>>, MetricLabels>
     {
         public bool Equals(MetricLabels? one, MetricLabels? other) =>
-            ReferenceEquals(one, other) || (one is not null && other is not null && one.All.Count == other.All.Count && one.All.All(other.All.Contains));
+            ReferenceEquals(one, other)
+            || (one is not null && other is not null && one.All.Count == other.All.Count && one.All.All(other.All.Contains));
 
         public int GetHashCode(MetricLabels labels) => labels._hash;
 

@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Server.Metrics;
 
 /// <summary>
-/// Sends the metrics of a node to a receiver of OTLP over HTTP, at an interval. A receiver that is missing costs one line in the log, and the next request has
-/// everything again, because the values are cumulative. Started once; disposing stops it.
+/// Sends the metrics of a node to a receiver of OTLP over HTTP, at an interval. A receiver that is missing costs one line in the log, and
+/// the next request has everything again, because the values are cumulative. Started once; disposing stops it.
 /// </summary>
 internal sealed partial class OtlpExporter : IAsyncDisposable
 {
@@ -65,7 +65,12 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
         try
         {
             await _node.RefreshMetricsAsync();
-            KeyValuePair<string, string>[] resource = [new("service.name", "logcluster"), new("service.namespace", _node.ClusterId), new("service.instance.id", _node.Self.ToString())];
+            KeyValuePair<string, string>[] resource =
+            [
+                new("service.name", "logcluster"),
+                new("service.namespace", _node.ClusterId),
+                new("service.instance.id", _node.Self.ToString()),
+            ];
             using var content = new ReadOnlyMemoryContent(OtlpJson.Of(_metrics, resource, _startedAt, DateTimeOffset.UtcNow));
             content.Headers.ContentType = new MediaTypeHeaderValue("application/json");
             using var response = await _http.PostAsync(_endpoint, content, _stop.Token);
@@ -90,7 +95,11 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
         _stop.Dispose();
     }
 
-    [LoggerMessage(EventId = EventIds.MetricsUnsent, Level = LogLevel.Warning, Message = "Could not send metrics to {Endpoint}, and tries again at each interval: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.MetricsUnsent,
+        Level = LogLevel.Warning,
+        Message = "Could not send metrics to {Endpoint}, and tries again at each interval: {Reason}"
+    )]
     private partial void LogMetricsUnsent(Uri endpoint, string reason);
 
     [LoggerMessage(EventId = EventIds.MetricsSent, Level = LogLevel.Information, Message = "Metrics reach {Endpoint} again")]

@@ -23,14 +23,20 @@ internal sealed class OtlpJson : IDisposable
 
     /// <param name="resource">Attributes that say which process this is.</param>
     /// <param name="startedAt">When the metrics began to count.</param>
-    public static ReadOnlyMemory<byte> Of(MetricsCollector metrics, IReadOnlyList<KeyValuePair<string, string>> resource, DateTimeOffset startedAt, DateTimeOffset now)
+    public static ReadOnlyMemory<byte> Of(
+        MetricsCollector metrics,
+        IReadOnlyList<KeyValuePair<string, string>> resource,
+        DateTimeOffset startedAt,
+        DateTimeOffset now
+    )
     {
         using var request = new OtlpJson(startedAt, now);
         request.Write(metrics, resource);
         return request._text.WrittenMemory;
     }
 
-    private static string NanosecondsOf(DateTimeOffset time) => ((time - DateTimeOffset.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick).ToString(CultureInfo.InvariantCulture);
+    private static string NanosecondsOf(DateTimeOffset time) =>
+        ((time - DateTimeOffset.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick).ToString(CultureInfo.InvariantCulture);
 
     private void Write(MetricsCollector metrics, IReadOnlyList<KeyValuePair<string, string>> resource)
     {
@@ -79,7 +85,14 @@ internal sealed class OtlpJson : IDisposable
         _json.WriteString("name", family.Instrument.Name);
         _json.WriteString("description", family.Instrument.Description);
         _json.WriteString("unit", family.Instrument.Unit ?? "1");
-        _json.WriteStartObject(family.Kind switch { MetricKind.Counter => "sum", MetricKind.Histogram => "histogram", _ => "gauge" });
+        _json.WriteStartObject(
+            family.Kind switch
+            {
+                MetricKind.Counter => "sum",
+                MetricKind.Histogram => "histogram",
+                _ => "gauge",
+            }
+        );
         if (family.Kind != MetricKind.Gauge)
             _json.WriteNumber("aggregationTemporality", Cumulative);
         if (family.Kind == MetricKind.Counter)

@@ -3,8 +3,9 @@ using Prometheus;
 namespace LogCluster.Server.Metrics;
 
 /// <summary>
-/// Serves the instruments of a node through prometheus-net, with Prometheus' names: snake case with the unit last, and <c>_total</c> for counters. The values reach
-/// its registry only at a scrape, so a request pays nothing for it (decision 0014). Thread-safe: scrapes run one after the other.
+/// Serves the instruments of a node through prometheus-net, with Prometheus' names: snake case with the unit last, and <c>_total</c> for
+/// counters. The values reach its registry only at a scrape, so a request pays nothing for it (decision 0014). Thread-safe: scrapes run one
+/// after the other.
 /// </summary>
 internal sealed class PrometheusBridge : IDisposable
 {
@@ -55,8 +56,16 @@ internal sealed class PrometheusBridge : IDisposable
     /// <summary>The series of one instrument in the registry.</summary>
     private sealed class BridgedFamily(MetricFamily family, MetricFactory factory)
     {
-        private readonly string _name = family.Instrument.Name.Replace('.', '_')
-            + (family.Instrument.Unit switch { "s" => "_seconds", "By" => "_bytes", _ => "" })
+        private readonly string _name =
+            family.Instrument.Name.Replace('.', '_')
+            + (
+                family.Instrument.Unit switch
+                {
+                    "s" => "_seconds",
+                    "By" => "_bytes",
+                    _ => "",
+                }
+            )
             + (family.Kind == MetricKind.Counter ? "_total" : "");
 
         private readonly Dictionary<MetricLabels, BridgedSeries> _series = new(MetricLabels.Comparer);
@@ -102,7 +111,10 @@ internal sealed class PrometheusBridge : IDisposable
             }
         }
 
-        /// <summary>prometheus-net accepts only measurements, so the new ones of a bucket arrive as their mean. That gives the same counts and the same sum.</summary>
+        /// <summary>
+        /// prometheus-net accepts only measurements, so the new ones of a bucket arrive as their mean. That gives the same counts and the
+        /// same sum.
+        /// </summary>
         private void CopyBuckets(MetricBucket[] buckets, MetricBucket[] copied, Histogram.Child histogram)
         {
             for (var i = 0; i < buckets.Length; i++)
@@ -127,7 +139,9 @@ internal sealed class PrometheusBridge : IDisposable
             ChildBase child = family.Kind switch
             {
                 MetricKind.Counter => factory.CreateCounter(_name, help, names, new() { SuppressInitialValue = true }).WithLabels(values),
-                MetricKind.Histogram => factory.CreateHistogram(_name, help, names, new() { SuppressInitialValue = true, Buckets = family.Bounds }).WithLabels(values),
+                MetricKind.Histogram => factory
+                    .CreateHistogram(_name, help, names, new() { SuppressInitialValue = true, Buckets = family.Bounds })
+                    .WithLabels(values),
                 _ => factory.CreateGauge(_name, help, names, new() { SuppressInitialValue = true }).WithLabels(values),
             };
             return _series[series.Labels] = new BridgedSeries(child, new MetricBucket[series.Buckets.Length]);

@@ -13,7 +13,9 @@ public static class CleanShutdownMarker
     /// <summary>For a broker that may have lost records, and for markers of a version without a broker epoch.</summary>
     public const long NoBrokerEpoch = -1;
 
-    /// <summary>The broker epoch of the last clean stop. Null after a crash, or when the marker cannot be read: recovering the logs is always safe.</summary>
+    /// <summary>
+    /// The broker epoch of the last clean stop. Null after a crash, or when the marker cannot be read: recovering the logs is always safe.
+    /// </summary>
     public static long? Read(IDisk disk, string directory)
     {
         if (disk.TryReadHint(Path.Combine(directory, FileName)) is not { } text)

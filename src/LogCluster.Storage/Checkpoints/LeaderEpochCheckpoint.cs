@@ -10,7 +10,10 @@ public static class LeaderEpochCheckpoint
     /// <summary>Null when the file is missing or damaged; the epochs are then rebuilt from the batches of the log.</summary>
     public static List<EpochStart>? Read(IDisk disk, string partitionDirectory)
     {
-        if (disk.TryReadHint(Path.Combine(partitionDirectory, FileName)) is not { } text || CheckpointText.TryParse(text, 2) is not { } lines)
+        if (
+            disk.TryReadHint(Path.Combine(partitionDirectory, FileName)) is not { } text
+            || CheckpointText.TryParse(text, 2) is not { } lines
+        )
             return null;
         var entries = new List<EpochStart>();
         foreach (var line in lines)
@@ -27,10 +30,12 @@ public static class LeaderEpochCheckpoint
     }
 
     /// <summary>Not durable until file and directory are flushed, as the epochs can be rebuilt from the log.</summary>
-    public static void Write(IDisk disk, string partitionDirectory, IReadOnlyList<EpochStart> entries) => disk.ReplaceText(
-        Path.Combine(partitionDirectory, FileName),
-        CheckpointText.Format([.. entries.Select(entry => $"{entry.Epoch} {entry.StartOffset}")]),
-        durable: false);
+    public static void Write(IDisk disk, string partitionDirectory, IReadOnlyList<EpochStart> entries) =>
+        disk.ReplaceText(
+            Path.Combine(partitionDirectory, FileName),
+            CheckpointText.Format([.. entries.Select(entry => $"{entry.Epoch} {entry.StartOffset}")]),
+            durable: false
+        );
 }
 
 /// <summary>The offset of the first record of a leader epoch, which may not be written yet.</summary>

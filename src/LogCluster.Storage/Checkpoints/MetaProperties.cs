@@ -22,11 +22,15 @@ public sealed record MetaProperties(string ClusterId, NodeId NodeId, Uuid Direct
         }
 
         var node = properties.GetValueOrDefault("node.id") ?? properties.GetValueOrDefault("broker.id");
-        if (!int.TryParse(node, NumberStyles.None, CultureInfo.InvariantCulture, out var nodeId) ||
-            !properties.TryGetValue("cluster.id", out var clusterId) || clusterId.Length == 0)
+        if (
+            !int.TryParse(node, NumberStyles.None, CultureInfo.InvariantCulture, out var nodeId)
+            || !properties.TryGetValue("cluster.id", out var clusterId)
+            || clusterId.Length == 0
+        )
         {
             throw new InvalidDataException(
-                $"{path} is damaged: node.id or cluster.id is missing. Restore the file from a backup, or add both lines.");
+                $"{path} is damaged: node.id or cluster.id is missing. Restore the file from a backup, or add both lines."
+            );
         }
 
         var directoryId = Uuid.Zero;
@@ -35,7 +39,9 @@ public sealed record MetaProperties(string ClusterId, NodeId NodeId, Uuid Direct
         return new MetaProperties(clusterId, new NodeId(nodeId), directoryId);
     }
 
-    public void Write(IDisk disk, string directory) => disk.ReplaceText(
-        Path.Combine(directory, FileName),
-        $"version=1\ncluster.id={ClusterId}\nnode.id={NodeId}\n" + (DirectoryId.IsZero ? "" : $"directory.id={DirectoryId}\n"));
+    public void Write(IDisk disk, string directory) =>
+        disk.ReplaceText(
+            Path.Combine(directory, FileName),
+            $"version=1\ncluster.id={ClusterId}\nnode.id={NodeId}\n" + (DirectoryId.IsZero ? "" : $"directory.id={DirectoryId}\n")
+        );
 }

@@ -15,8 +15,8 @@ public static class OffsetCheckpoint
     public const string CleanerFile = "cleaner-offset-checkpoint";
 
     /// <summary>
-    /// Empty when the file is missing or damaged, as every offset has a safe default. Losing it costs time (recovery from the start of the log), or
-    /// shows deleted records whose segments still exist.
+    /// Empty when the file is missing or damaged, as every offset has a safe default. Losing it costs time (recovery from the start of the
+    /// log), or shows deleted records whose segments still exist.
     /// </summary>
     public static SortedDictionary<TopicPartition, long> Read(IDisk disk, string path)
     {
@@ -33,7 +33,10 @@ public static class OffsetCheckpoint
     }
 
     public static void Write(IDisk disk, string path, IEnumerable<KeyValuePair<TopicPartition, long>> offsets) =>
-        disk.ReplaceText(path, CheckpointText.Format([.. offsets.Select(entry => $"{entry.Key.Topic} {entry.Key.Partition} {entry.Value}")]));
+        disk.ReplaceText(
+            path,
+            CheckpointText.Format([.. offsets.Select(entry => $"{entry.Key.Topic} {entry.Key.Partition} {entry.Value}")])
+        );
 }
 
 /// <summary>Kafka's checkpoint format: a version, a count, then one line for each entry, with its fields separated by a space.</summary>

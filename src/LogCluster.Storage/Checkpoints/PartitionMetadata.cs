@@ -12,15 +12,21 @@ public static class PartitionMetadata
             return null;
         var lines = text.Split('\n', StringSplitOptions.TrimEntries);
         const string Key = "topic_id: ";
-        return lines.Length >= 2 && lines[0] is "version: 0" && lines[1].StartsWith(Key, StringComparison.Ordinal) &&
-            Uuid.TryParse(lines[1][Key.Length..], out var id) ? id : null;
+        return
+            lines.Length >= 2
+            && lines[0] is "version: 0"
+            && lines[1].StartsWith(Key, StringComparison.Ordinal)
+            && Uuid.TryParse(lines[1][Key.Length..], out var id)
+            ? id
+            : null;
     }
 
     /// <summary>
-    /// Whether an id is the expected one with one damaged character, as the file has no checksum. The ids of two topics are random and differ in
-    /// nearly all characters.
+    /// Whether an id is the expected one with one damaged character, as the file has no checksum. The ids of two topics are random and
+    /// differ in nearly all characters.
     /// </summary>
-    public static bool IsDamaged(Uuid found, Uuid expected) => found.ToString().Zip(expected.ToString()).Count(pair => pair.First != pair.Second) == 1;
+    public static bool IsDamaged(Uuid found, Uuid expected) =>
+        found.ToString().Zip(expected.ToString()).Count(pair => pair.First != pair.Second) == 1;
 
     public static void Write(IDisk disk, string partitionDirectory, Uuid topicId, bool durable) =>
         disk.ReplaceText(Path.Combine(partitionDirectory, FileName), $"version: 0\ntopic_id: {topicId}", durable);

@@ -3,12 +3,17 @@ using LogCluster.Storage.Producers;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Decides which records of a batch remain, and rebuilds the batch if some go. Offsets, epochs and the codec stay. A batch with tombstones, or with the marker of an empty
-/// transaction, first gets a horizon (KIP-534): consumers have <c>delete.retention.ms</c> to see it before it goes. Not thread-safe; the owner disposes it.
+/// Decides which records of a batch remain, and rebuilds the batch if some go. Offsets, epochs and the codec stay. A batch with tombstones,
+/// or with the marker of an empty transaction, first gets a horizon (KIP-534): consumers have <c>delete.retention.ms</c> to see it before
+/// it goes. Not thread-safe; the owner disposes it.
 /// </summary>
 /// <param name="producers">The active producers by id.</param>
 internal sealed class BatchCompactor(
-    LatestOffsets latest, IReadOnlyDictionary<long, ProducerState> producers, long deleteRetentionMs, long nowMs) : IDisposable
+    LatestOffsets latest,
+    IReadOnlyDictionary<long, ProducerState> producers,
+    long deleteRetentionMs,
+    long nowMs
+) : IDisposable
 {
     private readonly RecordBatchBuilder _builder = new();
 
@@ -52,8 +57,11 @@ internal sealed class BatchCompactor(
     /// that began it.
     /// </summary>
     public bool IsNewestOfProducer(in RecordBatchHeader batch) =>
-        batch.HasProducerId && producers.TryGetValue(batch.ProducerId, out var producer) &&
-        (producer.LastBatch is { } last ? last.LastOffset == batch.LastOffset : batch.IsControl && batch.ProducerEpoch == producer.Epoch);
+        batch.HasProducerId
+        && producers.TryGetValue(batch.ProducerId, out var producer)
+        && (
+            producer.LastBatch is { } last ? last.LastOffset == batch.LastOffset : batch.IsControl && batch.ProducerEpoch == producer.Epoch
+        );
 
     /// <summary>True if compaction must not remove this record.</summary>
     /// <param name="isObsolete">See <see cref="Compact"/>.</param>
@@ -63,9 +71,13 @@ internal sealed class BatchCompactor(
         return batch.IsControl ? !(isObsolete && isOver) : !isObsolete && Remains(record, isOver);
     }
 
-    /// <summary>The latest record of a key remains, and a tombstone until its horizon. Records without a key are from before the topic was compacted.</summary>
+    /// <summary>
+    /// The latest record of a key remains, and a tombstone until its horizon. Records without a key are from before the topic was
+    /// compacted.
+    /// </summary>
     private bool Remains(in RecordView record, bool isOver) =>
-        record.Offset >= latest.EndOffset || (!record.Key.IsNull && record.Offset >= latest.OffsetOf(record.Key.Span) && (!record.Value.IsNull || !isOver));
+        record.Offset >= latest.EndOffset
+        || (!record.Key.IsNull && record.Offset >= latest.OffsetOf(record.Key.Span) && (!record.Value.IsNull || !isOver));
 
     private ReadOnlyMemory<byte> Rebuild(in RecordBatchView view, bool dropsAll, bool isOver, bool needsHorizon)
     {
@@ -75,7 +87,11 @@ internal sealed class BatchCompactor(
         _builder.LastOffset = header.LastOffset;
         _builder.LeaderEpoch = header.LeaderEpoch;
         _builder.Codec = header.Codec;
-        (_builder.ProducerId, _builder.ProducerEpoch, _builder.BaseSequence) = (header.ProducerId, header.ProducerEpoch, header.BaseSequence);
+        (_builder.ProducerId, _builder.ProducerEpoch, _builder.BaseSequence) = (
+            header.ProducerId,
+            header.ProducerEpoch,
+            header.BaseSequence
+        );
         (_builder.IsTransactional, _builder.IsControl) = (header.IsTransactional, header.IsControl);
         _builder.DeleteHorizonMs = needsHorizon ? nowMs + deleteRetentionMs : header.DeleteHorizonMs;
         if (header.TimestampType == TimestampType.LogAppendTime)

@@ -3,8 +3,9 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Follows the transactions of a log while compaction reads it in order. Records of an aborted transaction go, and its marker may go once none of its batches remains. For a
-/// committed one the marker says that its records are valid, so it stays as long as they do. Not thread-safe.
+/// Follows the transactions of a log while compaction reads it in order. Records of an aborted transaction go, and its marker may go once
+/// none of its batches remains. For a committed one the marker says that its records are valid, so it stays as long as they do. Not
+/// thread-safe.
 /// </summary>
 internal sealed class CompactedTransactions
 {
@@ -13,7 +14,8 @@ internal sealed class CompactedTransactions
     private readonly HashSet<long> _committing = [];
 
     /// <param name="aborted">All aborted transactions of the log.</param>
-    public CompactedTransactions(IEnumerable<AbortedTransaction> aborted) => _expected = new(aborted.OrderBy(transaction => transaction.FirstOffset));
+    public CompactedTransactions(IEnumerable<AbortedTransaction> aborted) =>
+        _expected = new(aborted.OrderBy(transaction => transaction.FirstOffset));
 
     /// <summary>Takes the next batch. True for records of an aborted transaction, and for the marker of one without batches.</summary>
     /// <param name="aborted">The entry that the transaction index needs for this batch, if any.</param>

@@ -10,12 +10,15 @@ namespace LogCluster.Storage.Compaction;
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOffset, double DirtyRatio, bool IsOverdue)
 {
-    /// <summary>How often the log was truncated before. Another truncation makes the range worthless: it may remove the latest record of a key.</summary>
+    /// <summary>
+    /// How often the log was truncated before. Another truncation makes the range worthless: it may remove the latest record of a key.
+    /// </summary>
     internal int Truncations { get; init; }
 
     /// <summary>
-    /// Null when there is nothing to compact, for a log without <c>cleanup.policy=compact</c>, and while the log moves. Records that are not durable have to wait: a power loss could take the latest record
-    /// of a key after its older ones were removed. So do those above the last stable offset, whose transactions may still be aborted.
+    /// Null when there is nothing to compact, for a log without <c>cleanup.policy=compact</c>, and while the log moves. Records that are
+    /// not durable have to wait: a power loss could take the latest record of a key after its older ones were removed. So do those above
+    /// the last stable offset, whose transactions may still be aborted.
     /// </summary>
     public static CompactionRange? Find(PartitionLog log, long highWatermark, long nowMs)
     {
@@ -39,6 +42,11 @@ public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOff
             isOverdue |= isDirty && config.MaxCompactionLagMs < long.MaxValue && nowMs - view.OldestMsOf(i) > config.MaxCompactionLagMs;
         }
 
-        return dirtyBytes == 0 ? null : new CompactionRange(firstDirty, endOffset, (double)dirtyBytes / (cleanBytes + dirtyBytes), isOverdue) { Truncations = truncations };
+        return dirtyBytes == 0
+            ? null
+            : new CompactionRange(firstDirty, endOffset, (double)dirtyBytes / (cleanBytes + dirtyBytes), isOverdue)
+            {
+                Truncations = truncations,
+            };
     }
 }

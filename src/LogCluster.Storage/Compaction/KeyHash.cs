@@ -4,7 +4,8 @@ using System.Numerics;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// SipHash-2-4 with 128 bits. Compaction keeps one record for each hash, so two keys with the same hash would cost a record. With a secret seed such keys cannot be chosen.
+/// SipHash-2-4 with 128 bits. Compaction keeps one record for each hash, so two keys with the same hash would cost a record. With a secret
+/// seed such keys cannot be chosen.
 /// </summary>
 public readonly struct KeyHash(ulong seed0, ulong seed1)
 {

@@ -3,11 +3,13 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// The offset of the latest record of each key in a part of a log. Its memory is limited: with more keys, compaction covers a shorter part. Disposing frees the memory at once;
-/// the garbage collector would keep the tables of several runs. Not thread-safe.
+/// The offset of the latest record of each key in a part of a log. Its memory is limited: with more keys, compaction covers a shorter part.
+/// Disposing frees the memory at once; the garbage collector would keep the tables of several runs. Not thread-safe.
 /// </summary>
 /// <param name="bytesMax">For all entries.</param>
-/// <param name="recordsMax">The part of the log has no more, so a small one needs little memory. A table that grew would need twice as much for a moment.</param>
+/// <param name="recordsMax">
+/// The part of the log has no more, so a small one needs little memory. A table that grew would need twice as much for a moment.
+/// </param>
 internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long recordsMax) : IDisposable
 {
     private const int CapacityMin = 1 << 10;

@@ -3,8 +3,9 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Compacts one log (<c>cleanup.policy=compact</c>): of each key only the latest record stays. First it notes the latest offset of each key in the part that was not compacted yet, and
-/// then it rewrites all sealed segments up to the end of that part. Offsets do not change. Appends and reads go on meanwhile.
+/// Compacts one log (<c>cleanup.policy=compact</c>): of each key only the latest record stays. First it notes the latest offset of each key
+/// in the part that was not compacted yet, and then it rewrites all sealed segments up to the end of that part. Offsets do not change.
+/// Appends and reads go on meanwhile.
 /// </summary>
 /// <param name="seeds">Secret numbers that decide which keys share an entry by chance.</param>
 /// <param name="keysBytesMax">The memory for the keys of one run (<c>log.cleaner.dedupe.buffer.size</c>).</param>
@@ -18,8 +19,8 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
     public long BytesWritten { get; private set; }
 
     /// <summary>
-    /// Yields after each step with the number of bytes that it read, so that the caller may pause or stop. Throws <see cref="IOException"/>, and <see cref="InvalidDataException"/> for a
-    /// damaged log; the log is then as it was, or partly compacted.
+    /// Yields after each step with the number of bytes that it read, so that the caller may pause or stop. Throws
+    /// <see cref="IOException"/>, and <see cref="InvalidDataException"/> for a damaged log; the log is then as it was, or partly compacted.
     /// </summary>
     public IEnumerable<int> Run()
     {
@@ -30,7 +31,10 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             yield break;
         // The marker of a transaction may be in a later segment than its records.
         var aborted = view.Segments.SelectMany(segment => segment.Transactions.Entries).ToList();
-        using var latest = new LatestOffsets(new KeyHash(seeds.Item1, seeds.Item2), keysBytesMax, range.EndOffset - range.FirstDirtyOffset) { EndOffset = range.FirstDirtyOffset };
+        using var latest = new LatestOffsets(new KeyHash(seeds.Item1, seeds.Item2), keysBytesMax, range.EndOffset - range.FirstDirtyOffset)
+        {
+            EndOffset = range.FirstDirtyOffset,
+        };
         foreach (var bytes in ReadKeys(latest, view, segments, new CompactedTransactions(aborted)))
             yield return bytes;
         if (latest.EndOffset == range.FirstDirtyOffset)
@@ -39,7 +43,13 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         var producers = log.GetProducers().ToDictionary(producer => producer.ProducerId);
         using var compactor = new BatchCompactor(latest, producers, log.Config.DeleteRetentionMs, nowMs);
         var check = new MergeCheck(log.Disk, compactor, new CompactedTransactions(aborted));
-        foreach (var group in SegmentGroups.Of([.. segments.Where(segment => segment.BaseOffset < latest.EndOffset)], range.EndOffset, log.Config))
+        foreach (
+            var group in SegmentGroups.Of(
+                [.. segments.Where(segment => segment.BaseOffset < latest.EndOffset)],
+                range.EndOffset,
+                log.Config
+            )
+        )
         {
             using var merge = new SegmentMerge(log, group, segment => Read(view, segment), transactions, compactor, nowMs);
             foreach (var bytes in merge.Run().Concat(check.Run(group, merge.Merged)))
@@ -100,7 +110,11 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             using var records = new RecordReader(batch);
             while (records.MoveNext())
             {
-                if (!records.Current.Key.IsNull && records.Current.Offset >= range.FirstDirtyOffset && !latest.TryAdd(records.Current.Key.Span, records.Current.Offset))
+                if (
+                    !records.Current.Key.IsNull
+                    && records.Current.Offset >= range.FirstDirtyOffset
+                    && !latest.TryAdd(records.Current.Key.Span, records.Current.Offset)
+                )
                 {
                     // The next run begins within the batch, which may have more keys than the memory ever takes.
                     latest.EndOffset = records.Current.Offset;
@@ -138,7 +152,9 @@ internal sealed class SegmentLeases : IDisposable
     public void Dispose() => Release([.. _leased]);
 }
 
-/// <summary>Neighbouring segments that fit into one after compaction. Without merging, a log would end with thousands of tiny segments.</summary>
+/// <summary>
+/// Neighbouring segments that fit into one after compaction. Without merging, a log would end with thousands of tiny segments.
+/// </summary>
 internal static class SegmentGroups
 {
     /// <summary>The replacement keeps all files of a group open for a moment. The next compaction merges the results further.</summary>
@@ -146,11 +162,15 @@ internal static class SegmentGroups
 
     public static IEnumerable<LogSegment[]> Of(LogSegment[] segments, long endOffset, LogConfig config)
     {
-        for (var from = 0; from < segments.Length;)
+        for (var from = 0; from < segments.Length; )
         {
             var (to, sizeBytes) = (from + 1, (long)segments[from].SizeBytes);
-            while (to < segments.Length && to - from < SegmentsMax && sizeBytes + segments[to].SizeBytes <= config.SegmentBytes &&
-                EndOf(to) - segments[from].BaseOffset <= int.MaxValue)
+            while (
+                to < segments.Length
+                && to - from < SegmentsMax
+                && sizeBytes + segments[to].SizeBytes <= config.SegmentBytes
+                && EndOf(to) - segments[from].BaseOffset <= int.MaxValue
+            )
             {
                 sizeBytes += segments[to++].SizeBytes;
             }

@@ -77,11 +77,22 @@ internal sealed class MergeCheck(IDisk disk, BatchCompactor rules, CompactedTran
     }
 
     private static (long, LeaderEpoch, long, short, int, bool, bool) IdentityOf(in RecordBatchHeader batch) =>
-        (batch.LastOffset, batch.LeaderEpoch, batch.ProducerId, batch.ProducerEpoch, batch.BaseSequence, batch.IsTransactional, batch.IsControl);
+        (
+            batch.LastOffset,
+            batch.LeaderEpoch,
+            batch.ProducerId,
+            batch.ProducerEpoch,
+            batch.BaseSequence,
+            batch.IsTransactional,
+            batch.IsControl
+        );
 
     private static bool AreEqual(in RecordView first, in RecordView second) =>
-        first.Offset == second.Offset && first.TimestampMs == second.TimestampMs && AreEqual(first.Key, second.Key) &&
-        AreEqual(first.Value, second.Value) && first.Headers.Encoded.SequenceEqual(second.Headers.Encoded);
+        first.Offset == second.Offset
+        && first.TimestampMs == second.TimestampMs
+        && AreEqual(first.Key, second.Key)
+        && AreEqual(first.Value, second.Value)
+        && first.Headers.Encoded.SequenceEqual(second.Headers.Encoded);
 
     private static bool AreEqual(NullableBytes first, NullableBytes second) =>
         first.IsNull == second.IsNull && first.Span.SequenceEqual(second.Span);

@@ -4,22 +4,37 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Writes what remains of neighbouring segments into one new segment, whose files end with <c>.cleaned</c> until <see cref="PartitionLog"/> puts it into the place of the old ones.
-/// Works in steps, so that it disturbs nothing else. Not thread-safe; disposing deletes the files of a segment that was not used.
+/// Writes what remains of neighbouring segments into one new segment, whose files end with <c>.cleaned</c> until <see cref="PartitionLog"/>
+/// puts it into the place of the old ones. Works in steps, so that it disturbs nothing else. Not thread-safe; disposing deletes the files
+/// of a segment that was not used.
 /// </summary>
 /// <param name="read">Reads a source, and throws when it is damaged.</param>
 internal sealed class SegmentMerge(
-    PartitionLog log, LogSegment[] sources, Func<LogSegment, IEnumerable<BatchReader>> read, CompactedTransactions transactions,
-    BatchCompactor compactor, long nowMs) : IDisposable
+    PartitionLog log,
+    LogSegment[] sources,
+    Func<LogSegment, IEnumerable<BatchReader>> read,
+    CompactedTransactions transactions,
+    BatchCompactor compactor,
+    long nowMs
+) : IDisposable
 {
     private static int WriteBytes => Knob.Of(1 << 20);
 
     private readonly ArrayBufferWriter<byte> _unwritten = new();
-    private readonly LogSegment _merged = LogSegment.Create(log.Disk, log.Directory, sources[0].BaseOffset, log.Config.Indexes, nowMs, SegmentFile.CleanedAt(nowMs));
+    private readonly LogSegment _merged = LogSegment.Create(
+        log.Disk,
+        log.Directory,
+        sources[0].BaseOffset,
+        log.Config.Indexes,
+        nowMs,
+        SegmentFile.CleanedAt(nowMs)
+    );
 
     public LogSegment Merged => _merged;
 
-    /// <summary>Yields after each batch, with the number of bytes that were read. Then the files of the new segment are complete and durable.</summary>
+    /// <summary>
+    /// Yields after each batch, with the number of bytes that were read. Then the files of the new segment are complete and durable.
+    /// </summary>
     public IEnumerable<int> Run()
     {
         foreach (var source in sources)
@@ -42,7 +57,8 @@ internal sealed class SegmentMerge(
         var isObsolete = transactions.IsObsolete(view, out var aborted);
         if (aborted is { } transaction)
             _merged.Transactions.Add(transaction);
-        // The last batch says how far the segment reaches: after a crash in the middle of the replacement that decides which old segments go.
+        // The last batch says how far the segment reaches: after a crash in the middle of the replacement that decides which old segments
+        // go.
         var remaining = compactor.Compact(reader.Batch, view, isObsolete, mustStay: isLast || compactor.IsNewestOfProducer(view.Header));
         _unwritten.Write(remaining.Span);
         if (_unwritten.WrittenCount >= WriteBytes)

@@ -4,12 +4,17 @@ using LogCluster.Storage.Journals;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// Appends to each log what the journal has beyond its end, after a crash and before others use the logs. The journal has entries of a log from before and
-/// after truncations; what was there last counts. Used once.
+/// Appends to each log what the journal has beyond its end, after a crash and before others use the logs. The journal has entries of a log
+/// from before and after truncations; what was there last counts. Used once.
 /// </summary>
 /// <param name="unopened">Logs that could not be opened: their entries stay for the next start.</param>
 internal sealed class JournalReplay(
-    IDisk disk, string directory, IReadOnlyDictionary<TopicPartition, PartitionLog> logs, IReadOnlyCollection<TopicPartition> unopened, long nowMs)
+    IDisk disk,
+    string directory,
+    IReadOnlyDictionary<TopicPartition, PartitionLog> logs,
+    IReadOnlyCollection<TopicPartition> unopened,
+    long nowMs
+)
 {
     private readonly List<JournalFile> _files = [];
     private readonly List<IDiskFile> _handles = [];
@@ -38,7 +43,12 @@ internal sealed class JournalReplay(
             if (_incomplete.Count > 0)
                 _files.ForEach(file => file.HasUnusedEntries = true);
             journal.Adopt(_files, nextFrame);
-            return new JournalReport(_pieces.Values.Count(pieces => pieces.Exists(piece => piece.IsRestored)), _bytes, _damaged, _incomplete);
+            return new JournalReport(
+                _pieces.Values.Count(pieces => pieces.Exists(piece => piece.IsRestored)),
+                _bytes,
+                _damaged,
+                _incomplete
+            );
         }
         finally
         {
@@ -74,7 +84,10 @@ internal sealed class JournalReplay(
     {
         file.IsKept |= unopened.Contains(entry.Partition);
         // A log without an id has lost its partition.metadata. Other logs with this name belong to a later topic.
-        if (!logs.TryGetValue(entry.Partition, out var log) || (log.TopicId is { } id && id != entry.TopicId && !PartitionMetadata.IsDamaged(id, entry.TopicId)))
+        if (
+            !logs.TryGetValue(entry.Partition, out var log)
+            || (log.TopicId is { } id && id != entry.TopicId && !PartitionMetadata.IsDamaged(id, entry.TopicId))
+        )
             return;
         if (!_pieces.TryGetValue(log, out var pieces))
             _pieces[log] = pieces = [];

@@ -3,8 +3,8 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// The checkpoint files of one log directory: recovery points, log start offsets and high watermarks. What they said before this start is used
-/// to open the logs; after that they are only written. Thread-safe.
+/// The checkpoint files of one log directory: recovery points, log start offsets and high watermarks. What they said before this start is
+/// used to open the logs; after that they are only written. Thread-safe.
 /// </summary>
 internal sealed class LogCheckpoints
 {
@@ -61,20 +61,23 @@ internal sealed class LogCheckpoints
             var logs = _logs();
             lock (_writing)
             {
-                var starts = logs.Where(log => log.LogStartOffset > log.View.BaseOffset).Select(log => KeyValuePair.Create(log.Partition, log.LogStartOffset)).ToList();
+                var starts = logs.Where(log => log.LogStartOffset > log.View.BaseOffset)
+                    .Select(log => KeyValuePair.Create(log.Partition, log.LogStartOffset))
+                    .ToList();
                 Write(OffsetCheckpoint.RecoveryPointFile, logs.Select(log => KeyValuePair.Create(log.Partition, log.RecoveryPoint)));
                 Write(OffsetCheckpoint.LogStartFile, starts);
                 WriteCompactedOffsets(logs);
                 _withOffsets = [.. logs.Select(log => log.Partition)];
             }
-        }
-        while (removedCount != Volatile.Read(ref _removedCount));
+        } while (removedCount != Volatile.Read(ref _removedCount));
     }
 
     /// <summary>Most directories have no compacted log, and then no such file.</summary>
     private void WriteCompactedOffsets(IReadOnlyList<PartitionLog> logs)
     {
-        var compacted = logs.Where(log => log.CompactedOffset is not null).Select(log => KeyValuePair.Create(log.Partition, log.CompactedOffset!.Value)).ToList();
+        var compacted = logs.Where(log => log.CompactedOffset is not null)
+            .Select(log => KeyValuePair.Create(log.Partition, log.CompactedOffset!.Value))
+            .ToList();
         if (compacted.Count == 0 && !_hasCompacted)
             return;
         Write(OffsetCheckpoint.CleanerFile, compacted);
@@ -97,15 +100,16 @@ internal sealed class LogCheckpoints
     public void OnLogRemoved() => Interlocked.Increment(ref _removedCount);
 
     /// <summary>
-    /// Removes the entries of a former log of this partition before a new one is created. After a crash the new log would otherwise count as
-    /// flushed and committed up to the offsets of the former one. Under the lock of the directory.
+    /// Removes the entries of a former log of this partition before a new one is created. After a crash the new log would otherwise count
+    /// as flushed and committed up to the offsets of the former one. Under the lock of the directory.
     /// </summary>
     public void RemoveFormer(TopicPartition partition)
     {
         _recoveryPoints.Remove(partition);
         _logStarts.Remove(partition);
         _cleaned.Remove(partition);
-        bool hasOffsets, hasHighWatermark;
+        bool hasOffsets,
+            hasHighWatermark;
         lock (_writing)
             (hasOffsets, hasHighWatermark) = (_withOffsets.Contains(partition), _withHighWatermark.Contains(partition));
         if (hasOffsets)

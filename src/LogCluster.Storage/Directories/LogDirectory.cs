@@ -5,10 +5,10 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// One entry of <c>log.dirs</c>: its lock against a second process, its identity, the logs of its partitions and their checkpoints. Opening it
-/// opens every log, and recovers them after a crash. <see cref="Close"/> leaves the marker of a clean stop, unless a log has failed. The marker stays
-/// until the first change, so a start that fails before costs no recovery. A fault of the device takes the directory offline for good (KIP-112):
-/// nothing in it changes any more.
+/// One entry of <c>log.dirs</c>: its lock against a second process, its identity, the logs of its partitions and their checkpoints. Opening
+/// it opens every log, and recovers them after a crash. <see cref="Close"/> leaves the marker of a clean stop, unless a log has failed. The
+/// marker stays until the first change, so a start that fails before costs no recovery. A fault of the device takes the directory offline
+/// for good (KIP-112): nothing in it changes any more.
 /// <para>Thread-safe. Changing the set of logs and finding a log both take a lock, so keep the log that you found.</para>
 /// </summary>
 public sealed partial class LogDirectory : IDisposable
@@ -39,7 +39,9 @@ public sealed partial class LogDirectory : IDisposable
     private readonly RemovedLogs _removed;
     private readonly SortedDictionary<TopicPartition, PartitionLog> _logs = [];
 
-    /// <summary>Logs that could not be opened, with the reason. Their files stay unchanged until the next start, or <see cref="MarkStray"/>.</summary>
+    /// <summary>
+    /// Logs that could not be opened, with the reason. Their files stay unchanged until the next start, or <see cref="MarkStray"/>.
+    /// </summary>
     private readonly SortedDictionary<TopicPartition, Exception> _unopened = [];
     private readonly long? _previousBrokerEpoch;
     private PartitionLog? _metadataLog;
@@ -50,7 +52,12 @@ public sealed partial class LogDirectory : IDisposable
 
     private LogDirectory(IDisk disk, string path, LogDirectoryOptions options, IDisposable processLock)
     {
-        _disk = new WatchedDisk(disk, _ => options.Failed?.Invoke(this), () => options.Full?.Invoke(this), changed => BeforeChange(disk, changed));
+        _disk = new WatchedDisk(
+            disk,
+            _ => options.Failed?.Invoke(this),
+            () => options.Full?.Invoke(this),
+            changed => BeforeChange(disk, changed)
+        );
         _options = options;
         _processLock = processLock;
         Path = path;
@@ -69,8 +76,8 @@ public sealed partial class LogDirectory : IDisposable
     /// </summary>
     public static LogDirectory Open(IDisk disk, string path, LogDirectoryOptions options)
     {
-        var processLock = disk.TryLock(System.IO.Path.Combine(path, LockFile)) ??
-            throw new IOException($"{path} is locked: another process uses it", LockedCode);
+        var processLock = disk.TryLock(System.IO.Path.Combine(path, LockFile))
+            ?? throw new IOException($"{path} is locked: another process uses it", LockedCode);
         LogDirectory? directory = null;
         try
         {
@@ -106,8 +113,8 @@ public sealed partial class LogDirectory : IDisposable
     internal void FailWhenUnwritable() => _disk.ProbedDirectory = Path;
 
     /// <summary>
-    /// The broker epoch of the last clean stop. Null after a crash, at the first start, and when a log is missing, too short, damaged or could not be opened: the
-    /// controller must then not assume that this broker has every record.
+    /// The broker epoch of the last clean stop. Null after a crash, at the first start, and when a log is missing, too short, damaged or
+    /// could not be opened: the controller must then not assume that this broker has every record.
     /// </summary>
     public long? PreviousBrokerEpoch => _isIncomplete ? null : _previousBrokerEpoch;
 
@@ -159,7 +166,8 @@ public sealed partial class LogDirectory : IDisposable
     public static bool HasMetadataLog(IDisk disk, string path)
     {
         var directory = System.IO.Path.Combine(path, MetadataPartition.ToString());
-        return disk.DirectoryExists(directory) && disk.ListFiles(directory).Any(name => name.EndsWith(SegmentFile.Log, StringComparison.Ordinal));
+        return disk.DirectoryExists(directory)
+            && disk.ListFiles(directory).Any(name => name.EndsWith(SegmentFile.Log, StringComparison.Ordinal));
     }
 
     /// <summary>Size and free space of the disk, in bytes. Throws IOException.</summary>
@@ -184,8 +192,8 @@ public sealed partial class LogDirectory : IDisposable
     private string PathOf(string name) => System.IO.Path.Combine(Path, name);
 
     /// <summary>
-    /// Durably deletes the marker before the first change to a log or a checkpoint: from then on, a stop without a new marker is a crash. Opening a log
-    /// may remove leftovers, which the next start would do again.
+    /// Durably deletes the marker before the first change to a log or a checkpoint: from then on, a stop without a new marker is a crash.
+    /// Opening a log may remove leftovers, which the next start would do again.
     /// </summary>
     private void BeforeChange(IDisk disk, string path)
     {
@@ -201,9 +209,10 @@ public sealed partial class LogDirectory : IDisposable
 
     /// <summary>Deleted files, and what is rebuilt from the log if it is missing or damaged.</summary>
     private static bool IsLeftover(string name) =>
-        name.EndsWith(SegmentFile.Deleted, StringComparison.Ordinal) || name.EndsWith(SegmentFile.Snapshot, StringComparison.Ordinal) ||
-        name.StartsWith(LeaderEpochCheckpoint.FileName, StringComparison.Ordinal) ||
-        (PartitionDirectoryName.TryParse(name, out var parsed) && parsed.Kind == PartitionDirectoryKind.Deleting);
+        name.EndsWith(SegmentFile.Deleted, StringComparison.Ordinal)
+        || name.EndsWith(SegmentFile.Snapshot, StringComparison.Ordinal)
+        || name.StartsWith(LeaderEpochCheckpoint.FileName, StringComparison.Ordinal)
+        || (PartitionDirectoryName.TryParse(name, out var parsed) && parsed.Kind == PartitionDirectoryKind.Deleting);
 
     private void OpenLogs()
     {
@@ -230,22 +239,28 @@ public sealed partial class LogDirectory : IDisposable
         }
 
         var begun = 0;
-        _disk.RunInParallel(found.ConvertAll<Action>(log => () =>
-        {
-            _options.Opening?.Invoke(new RecoveryProgress(Path, Interlocked.Increment(ref begun) - 1, found.Count));
-            TryOpenLog(log.Name, log.Partition, log.Logs);
-        }), _options.RecoveryThreads);
+        _disk.RunInParallel(
+            found.ConvertAll<Action>(log =>
+                () =>
+                {
+                    _options.Opening?.Invoke(new RecoveryProgress(Path, Interlocked.Increment(ref begun) - 1, found.Count));
+                    TryOpenLog(log.Name, log.Partition, log.Logs);
+                }
+            ),
+            _options.RecoveryThreads
+        );
         _isIncomplete |= _checkpoints.RecoveryPoints.Any(durable => EndOffsetOf(durable.Key) < durable.Value);
         LowerCheckpoints();
         ReplayJournal();
     }
 
     /// <summary>0 for a partition whose directory is gone.</summary>
-    private long EndOffsetOf(TopicPartition partition) => (_logs.GetValueOrDefault(partition) ?? _futures.GetValueOrDefault(partition))?.LogEndOffset ?? 0;
+    private long EndOffsetOf(TopicPartition partition) =>
+        (_logs.GetValueOrDefault(partition) ?? _futures.GetValueOrDefault(partition))?.LogEndOffset ?? 0;
 
     /// <summary>
-    /// Recovery may have truncated a log below its recovery point. If the node crashed again before the next checkpoint, the old one would say that the records which replace the truncated
-    /// ones are durable, and compacted.
+    /// Recovery may have truncated a log below its recovery point. If the node crashed again before the next checkpoint, the old one would
+    /// say that the records which replace the truncated ones are durable, and compacted.
     /// </summary>
     private void LowerCheckpoints()
     {
@@ -277,7 +292,9 @@ public sealed partial class LogDirectory : IDisposable
             log.UseJournal(Journal, replay.HasEntriesOf(log));
     }
 
-    /// <summary>A log that cannot be opened makes only its partition unavailable; a fault of the device fails the whole directory.</summary>
+    /// <summary>
+    /// A log that cannot be opened makes only its partition unavailable; a fault of the device fails the whole directory.
+    /// </summary>
     private void TryOpenLog(string name, TopicPartition partition, SortedDictionary<TopicPartition, PartitionLog> logs)
     {
         try
@@ -316,16 +333,22 @@ public sealed partial class LogDirectory : IDisposable
     private PartitionLog OpenLog(string name, TopicPartition partition, LogConfig config, long nowMs, bool isOnlyCopy = false)
     {
         var directory = PathOf(name);
-        var log = PartitionLog.Open(_disk, directory, partition, config, new LogOpenOptions
-        {
-            LogStartOffset = _checkpoints.LogStartOffsetOf(partition),
-            RecoveryPoint = _checkpoints.RecoveryPointOf(partition),
-            HighWatermark = _checkpoints.HighWatermarks.GetValueOrDefault(partition),
-            CompactedOffset = _checkpoints.CompactedOffsetOf(partition),
-            WasCleanlyClosed = WasCleanlyClosed,
-            IsOnlyCopy = isOnlyCopy,
-            NowMs = nowMs,
-        });
+        var log = PartitionLog.Open(
+            _disk,
+            directory,
+            partition,
+            config,
+            new LogOpenOptions
+            {
+                LogStartOffset = _checkpoints.LogStartOffsetOf(partition),
+                RecoveryPoint = _checkpoints.RecoveryPointOf(partition),
+                HighWatermark = _checkpoints.HighWatermarks.GetValueOrDefault(partition),
+                CompactedOffset = _checkpoints.CompactedOffsetOf(partition),
+                WasCleanlyClosed = WasCleanlyClosed,
+                IsOnlyCopy = isOnlyCopy,
+                NowMs = nowMs,
+            }
+        );
         log.TopicId = PartitionMetadata.Read(_disk, directory);
         log.CheckpointStale = WriteCheckpoints;
         if (log.RecoveryReport is { DamagedFiles.Count: > 0 } or { BytesTruncated: > 0 } or { HeadersCorrected: > 0 })
@@ -333,7 +356,9 @@ public sealed partial class LogDirectory : IDisposable
         return log;
     }
 
-    /// <summary>Writes the identity of the directory: when it is formatted, and once more if it was formatted before directories had ids.</summary>
+    /// <summary>
+    /// Writes the identity of the directory: when it is formatted, and once more if it was formatted before directories had ids.
+    /// </summary>
     public void Format(MetaProperties meta)
     {
         Invariant.Check(Meta is null || Meta with { DirectoryId = meta.DirectoryId } == meta);
@@ -355,7 +380,9 @@ public sealed partial class LogDirectory : IDisposable
         }
     }
 
-    /// <summary>Records durably that this log began empty to replace one in the absent directory. Throws <see cref="IOException"/>.</summary>
+    /// <summary>
+    /// Records durably that this log began empty to replace one in the absent directory. Throws <see cref="IOException"/>.
+    /// </summary>
     public void MarkReplacement(PartitionLog log, Uuid absent)
     {
         if (IsReplacement(log, absent))
@@ -412,8 +439,8 @@ public sealed partial class LogDirectory : IDisposable
     }
 
     /// <summary>
-    /// The Raft log of the cluster's metadata, opened on first use. It is not among <see cref="Logs"/> and in no checkpoint, but closes with the
-    /// directory.
+    /// The Raft log of the cluster's metadata, opened on first use. It is not among <see cref="Logs"/> and in no checkpoint, but closes
+    /// with the directory.
     /// </summary>
     /// <param name="isOnlyCopy">No other node has it: see <see cref="LogOpenOptions.IsOnlyCopy"/>.</param>
     public PartitionLog OpenMetadataLog(LogConfig config, long nowMs, bool isOnlyCopy = false)
@@ -447,7 +474,12 @@ public sealed partial class LogDirectory : IDisposable
     /// <summary>Deletes the strays of this partition and topic, once a copy from another replica has replaced them.</summary>
     public void DeleteStrays(TopicPartition partition, Uuid topicId, long nowMs) => _removed.DeleteStrays(partition, topicId, nowMs);
 
-    private bool Remove(SortedDictionary<TopicPartition, PartitionLog> logs, TopicPartition partition, PartitionDirectoryKind kind, long nowMs)
+    private bool Remove(
+        SortedDictionary<TopicPartition, PartitionLog> logs,
+        TopicPartition partition,
+        PartitionDirectoryKind kind,
+        long nowMs
+    )
     {
         lock (_sync)
         {
@@ -464,20 +496,24 @@ public sealed partial class LogDirectory : IDisposable
         }
     }
 
-    /// <summary>Deletes the directories of logs that were removed long enough ago. Each log purges its own segments (<see cref="PartitionLog.PurgeDeleted"/>).</summary>
+    /// <summary>
+    /// Deletes the directories of logs that were removed long enough ago. Each log purges its own segments
+    /// (<see cref="PartitionLog.PurgeDeleted"/>).
+    /// </summary>
     public void PurgeDeleted(long nowMs) => _removed.Purge(nowMs);
 
     /// <summary>Writes recovery points and log start offsets: about once a minute, and after records or segments were deleted.</summary>
     public void WriteCheckpoints() => _checkpoints.Write();
 
-    public void WriteHighWatermarks(IEnumerable<KeyValuePair<TopicPartition, long>> highWatermarks) => _checkpoints.WriteHighWatermarks(highWatermarks);
+    public void WriteHighWatermarks(IEnumerable<KeyValuePair<TopicPartition, long>> highWatermarks) =>
+        _checkpoints.WriteHighWatermarks(highWatermarks);
 
     /// <summary>Flushes logs so that the journal can delete files. Call it when <see cref="LogJournal.UpkeepDue"/> asks for it.</summary>
     public void MaintainJournal(long nowMs) => JournalUpkeep.Run(Journal, _disk, Path, nowMs);
 
     /// <summary>
-    /// Flushes and closes every log, writes the checkpoints and, last, the marker of a clean stop. A failed log, or a failure here, leaves no
-    /// marker.
+    /// Flushes and closes every log, writes the checkpoints and, last, the marker of a clean stop. A failed log, or a failure here, leaves
+    /// no marker.
     /// </summary>
     public void Close(long brokerEpoch, long nowMs)
     {
@@ -570,13 +606,17 @@ public sealed record LogDirectoryOptions
     /// <summary>Called before each log is opened.</summary>
     public Action<RecoveryProgress>? Opening { get; init; }
 
-    /// <summary>Called for each log that was damaged when the directory was opened; see its <see cref="PartitionLog.RecoveryReport"/>.</summary>
+    /// <summary>
+    /// Called for each log that was damaged when the directory was opened; see its <see cref="PartitionLog.RecoveryReport"/>.
+    /// </summary>
     public Action<PartitionLog>? Damaged { get; init; }
 
     /// <summary>Called for each log that could not be opened, with the reason.</summary>
     public Action<TopicPartition, Exception>? Unopened { get; init; }
 
-    /// <summary>Called once when the directory goes offline, on the thread that met the fault and within its locks: it may only take a note.</summary>
+    /// <summary>
+    /// Called once when the directory goes offline, on the thread that met the fault and within its locks: it may only take a note.
+    /// </summary>
     public Action<LogDirectory>? Failed { get; init; }
 
     /// <summary>Called in the same way for each change that fails because the disk is full.</summary>

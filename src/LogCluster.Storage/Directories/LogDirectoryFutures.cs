@@ -1,6 +1,8 @@
 namespace LogCluster.Storage.Directories;
 
-/// <content>Future logs: copies of logs that move here from another log directory of the node (KIP-113). See <see cref="LogMove"/>.</content>
+/// <content>
+/// Future logs: copies of logs that move here from another log directory of the node (KIP-113). See <see cref="LogMove"/>.
+/// </content>
 public sealed partial class LogDirectory
 {
     private readonly SortedDictionary<TopicPartition, PartitionLog> _futures = [];
@@ -49,8 +51,8 @@ public sealed partial class LogDirectory
     }
 
     /// <summary>
-    /// The last step of a move: the log continues in the other directory, and its files here are deleted later. False if that is not possible yet. The caller keeps others from looking for the log
-    /// meanwhile.
+    /// The last step of a move: the log continues in the other directory, and its files here are deleted later. False if that is not
+    /// possible yet. The caller keeps others from looking for the log meanwhile.
     /// </summary>
     internal bool TryMove(LogMove move, long nowMs)
     {
@@ -79,7 +81,10 @@ public sealed partial class LogDirectory
         }
     }
 
-    /// <summary>Gives a closed future log the name of the partition's log, and opens it. The checkpoints must have its offsets: only they hide deleted records after a crash.</summary>
+    /// <summary>
+    /// Gives a closed future log the name of the partition's log, and opens it. The checkpoints must have its offsets: only they hide
+    /// deleted records after a crash.
+    /// </summary>
     private PartitionLog RenameFuture(TopicPartition partition, long nowMs)
     {
         Invariant.Check(!_logs.ContainsKey(partition));
@@ -89,13 +94,19 @@ public sealed partial class LogDirectory
         var directory = PathOf(partition.ToString());
         _disk.Rename(future!.Directory, directory);
         _disk.FlushDirectory(Path);
-        var log = PartitionLog.Open(_disk, directory, partition, future.Config, new LogOpenOptions
-        {
-            LogStartOffset = future.LogStartOffset,
-            RecoveryPoint = future.RecoveryPoint,
-            WasCleanlyClosed = true,
-            NowMs = nowMs,
-        });
+        var log = PartitionLog.Open(
+            _disk,
+            directory,
+            partition,
+            future.Config,
+            new LogOpenOptions
+            {
+                LogStartOffset = future.LogStartOffset,
+                RecoveryPoint = future.RecoveryPoint,
+                WasCleanlyClosed = true,
+                NowMs = nowMs,
+            }
+        );
         log.TopicId = future.TopicId;
         log.CheckpointStale = WriteCheckpoints;
         return log;

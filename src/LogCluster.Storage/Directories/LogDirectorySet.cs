@@ -3,8 +3,8 @@ using LogCluster.Storage.Journals;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// All log directories of a node (<c>log.dirs</c>, KIP-112, KIP-858). Each may have a device of its own, so one that fails goes offline alone.
-/// The first one holds the metadata log. The log of a partition is in one of them. Thread-safe; the owner calls <see cref="Close"/>.
+/// All log directories of a node (<c>log.dirs</c>, KIP-112, KIP-858). Each may have a device of its own, so one that fails goes offline
+/// alone. The first one holds the metadata log. The log of a partition is in one of them. Thread-safe; the owner calls <see cref="Close"/>.
 /// </summary>
 public sealed class LogDirectorySet : IDisposable
 {
@@ -58,18 +58,27 @@ public sealed class LogDirectorySet : IDisposable
         {
             // Each may have a device of its own, so they recover side by side. A Random is for one thread.
             var ownOptions = paths.Select(_ => options with { Random = new Random(options.Random.Next()) }).ToList();
-            disk.RunInParallel([.. Enumerable.Range(0, paths.Count).Select<int, Action>(index => () =>
-            {
-                try
-                {
-                    Create(disk, paths[index]);
-                    directories[index] = LogDirectory.Open(disk, paths[index], ownOptions[index]);
-                }
-                catch (Exception e) when (index > 0 && CostsOnlyItsDirectory(e))
-                {
-                    faults[index] = new UnopenedDirectory(paths[index], e.Message);
-                }
-            })], paths.Count);
+            disk.RunInParallel(
+                [
+                    .. Enumerable
+                        .Range(0, paths.Count)
+                        .Select<int, Action>(index =>
+                            () =>
+                            {
+                                try
+                                {
+                                    Create(disk, paths[index]);
+                                    directories[index] = LogDirectory.Open(disk, paths[index], ownOptions[index]);
+                                }
+                                catch (Exception e) when (index > 0 && CostsOnlyItsDirectory(e))
+                                {
+                                    faults[index] = new UnopenedDirectory(paths[index], e.Message);
+                                }
+                            }
+                        ),
+                ],
+                paths.Count
+            );
             var opened = directories.OfType<LogDirectory>().ToList();
             // The node ends with the first directory, so that one fails only with its device.
             foreach (var directory in opened.Skip(1))
@@ -116,7 +125,10 @@ public sealed class LogDirectorySet : IDisposable
         }
     }
 
-    /// <summary>Continues the moves that a stop has interrupted. A future log that no longer belongs to a move is deleted; one without a log waits for <see cref="RecoverFuture"/>.</summary>
+    /// <summary>
+    /// Continues the moves that a stop has interrupted. A future log that no longer belongs to a move is deleted; one without a log waits
+    /// for <see cref="RecoverFuture"/>.
+    /// </summary>
     private void ResumeMoves(long nowMs)
     {
         foreach (var move in Moves)
@@ -156,14 +168,15 @@ public sealed class LogDirectorySet : IDisposable
     }
 
     /// <summary>See <see cref="LogDirectory.OpenFailureOf"/>.</summary>
-    public Exception? OpenFailureOf(TopicPartition partition) => All.Select(directory => directory.OpenFailureOf(partition)).FirstOrDefault(reason => reason is not null);
+    public Exception? OpenFailureOf(TopicPartition partition) =>
+        All.Select(directory => directory.OpenFailureOf(partition)).FirstOrDefault(reason => reason is not null);
 
     /// <summary>By directory, topic and partition.</summary>
     public IEnumerable<PartitionLog> Logs => All.SelectMany(directory => directory.Logs);
 
     /// <summary>
-    /// The log of a partition, created if there is none: in a directory with free space, preferably the one with this id, else the one with the
-    /// fewest logs. Throws IOException when no directory can create it.
+    /// The log of a partition, created if there is none: in a directory with free space, preferably the one with this id, else the one with
+    /// the fewest logs. Throws IOException when no directory can create it.
     /// </summary>
     public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long nowMs, Uuid preferred = default)
     {
@@ -177,7 +190,12 @@ public sealed class LogDirectorySet : IDisposable
         var open = OnlineForPartitions.Where(directory => !directory.IsCordoned || directory.Id == preferred).ToList();
         // The controller gives new partitions to a broker without such a directory only if somebody asks for it.
         var candidates = open.Count > 0 ? open : [.. OnlineForPartitions];
-        foreach (var directory in candidates.OrderBy(directory => !directory.HasFreeSpace).ThenBy(directory => directory.Id != preferred).ThenBy(directory => directory.Count))
+        foreach (
+            var directory in candidates
+                .OrderBy(directory => !directory.HasFreeSpace)
+                .ThenBy(directory => directory.Id != preferred)
+                .ThenBy(directory => directory.Count)
+        )
         {
             try
             {
@@ -196,7 +214,8 @@ public sealed class LogDirectorySet : IDisposable
     public void Delete(TopicPartition partition, long nowMs) => Remove(partition, directory => directory.Delete(partition, nowMs), nowMs);
 
     /// <summary>See <see cref="LogDirectory.MarkStray"/>.</summary>
-    public void MarkStray(TopicPartition partition, long nowMs) => Remove(partition, directory => directory.MarkStray(partition, nowMs), nowMs);
+    public void MarkStray(TopicPartition partition, long nowMs) =>
+        Remove(partition, directory => directory.MarkStray(partition, nowMs), nowMs);
 
     /// <summary>Removes the future log first: alone it could be taken for the log.</summary>
     private void Remove(TopicPartition partition, Action<LogDirectory> remove, long nowMs)
@@ -218,14 +237,22 @@ public sealed class LogDirectorySet : IDisposable
 
     /// <summary>The moves that are under way, by target and partition.</summary>
     public IReadOnlyList<LogMove> Moves =>
-        [.. All.SelectMany(target => target.FutureLogs.Select(copy => Find(copy.Partition) is { } log ? new LogMove(log, copy, target) : null)).OfType<LogMove>()];
+        [
+            .. All.SelectMany(target =>
+                    target.FutureLogs.Select(copy => Find(copy.Partition) is { } log ? new LogMove(log, copy, target) : null)
+                )
+                .OfType<LogMove>(),
+        ];
 
     public LogMove? FindMove(PartitionLog log) =>
-        All.Select(target => target.FindFuture(log.Partition) is { } copy && Find(log.Partition) == log ? new LogMove(log, copy, target) : null).FirstOrDefault(move => move is not null);
+        All.Select(target =>
+                target.FindFuture(log.Partition) is { } copy && Find(log.Partition) == log ? new LogMove(log, copy, target) : null
+            )
+            .FirstOrDefault(move => move is not null);
 
     /// <summary>
-    /// Begins to move a log to another directory; see <see cref="LogMove"/>. A move to a third directory ends, and a move to the log's own directory only does that. Throws
-    /// <see cref="IOException"/>.
+    /// Begins to move a log to another directory; see <see cref="LogMove"/>. A move to a third directory ends, and a move to the log's own
+    /// directory only does that. Throws <see cref="IOException"/>.
     /// </summary>
     public void BeginMove(PartitionLog log, LogDirectory target, Uuid topicId, long nowMs)
     {
@@ -249,8 +276,8 @@ public sealed class LogDirectorySet : IDisposable
     public void EndMove(PartitionLog log, long nowMs) => BeginMove(log, Of(log), Uuid.Zero, nowMs);
 
     /// <summary>
-    /// Lets the future log take the place of the log. False if it lacks too much, or if the log cannot move now. Appends wait for some milliseconds. Throws <see cref="IOException"/>; the log has
-    /// failed then if the fault came in the very last step.
+    /// Lets the future log take the place of the log. False if it lacks too much, or if the log cannot move now. Appends wait for some
+    /// milliseconds. Throws <see cref="IOException"/>; the log has failed then if the fault came in the very last step.
     /// </summary>
     public bool TryFinish(LogMove move, long nowMs)
     {
@@ -270,7 +297,8 @@ public sealed class LogDirectorySet : IDisposable
     public bool HasFuture(TopicPartition partition) => All.Any(directory => directory.FindFuture(partition) is not null);
 
     /// <summary>
-    /// Call it for a partition that lost its log during a move. Its future log becomes the log if the controller knows its directory: it had nearly all records then (KIP-858). Any other one is deleted.
+    /// Call it for a partition that lost its log during a move. Its future log becomes the log if the controller knows its directory: it
+    /// had nearly all records then (KIP-858). Any other one is deleted.
     /// </summary>
     public void RecoverFuture(TopicPartition partition, Uuid topicId, Uuid directoryId, long nowMs)
     {
@@ -289,8 +317,9 @@ public sealed class LogDirectorySet : IDisposable
     }
 
     /// <summary>
-    /// Sets aside all logs of a partition but one, and returns whether there were others. A partition gets a second log when it is created again, or comes back to this node, while the
-    /// directory of the first one is offline. A crash at the end of a move also leaves two. The right one belongs to the topic and is where the metadata says.
+    /// Sets aside all logs of a partition but one, and returns whether there were others. A partition gets a second log when it is created
+    /// again, or comes back to this node, while the directory of the first one is offline. A crash at the end of a move also leaves two.
+    /// The right one belongs to the topic and is where the metadata says.
     /// </summary>
     /// <param name="assigned">The id of the directory in the metadata. If no log is there, the newest one stays.</param>
     public bool SetDuplicatesAside(TopicPartition partition, Uuid topicId, Uuid assigned, long nowMs)
@@ -301,13 +330,15 @@ public sealed class LogDirectorySet : IDisposable
             .ThenByDescending(place => place.Directory.Id == assigned)
             .ThenByDescending(place => place.Log?.LeaderEpochs.Latest.Value)
             .ThenByDescending(place => place.Log?.LogEndOffset)
-            .Skip(1).ToList();
+            .Skip(1)
+            .ToList();
         others.ForEach(other => other.Directory.MarkStray(partition, nowMs));
         return others.Count > 0;
     }
 
     /// <summary>See <see cref="LogDirectory.DeleteStrays"/>.</summary>
-    public void DeleteStrays(TopicPartition partition, Uuid topicId, long nowMs) => Each(directory => directory.DeleteStrays(partition, topicId, nowMs));
+    public void DeleteStrays(TopicPartition partition, Uuid topicId, long nowMs) =>
+        Each(directory => directory.DeleteStrays(partition, topicId, nowMs));
 
     /// <summary>The high watermark that was last written before this start; 0 if there was none.</summary>
     public long HighWatermarkOf(PartitionLog log) => Of(log).HighWatermarks.GetValueOrDefault(log.Partition);

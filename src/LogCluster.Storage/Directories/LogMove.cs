@@ -3,8 +3,9 @@ using LogCluster.Core.Buffers;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// The move of a log to another log directory of its node (KIP-113). The future log there follows the log, as a follower does with its leader's, and in the end takes its place. The log stays
-/// in use all the time. This object holds no state of its own: the future log survives restarts. Used by one caller at a time.
+/// The move of a log to another log directory of its node (KIP-113). The future log there follows the log, as a follower does with its
+/// leader's, and in the end takes its place. The log stays in use all the time. This object holds no state of its own: the future log
+/// survives restarts. Used by one caller at a time.
 /// </summary>
 public sealed class LogMove
 {
@@ -34,8 +35,8 @@ public sealed class LogMove
     public long SizeBytes => _future.SizeBytes;
 
     /// <summary>
-    /// Copies the next records. Returns fewer bytes than <see cref="StepBytes"/> when it has reached the end of the log. CORRUPT_MESSAGE when the log is damaged there. Throws
-    /// <see cref="IOException"/>, and <see cref="ObjectDisposedException"/> when the log was deleted.
+    /// Copies the next records. Returns fewer bytes than <see cref="StepBytes"/> when it has reached the end of the log. CORRUPT_MESSAGE
+    /// when the log is damaged there. Throws <see cref="IOException"/>, and <see cref="ObjectDisposedException"/> when the log was deleted.
     /// </summary>
     public ErrorCode CopyNext(long nowMs, out int bytes)
     {
@@ -110,7 +111,8 @@ public sealed class LogMove
     }
 
     /// <summary>
-    /// Where the latest epoch of the copy ended in the log, as between replicas (KIP-101). When the log does not know that epoch any more, the end of the latest one that both have.
+    /// Where the latest epoch of the copy ended in the log, as between replicas (KIP-101). When the log does not know that epoch any more,
+    /// the end of the latest one that both have.
     /// </summary>
     private long FindSharedEnd()
     {
@@ -124,7 +126,9 @@ public sealed class LogMove
         return Math.Max(_future.LogStartOffset, _future.LeaderEpochs.EndOffsetFor(shared, _future.LogEndOffset).Offset);
     }
 
-    /// <summary>Makes nearly everything durable, before appends have to wait for the rest. False if the log grows faster than it can be copied.</summary>
+    /// <summary>
+    /// Makes nearly everything durable, before appends have to wait for the rest. False if the log grows faster than it can be copied.
+    /// </summary>
     internal bool TryPrepare(long nowMs)
     {
         _future.Flush(nowMs);

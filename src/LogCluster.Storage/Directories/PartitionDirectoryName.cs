@@ -39,9 +39,15 @@ public readonly record struct PartitionDirectoryName(TopicPartition Partition, P
         return true;
     }
 
-    /// <summary>False if the name of the topic leaves no room for what is added to it while the log moves. Such a log cannot move.</summary>
+    /// <summary>
+    /// False if the name of the topic leaves no room for what is added to it while the log moves. Such a log cannot move.
+    /// </summary>
     public static bool FitsFutureName(TopicPartition partition) =>
-        partition.ToString().Length + 1 + IdDigits + Array.Find(Suffixes, entry => entry.Kind == PartitionDirectoryKind.Future).Suffix.Length <= NameLengthMax;
+        partition.ToString().Length
+            + 1
+            + IdDigits
+            + Array.Find(Suffixes, entry => entry.Kind == PartitionDirectoryKind.Future).Suffix.Length
+        <= NameLengthMax;
 
     /// <summary>A unique name. A topic name that would make it too long is shortened.</summary>
     public static string Make(TopicPartition partition, PartitionDirectoryKind kind, Random random)

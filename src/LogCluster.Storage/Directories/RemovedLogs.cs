@@ -33,8 +33,11 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
     {
         foreach (var name in disk.ListDirectories(logDirectory))
         {
-            if (PartitionDirectoryName.TryParse(name, out var parsed) && parsed == new PartitionDirectoryName(partition, PartitionDirectoryKind.Stray)
-                && PartitionMetadata.Read(disk, PathOf(name)) == topicId)
+            if (
+                PartitionDirectoryName.TryParse(name, out var parsed)
+                && parsed == new PartitionDirectoryName(partition, PartitionDirectoryKind.Stray)
+                && PartitionMetadata.Read(disk, PathOf(name)) == topicId
+            )
             {
                 DeleteLater(name, dueMs);
             }

@@ -3,9 +3,9 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// A disk that limits the number of open file handles: it closes those that were not used lately, and reopens them when needed. A file that is
-/// renamed, replaced or deleted keeps its handle until it is disposed, as it could not be reopened by name. Such handles, and handles in use, may
-/// exceed the limit. Thread-safe.
+/// A disk that limits the number of open file handles: it closes those that were not used lately, and reopens them when needed. A file that
+/// is renamed, replaced or deleted keeps its handle until it is disposed, as it could not be reopened by name. Such handles, and handles in
+/// use, may exceed the limit. Thread-safe.
 /// <para>When the process has no file descriptor left, a call closes idle files, waits and tries again. So a short lack fails
 /// nothing.</para>
 /// </summary>
@@ -92,11 +92,12 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
         }
     }
 
-    private void WithHandle(Action call) => WithHandle(() =>
-    {
-        call();
-        return 0;
-    });
+    private void WithHandle(Action call) =>
+        WithHandle(() =>
+        {
+            call();
+            return 0;
+        });
 
     /// <summary>Disposed files stay in the queue until it is cleaned up here.</summary>
     private void DropClosed()

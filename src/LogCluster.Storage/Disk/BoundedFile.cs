@@ -3,8 +3,8 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// A file of a <see cref="BoundedDisk"/>, whose handle may be closed and reopened between calls. Reads and writes are positional, so they do not
-/// depend on the handle. Neither does a flush, which covers writes through earlier handles too.
+/// A file of a <see cref="BoundedDisk"/>, whose handle may be closed and reopened between calls. Reads and writes are positional, so they
+/// do not depend on the handle. Neither does a flush, which covers writes through earlier handles too.
 /// </summary>
 internal sealed class BoundedFile : IDiskFile
 {
@@ -54,11 +54,12 @@ internal sealed class BoundedFile : IDiskFile
         }
     }
 
-    public void Advise(DiskAdvice advice, long offset, int lengthBytes) => Use(file =>
-    {
-        file.Advise(advice, offset, lengthBytes);
-        return 0;
-    });
+    public void Advise(DiskAdvice advice, long offset, int lengthBytes) =>
+        Use(file =>
+        {
+            file.Advise(advice, offset, lengthBytes);
+            return 0;
+        });
 
     public void Write(long offset, ReadOnlySpan<byte> source)
     {
@@ -73,17 +74,19 @@ internal sealed class BoundedFile : IDiskFile
         }
     }
 
-    public void SetLength(long length) => Use(file =>
-    {
-        file.SetLength(length);
-        return 0;
-    });
+    public void SetLength(long length) =>
+        Use(file =>
+        {
+            file.SetLength(length);
+            return 0;
+        });
 
-    public void Flush() => Use(file =>
-    {
-        file.Flush();
-        return 0;
-    });
+    public void Flush() =>
+        Use(file =>
+        {
+            file.Flush();
+            return 0;
+        });
 
     /// <summary>The handle counts as in use, and so stays open, until it is returned.</summary>
     public SafeFileHandle? LendHandle()

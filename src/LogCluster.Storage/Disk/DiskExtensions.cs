@@ -27,7 +27,8 @@ public static class DiskExtensions
         disk.FileExists(path) ? Encoding.UTF8.GetString(disk.ReadAllBytes(path)) : null;
 
     /// <summary>
-    /// Reads a file whose loss costs time but no data. If the system refuses to open it, it counts as missing; only a fault of the device throws.
+    /// Reads a file whose loss costs time but no data. If the system refuses to open it, it counts as missing; only a fault of the device
+    /// throws.
     /// </summary>
     public static string? TryReadHint(this IDisk disk, string path)
     {
@@ -42,8 +43,8 @@ public static class DiskExtensions
     }
 
     /// <summary>
-    /// Replaces a file by renaming <c>path.tmp</c>, so that a crash leaves either the old or the new content. If <paramref name="durable"/> is
-    /// false, the caller flushes file and directory later, and treats a torn file as missing.
+    /// Replaces a file by renaming <c>path.tmp</c>, so that a crash leaves either the old or the new content. If <paramref name="durable"/>
+    /// is false, the caller flushes file and directory later, and treats a torn file as missing.
     /// </summary>
     public static void ReplaceFile(this IDisk disk, string path, ReadOnlySpan<byte> content, bool durable = true)
     {
@@ -101,7 +102,7 @@ public static class DiskExtensions
     private static void ReadPieces(IDiskFile file, long from, long to, Action<long, ReadOnlySpan<byte>> use)
     {
         using var buffer = new PooledBuffer((int)Math.Clamp(to - from, 1, CopyBytes));
-        for (var position = from; position < to;)
+        for (var position = from; position < to; )
         {
             var read = file.Read(position, buffer.Span[..(int)Math.Min(buffer.Length, to - position)]);
             if (read == 0)

@@ -5,8 +5,8 @@ namespace LogCluster.Storage.Disk;
 
 /// <summary>
 /// The file system as the log uses it, and the seam where the simulator injects crashes and faults. Paths are absolute. Every fault is an
-/// <see cref="IOException"/>. Thread-safe. <see cref="IDiskFile.Flush"/> makes content durable. A created, renamed or deleted name becomes durable
-/// only by <see cref="FlushDirectory"/> of its directory.
+/// <see cref="IOException"/>. Thread-safe. <see cref="IDiskFile.Flush"/> makes content durable. A created, renamed or deleted name becomes
+/// durable only by <see cref="FlushDirectory"/> of its directory.
 /// </summary>
 public interface IDisk
 {
@@ -40,12 +40,15 @@ public interface IDisk
     void FlushDirectory(string path);
 
     /// <summary>
-    /// Makes all content and names below the directory durable at once, which is far cheaper than flushing many files one by one. False if the
-    /// system cannot do that.
+    /// Makes all content and names below the directory durable at once, which is far cheaper than flushing many files one by one. False if
+    /// the system cannot do that.
     /// </summary>
     bool TryFlushAll(string directory);
 
-    /// <summary>Runs independent jobs on this disk, and throws the exception of one that failed. A real disk uses several threads, and waits for all of them.</summary>
+    /// <summary>
+    /// Runs independent jobs on this disk, and throws the exception of one that failed. A real disk uses several threads, and waits for all
+    /// of them.
+    /// </summary>
     void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax)
     {
         foreach (var job in jobs)
@@ -55,11 +58,11 @@ public interface IDisk
     /// <summary>
     /// Blocks the caller so that others can close files, see <see cref="OutOfHandles"/>. A disk in memory returns at once.
     /// </summary>
-    void WaitForHandles(TimeSpan pause)
-    {
-    }
+    void WaitForHandles(TimeSpan pause) { }
 
-    /// <summary>Creates and locks a file; null when another process, or another caller in this one, holds the lock. Disposing unlocks.</summary>
+    /// <summary>
+    /// Creates and locks a file; null when another process, or another caller in this one, holds the lock. Disposing unlocks.
+    /// </summary>
     IDisposable? TryLock(string path);
 
     /// <summary>The bytes that can still be written on the directory's file system.</summary>
@@ -76,10 +79,15 @@ public interface IDiskFile : IDisposable
 {
     long Length { get; }
 
-    /// <summary>Fills <paramref name="destination"/> from <paramref name="offset"/> on and returns the number of bytes, which is smaller only at the end of the file.</summary>
+    /// <summary>
+    /// Fills <paramref name="destination"/> from <paramref name="offset"/> on and returns the number of bytes, which is smaller only at the
+    /// end of the file.
+    /// </summary>
     int Read(long offset, Span<byte> destination);
 
-    /// <summary>Asks the system to start reading or writing these bytes. Only a hint; it may block while the queue of the device is full.</summary>
+    /// <summary>
+    /// Asks the system to start reading or writing these bytes. Only a hint; it may block while the queue of the device is full.
+    /// </summary>
     void Advise(DiskAdvice advice, long offset, int lengthBytes);
 
     /// <summary>Writes all bytes, or throws having written any part of them.</summary>
@@ -93,8 +101,8 @@ public interface IDiskFile : IDisposable
     void Flush();
 
     /// <summary>
-    /// The operating system's handle for sendfile(2); null if there is none. It stays open until <see cref="ReturnHandle"/>, which the caller must
-    /// call once for each handle.
+    /// The operating system's handle for sendfile(2); null if there is none. It stays open until <see cref="ReturnHandle"/>, which the
+    /// caller must call once for each handle.
     /// </summary>
     SafeFileHandle? LendHandle();
 

@@ -112,12 +112,14 @@ internal static partial class PosixCalls
 }
 
 /// <summary>
-/// A file lock by two calls that ignore each other on Linux: flock(2) excludes other callers in this process too, and fcntl(2) excludes Kafka,
-/// which uses it for <c>.lock</c>. Both end with the process.
+/// A file lock by two calls that ignore each other on Linux: flock(2) excludes other callers in this process too, and fcntl(2) excludes
+/// Kafka, which uses it for <c>.lock</c>. Both end with the process.
 /// </summary>
 internal static class PosixLock
 {
-    /// <summary>EAGAIN on Linux and on macOS; ERROR_SHARING_VIOLATION and ERROR_LOCK_VIOLATION on Windows. Any other code is a fault of the disk.</summary>
+    /// <summary>
+    /// EAGAIN on Linux and on macOS; ERROR_SHARING_VIOLATION and ERROR_LOCK_VIOLATION on Windows. Any other code is a fault of the disk.
+    /// </summary>
     private static readonly int[] HeldElsewhere = [11, 35, unchecked((int)0x80070020), unchecked((int)0x80070021)];
 
     public static IDisposable? TryAcquire(string path)

@@ -17,7 +17,8 @@ public sealed class PosixDisk : IDisk
 
     public IReadOnlyList<string> ListFiles(string directory) => Sorted(Do("list", directory, () => Directory.GetFiles(directory)));
 
-    public IReadOnlyList<string> ListDirectories(string directory) => Sorted(Do("list", directory, () => Directory.GetDirectories(directory)));
+    public IReadOnlyList<string> ListDirectories(string directory) =>
+        Sorted(Do("list", directory, () => Directory.GetDirectories(directory)));
 
     private static string[] Sorted(string[] paths)
     {
@@ -41,44 +42,50 @@ public sealed class PosixDisk : IDisk
     }
 
     private static void Do(string action, string path, Action call) => Do(action, path, () =>
-    {
-        call();
-        return 0;
-    });
+        {
+            call();
+            return 0;
+        });
 
     public bool FileExists(string path) => File.Exists(path);
 
     public DiskFileInfo Stat(string path) => Do("look up", path, () =>
-    {
-        var info = new FileInfo(path);
-        if (!info.Exists)
-            throw new FileNotFoundException($"{path} does not exist", path);
-        return new DiskFileInfo(info.Length, new DateTimeOffset(info.LastWriteTimeUtc).ToUnixTimeMilliseconds());
-    });
+        {
+            var info = new FileInfo(path);
+            if (!info.Exists)
+                throw new FileNotFoundException($"{path} does not exist", path);
+            return new DiskFileInfo(info.Length, new DateTimeOffset(info.LastWriteTimeUtc).ToUnixTimeMilliseconds());
+        });
 
     /// <summary>Asynchronous, because sockets only send such files; the operating system sees no difference.</summary>
     public IDiskFile Open(string path, DiskOpen mode) => new PosixFile(path, Do("open", path, () => File.OpenHandle(
-        path,
-        mode switch { DiskOpen.CreateNew => FileMode.CreateNew, DiskOpen.OpenOrCreate => FileMode.OpenOrCreate, _ => FileMode.Open },
-        mode == DiskOpen.ReadOnly ? FileAccess.Read : FileAccess.ReadWrite,
-        FileShare.ReadWrite | FileShare.Delete,
-        FileOptions.Asynchronous)));
+                    path,
+                    mode switch
+                    {
+                        DiskOpen.CreateNew => FileMode.CreateNew,
+                        DiskOpen.OpenOrCreate => FileMode.OpenOrCreate,
+                        _ => FileMode.Open,
+                    },
+                    mode == DiskOpen.ReadOnly ? FileAccess.Read : FileAccess.ReadWrite,
+                    FileShare.ReadWrite | FileShare.Delete,
+                    FileOptions.Asynchronous
+                )));
 
     public void Rename(string from, string to) => Do("rename", from, () =>
-    {
-        if (Directory.Exists(from))
-            Directory.Move(from, to);
-        else
-            File.Move(from, to, overwrite: true);
-    });
+        {
+            if (Directory.Exists(from))
+                Directory.Move(from, to);
+            else
+                File.Move(from, to, overwrite: true);
+        });
 
     public void DeleteFile(string path) => Do("delete", path, () => File.Delete(path));
 
     public void DeleteDirectory(string path) => Do("delete", path, () =>
-    {
-        if (Directory.Exists(path))
-            Directory.Delete(path, recursive: true);
-    });
+        {
+            if (Directory.Exists(path))
+                Directory.Delete(path, recursive: true);
+        });
 
     public void FlushDirectory(string path) => PosixCalls.FlushDirectory(path);
 
@@ -163,7 +170,8 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
     {
         try
         {
-            // ext4 writes a file when it is closed after a truncation to 0, even a new one. Thousands of single writes made a clean stop slow.
+            // ext4 writes a file when it is closed after a truncation to 0, even a new one. Thousands of single writes made a clean stop
+            // slow.
             if (Length != length)
                 RandomAccess.SetLength(handle, length);
         }
@@ -178,9 +186,7 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
     /// <summary>The owner disposes the file only after the last read, so handles need no counting.</summary>
     public SafeFileHandle? LendHandle() => handle;
 
-    public void ReturnHandle()
-    {
-    }
+    public void ReturnHandle() { }
 
     public void Dispose() => handle.Dispose();
 }
@@ -194,18 +200,30 @@ internal static class DiskFaults
     /// <summary>EACCES, as all systems number it.</summary>
     private const int AccessDenied = 13;
 
-    /// <summary>For exception filters. False for an <see cref="IOException"/>, and for exceptions that show a defect of this program.</summary>
+    /// <summary>
+    /// For exception filters. False for an <see cref="IOException"/>, and for exceptions that show a defect of this program.
+    /// </summary>
     public static bool IsFileFault(Exception fault) =>
-        fault is UnauthorizedAccessException or SecurityException or ArgumentException or NotSupportedException or OperationCanceledException;
+        fault
+            is UnauthorizedAccessException
+                or SecurityException
+                or ArgumentException
+                or NotSupportedException
+                or OperationCanceledException;
 
     /// <param name="action">The verb for the message, such as "open".</param>
-    public static IOException Translate(string action, string path, Exception fault) => new($"Could not {action} {path}: {Reason(fault)}", fault)
-    {
-        // DeviceFault judges a fault by the system's error number.
-        HResult = fault.InnerException is IOException inner ? inner.HResult : fault is UnauthorizedAccessException or SecurityException ? AccessDenied : fault.HResult,
-    };
+    public static IOException Translate(string action, string path, Exception fault) =>
+        new($"Could not {action} {path}: {Reason(fault)}", fault)
+        {
+            // DeviceFault judges a fault by the system's error number.
+            HResult =
+                fault.InnerException is IOException inner ? inner.HResult
+                : fault is UnauthorizedAccessException or SecurityException ? AccessDenied
+                : fault.HResult,
+        };
 
-    private static string Reason(Exception fault) => fault is UnauthorizedAccessException or SecurityException
-        ? "permission denied. The user that runs the node must own its log directories."
-        : fault.Message;
+    private static string Reason(Exception fault) =>
+        fault is UnauthorizedAccessException or SecurityException
+            ? "permission denied. The user that runs the node must own its log directories."
+            : fault.Message;
 }

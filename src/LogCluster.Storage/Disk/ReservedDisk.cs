@@ -3,8 +3,9 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// A disk whose last <paramref name="reservedBytes"/> are not for records of clients (<c>logcluster.disk.reserved.bytes</c>). Below that it counts as full: an append to a segment fails with ENOSPC
-/// before it writes anything. Metadata, internal topics, indexes and checkpoints use the reserve, so the node goes on and can make room. Thread-safe.
+/// A disk whose last <paramref name="reservedBytes"/> are not for records of clients (<c>logcluster.disk.reserved.bytes</c>). Below that it
+/// counts as full: an append to a segment fails with ENOSPC before it writes anything. Metadata, internal topics, indexes and checkpoints
+/// use the reserve, so the node goes on and can make room. Thread-safe.
 /// </summary>
 public sealed class ReservedDisk(IDisk disk, long reservedBytes) : IDisk
 {
@@ -32,7 +33,8 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes) : IDisk
     {
         var file = disk.Open(path, mode);
         var directory = Path.GetDirectoryName(path)!;
-        var isOfClients = path.EndsWith(Segment, StringComparison.Ordinal) && !Path.GetFileName(directory).StartsWith(Internal, StringComparison.Ordinal);
+        var isOfClients =
+            path.EndsWith(Segment, StringComparison.Ordinal) && !Path.GetFileName(directory).StartsWith(Internal, StringComparison.Ordinal);
         return isOfClients && mode != DiskOpen.ReadOnly ? new ReservedFile(this, directory, file) : file;
     }
 

@@ -3,8 +3,8 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// The disk of one log directory. After the first fault of the device (<see cref="DeviceFault"/>) in a write or a flush, it reports the fault once
-/// and refuses all changes: a retried flush might succeed although data is lost. Reads continue. Thread-safe.
+/// The disk of one log directory. After the first fault of the device (<see cref="DeviceFault"/>) in a write or a flush, it reports the
+/// fault once and refuses all changes: a retried flush might succeed although data is lost. Reads continue. Thread-safe.
 /// </summary>
 /// <param name="onFault">Called on the thread that met the fault, within its locks: it may only take a note.</param>
 /// <param name="onFull">Called in the same way for each change that fails because the disk is full.</param>
@@ -30,7 +30,8 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
 
     /// <summary>Whether changes or flushes have not returned for <paramref name="limit"/>. One watcher calls it at intervals.</summary>
     public bool IsStalled(TimeSpan interval, TimeSpan limit) =>
-        _changes.IsStalled(interval, limit) | _flushes.IsStalled(interval, limit)
+        _changes.IsStalled(interval, limit)
+        | _flushes.IsStalled(interval, limit)
         | _wholeFlushes.IsStalled(interval / WholeFlushFactor, limit);
 
     /// <summary>The first fault of the device; null if there was none.</summary>
@@ -187,13 +188,17 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
 /// <summary>Tells faults of the device from other I/O errors, such as a full disk, a missing file or too many open handles.</summary>
 public static class DeviceFault
 {
-    /// <summary>EIO, ENXIO, ENODEV, EROFS (a file system remounts itself read-only after errors), ESTALE and EUCLEAN, with their numbers on Linux.</summary>
+    /// <summary>
+    /// EIO, ENXIO, ENODEV, EROFS (a file system remounts itself read-only after errors), ESTALE and EUCLEAN, with their numbers on Linux.
+    /// </summary>
     private static readonly int[] Codes = [5, 6, 19, 30, 116, 117];
 
     public static bool Is(IOException fault) => Codes.Contains(fault.HResult);
 }
 
-/// <summary>Tells a file that lost its content from other I/O errors: it is shorter than it was, it is gone, or the disk cannot read it.</summary>
+/// <summary>
+/// Tells a file that lost its content from other I/O errors: it is shorter than it was, it is gone, or the disk cannot read it.
+/// </summary>
 public static class LostContent
 {
     public static bool Is(IOException fault) => fault is EndOfStreamException or FileNotFoundException || DeviceFault.Is(fault);

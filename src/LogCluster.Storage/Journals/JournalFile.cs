@@ -3,8 +3,8 @@ using System.Globalization;
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
-/// A file of the journal, and how far each log must be flushed before it can be deleted. Kafka ignores such files. Under the lock of the journal's
-/// list of files.
+/// A file of the journal, and how far each log must be flushed before it can be deleted. Kafka ignores such files. Under the lock of the
+/// journal's list of files.
 /// </summary>
 internal sealed class JournalFile(string path)
 {
@@ -23,7 +23,9 @@ internal sealed class JournalFile(string path)
     /// <summary>It has entries of a log that could not be opened, so the next start needs it.</summary>
     public bool IsKept { get; set; }
 
-    /// <summary>It has entries that no log could take because others are lost. The file gets another name instead of being deleted.</summary>
+    /// <summary>
+    /// It has entries that no log could take because others are lost. The file gets another name instead of being deleted.
+    /// </summary>
     public bool HasUnusedEntries { get; set; }
 
     /// <summary>Entries in older files may be void because of one in this file.</summary>
@@ -43,7 +45,8 @@ internal sealed class JournalFile(string path)
 
     /// <param name="firstFrame">The number of the first frame in the file.</param>
     /// <param name="syncMarker">The first bytes of each frame. The file name stores it, so it survives damaged content.</param>
-    public static string PathOf(string directory, long firstFrame, int syncMarker) => System.IO.Path.Combine(directory, $"{Prefix}{firstFrame:D20}-{syncMarker}");
+    public static string PathOf(string directory, long firstFrame, int syncMarker) =>
+        System.IO.Path.Combine(directory, $"{Prefix}{firstFrame:D20}-{syncMarker}");
 
     /// <summary>All files in a log directory, oldest first.</summary>
     public static List<(string Path, long FirstFrame, int SyncMarker)> FindAll(IDisk disk, string directory)
@@ -51,8 +54,11 @@ internal sealed class JournalFile(string path)
         var found = new List<(string, long, int)>();
         foreach (var name in disk.ListFiles(directory).Where(name => name.StartsWith(Prefix, StringComparison.Ordinal)))
         {
-            if ($"{name}-{FixedSyncMarker}".Split('-') is [_, var frameText, var markerText, ..] &&
-                long.TryParse(frameText, NumberStyles.None, CultureInfo.InvariantCulture, out var frame) && int.TryParse(markerText, NumberStyles.None, CultureInfo.InvariantCulture, out var syncMarker))
+            if (
+                $"{name}-{FixedSyncMarker}".Split('-') is [_, var frameText, var markerText, ..]
+                && long.TryParse(frameText, NumberStyles.None, CultureInfo.InvariantCulture, out var frame)
+                && int.TryParse(markerText, NumberStyles.None, CultureInfo.InvariantCulture, out var syncMarker)
+            )
             {
                 found.Add((System.IO.Path.Combine(directory, name), frame, syncMarker));
             }

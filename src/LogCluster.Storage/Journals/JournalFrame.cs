@@ -4,11 +4,13 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
-/// The entries that one flush of the journal makes durable, as they are in its file. A header has sync marker, number, length and a CRC-32C of everything else.
-/// An entry says where a log ended, and has the batches that were appended there; without batches it is a truncation. Under the journal's locks.
+/// The entries that one flush of the journal makes durable, as they are in its file. A header has sync marker, number, length and a CRC-32C
+/// of everything else. An entry says where a log ended, and has the batches that were appended there; without batches it is a truncation.
+/// Under the journal's locks.
 /// </summary>
 /// <param name="syncMarker">
-/// The first bytes of each frame in a file. It is random, because a start searches for it behind damage: with a fixed one, a client could hide a frame in a record.
+/// The first bytes of each frame in a file. It is random, because a start searches for it behind damage: with a fixed one, a client could
+/// hide a frame in a record.
 /// </param>
 internal sealed class JournalFrame(int syncMarker, long number, int capacityBytes = 512) : IDisposable
 {
@@ -63,7 +65,9 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
 
     /// <summary>The number of a frame and the length of its entries; null if no frame begins here.</summary>
     public static (long Number, int EntriesBytes)? ReadHeader(ReadOnlySpan<byte> header, int syncMarker) =>
-        header.Length == HeaderBytes && BinaryPrimitives.ReadInt32BigEndian(header) == syncMarker && BinaryPrimitives.ReadInt32BigEndian(header[LengthAt..]) is > 0 and var length
+        header.Length == HeaderBytes
+        && BinaryPrimitives.ReadInt32BigEndian(header) == syncMarker
+        && BinaryPrimitives.ReadInt32BigEndian(header[LengthAt..]) is > 0 and var length
             ? (BinaryPrimitives.ReadInt64BigEndian(header[NumberAt..]), length)
             : null;
 

@@ -1,10 +1,10 @@
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
-/// The journal of a log directory. It makes appended batches of all its logs durable with one flush (flush.policy=group). Appenders add entries to a
-/// frame in memory; <see cref="TrySync"/> writes and flushes it, while the next one fills up. Only a start after a crash reads the journal: the
-/// segments have the same batches, and a file goes when they are durable there (<see cref="Trim"/>). Without such topics it has no file.
-/// Thread-safe.
+/// The journal of a log directory. It makes appended batches of all its logs durable with one flush (flush.policy=group). Appenders add
+/// entries to a frame in memory; <see cref="TrySync"/> writes and flushes it, while the next one fills up. Only a start after a crash reads
+/// the journal: the segments have the same batches, and a file goes when they are durable there (<see cref="Trim"/>). Without such topics
+/// it has no file. Thread-safe.
 /// </summary>
 public sealed class LogJournal : IDisposable
 {
@@ -14,7 +14,9 @@ public sealed class LogJournal : IDisposable
     /// <summary>With more bytes in memory an appender writes them itself, so a slow disk slows producers down.</summary>
     private const int FrameBytesMax = 16 << 20;
 
-    /// <summary>A frame starts with twice the size of the last one, up to this: when it has to grow, all appenders wait for the copy.</summary>
+    /// <summary>
+    /// A frame starts with twice the size of the last one, up to this: when it has to grow, all appenders wait for the copy.
+    /// </summary>
     private static int CapacityBytesMax => Knob.Of(4 << 20, min: JournalFrame.HeaderBytes);
 
     private readonly Lock _adding = new();
@@ -43,14 +45,26 @@ public sealed class LogJournal : IDisposable
 
     /// <param name="bytesMax">With more bytes, logs are flushed so that files can be deleted.</param>
     /// <param name="syncMarker">A positive number that clients cannot guess; see <see cref="JournalFrame"/>.</param>
-    /// <param name="failed">Called when the journal cannot be written or flushed. Nothing in it can be trusted then, so the log directory must go offline.</param>
+    /// <param name="failed">
+    /// Called when the journal cannot be written or flushed. Nothing in it can be trusted then, so the log directory must go offline.
+    /// </param>
     internal LogJournal(IDisk disk, string directory, long bytesMax, int syncMarker, Action<IOException> failed) =>
-        (_disk, _directory, _fileBytesMax, _syncMarker, _failed, _next) = (disk, directory, bytesMax / FilesMax, syncMarker, failed, new JournalFrame(syncMarker, 1));
+        (_disk, _directory, _fileBytesMax, _syncMarker, _failed, _next) = (
+            disk,
+            directory,
+            bytesMax / FilesMax,
+            syncMarker,
+            failed,
+            new JournalFrame(syncMarker, 1)
+        );
 
     /// <summary>True for a log directory whose node has not stopped cleanly since it wrote to its journal.</summary>
     public static bool HasFilesIn(IDisk disk, string directory) => JournalFile.FindAll(disk, directory).Count > 0;
 
-    /// <summary>Called after the first entry of each frame: <see cref="TrySync"/> and <see cref="Notify"/> are due. Runs within locks, so it may only take a note.</summary>
+    /// <summary>
+    /// Called after the first entry of each frame: <see cref="TrySync"/> and <see cref="Notify"/> are due. Runs within locks, so it may
+    /// only take a note.
+    /// </summary>
     public Action? EntryAdded { get; set; }
 
     /// <summary>Called in the same way when logs should be flushed or files may be obsolete.</summary>
@@ -105,7 +119,10 @@ public sealed class LogJournal : IDisposable
         {
             if (_next.IsEmpty)
                 return false;
-            (_current, _next) = (_next, new JournalFrame(_syncMarker, _next.Number + 1, (int)Math.Min(2L * _next.SizeBytes, CapacityBytesMax)));
+            (_current, _next) = (
+                _next,
+                new JournalFrame(_syncMarker, _next.Number + 1, (int)Math.Min(2L * _next.SizeBytes, CapacityBytesMax))
+            );
             return true;
         }
     }
@@ -205,7 +222,9 @@ public sealed class LogJournal : IDisposable
         UpkeepDue?.Invoke();
     }
 
-    /// <summary>The logs to flush now: those that joined, and while the journal is too large those with entries in its older files.</summary>
+    /// <summary>
+    /// The logs to flush now: those that joined, and while the journal is too large those with entries in its older files.
+    /// </summary>
     internal IReadOnlyCollection<IJournaledLog> TakeUnflushed()
     {
         var logs = new HashSet<IJournaledLog>();

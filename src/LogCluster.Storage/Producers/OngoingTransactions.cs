@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Producers;
 
 /// <summary>
-/// The transactions that hold back the last stable offset: open ones, and ended ones whose marker is not replicated yet (KIP-98). Under the log's
-/// lock.
+/// The transactions that hold back the last stable offset: open ones, and ended ones whose marker is not replicated yet (KIP-98). Under the
+/// log's lock.
 /// </summary>
 internal sealed class OngoingTransactions
 {
@@ -22,7 +22,10 @@ internal sealed class OngoingTransactions
     {
         get
         {
-            var first = Math.Min(_open.Count == 0 ? long.MaxValue : _open.Min, _unreplicated.Count == 0 ? long.MaxValue : _unreplicated.Min);
+            var first = Math.Min(
+                _open.Count == 0 ? long.MaxValue : _open.Min,
+                _unreplicated.Count == 0 ? long.MaxValue : _unreplicated.Min
+            );
             return first == long.MaxValue ? null : first;
         }
     }
@@ -38,7 +41,9 @@ internal sealed class OngoingTransactions
         return _open.Count == 0 ? transaction.LastOffset + 1 : _open.Min;
     }
 
-    /// <summary>Removes the transactions whose markers are below the offset: these are replicated, or deleted. False if there are none.</summary>
+    /// <summary>
+    /// Removes the transactions whose markers are below the offset: these are replicated, or deleted. False if there are none.
+    /// </summary>
     public bool RemoveEndedBelow(long offset)
     {
         var countBefore = _ended.Count;

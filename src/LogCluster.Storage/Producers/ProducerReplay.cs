@@ -2,14 +2,21 @@ using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage.Producers;
 
-/// <summary>Rebuilds a <see cref="ProducerStateTable"/> as of an offset, from the newest snapshot below it and the log after that.</summary>
+/// <summary>
+/// Rebuilds a <see cref="ProducerStateTable"/> as of an offset, from the newest snapshot below it and the log after that.
+/// </summary>
 internal static class ProducerReplay
 {
     /// <summary>Records below the log start offset count too: a transaction may have begun there, and the live table keeps it.</summary>
     /// <param name="isStartCompacted">Compaction has passed the log start offset, so every transaction that began below has ended.</param>
     public static void Rebuild(
-        ProducerStateTable table, ProducerSnapshotFiles snapshots, List<LogSegment> segments, long endOffset, bool isStartCompacted,
-        long nowMs)
+        ProducerStateTable table,
+        ProducerSnapshotFiles snapshots,
+        List<LogSegment> segments,
+        long endOffset,
+        bool isStartCompacted,
+        long nowMs
+    )
     {
         var firstOffset = segments[0].BaseOffset;
         var (from, producers) = snapshots.Load(firstOffset, endOffset);
@@ -17,8 +24,11 @@ internal static class ProducerReplay
         foreach (var state in producers)
         {
             // Compaction removes a marker after the last batch of its transaction. Nothing in the log would end that transaction again.
-            if (state.TransactionFirstOffset is { } begin && (begin >= firstOffset || isStartCompacted) &&
-                !MayHaveBatch(segments, state.ProducerId, begin, from))
+            if (
+                state.TransactionFirstOffset is { } begin
+                && (begin >= firstOffset || isStartCompacted)
+                && !MayHaveBatch(segments, state.ProducerId, begin, from)
+            )
             {
                 state.TransactionFirstOffset = null;
             }
@@ -32,7 +42,11 @@ internal static class ProducerReplay
             var segment = segments[i];
             if (segment.SizeBytes == 0 || (i + 1 < segments.Count && segments[i + 1].BaseOffset <= from))
                 continue;
-            using var reader = new BatchReader(segment.File, from > segment.BaseOffset ? segment.BatchPositionFor(from) : 0, segment.SizeBytes);
+            using var reader = new BatchReader(
+                segment.File,
+                from > segment.BaseOffset ? segment.BatchPositionFor(from) : 0,
+                segment.SizeBytes
+            );
             while (reader.MoveNext() && reader.Header.LastOffset < endOffset)
             {
                 if (reader.Header.BaseOffset >= from)
@@ -67,8 +81,11 @@ internal static class ProducerReplay
         return false;
     }
 
-    /// <summary>Applies the reader's current batch. A transaction that it aborts is added to the index of <paramref name="segment"/>.</summary>
-    public static void Apply(ProducerStateTable table, LogSegment segment, BatchReader reader, long nowMs) => Stage(table, reader, segment, nowMs);
+    /// <summary>
+    /// Applies the reader's current batch. A transaction that it aborts is added to the index of <paramref name="segment"/>.
+    /// </summary>
+    public static void Apply(ProducerStateTable table, LogSegment segment, BatchReader reader, long nowMs) =>
+        Stage(table, reader, segment, nowMs);
 
     private static void Stage(ProducerStateTable table, BatchReader reader, LogSegment? aborted, long nowMs)
     {
@@ -76,17 +93,23 @@ internal static class ProducerReplay
         if (!reader.Header.HasProducerId || (reader.Header.IsControl && !reader.IsCrcValid))
             return;
         table.Stage(reader.View, AppendOrigin.Replication);
-        table.Commit(reader.Header.NextOffset, aborted is null ? null : (transaction, lastStableOffset) => AddAborted(aborted, transaction, lastStableOffset), nowMs);
+        table.Commit(
+            reader.Header.NextOffset,
+            aborted is null ? null : (transaction, lastStableOffset) => AddAborted(aborted, transaction, lastStableOffset),
+            nowMs
+        );
     }
 
-    public static void AddAborted(LogSegment segment, CompletedTransaction transaction, long lastStableOffset) => segment.Transactions.Add(
-        new AbortedTransaction(transaction.ProducerId, transaction.FirstOffset, transaction.LastOffset, lastStableOffset));
+    public static void AddAborted(LogSegment segment, CompletedTransaction transaction, long lastStableOffset) =>
+        segment.Transactions.Add(
+            new AbortedTransaction(transaction.ProducerId, transaction.FirstOffset, transaction.LastOffset, lastStableOffset)
+        );
 }
 
 /// <summary>
-/// Finds a producer's batches that a snapshot does not contain: Kafka's format has only the last one, but a producer may retry any of its last five
-/// (KIP-98). Reads the log backwards from the oldest known batch, but only before it would refuse a batch, so that a start costs nothing. Under the
-/// log's lock.
+/// Finds a producer's batches that a snapshot does not contain: Kafka's format has only the last one, but a producer may retry any of its
+/// last five (KIP-98). Reads the log backwards from the oldest known batch, but only before it would refuse a batch, so that a start costs
+/// nothing. Under the log's lock.
 /// </summary>
 internal static class ProducerHistory
 {
@@ -97,12 +120,16 @@ internal static class ProducerHistory
     private const int SearchedBytesMax = 64 << 20;
 
     /// <summary>
-    /// Searches for more batches of the producer whose batch was just refused. True if there are any: the refused batch may be a retry of one.
+    /// Searches for more batches of the producer whose batch was just refused. True if there are any: the refused batch may be a retry of
+    /// one.
     /// </summary>
     public static bool TryFindEarlierBatches(ProducerStateTable producers, LogSegment[] segments, ReadOnlySpan<byte> refused)
     {
         producers.Discard();
-        if (RecordBatchHeader.TryRead(refused, out var batch) != BatchReadStatus.Complete || producers.Find(batch.ProducerId) is not { HasUnknownBatches: true } known)
+        if (
+            RecordBatchHeader.TryRead(refused, out var batch) != BatchReadStatus.Complete
+            || producers.Find(batch.ProducerId) is not { HasUnknownBatches: true } known
+        )
             return false;
         var earlier = FindEarlier(segments, known);
         producers.Replace(known.WithEarlier(earlier));

@@ -3,7 +3,10 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.Storage.Producers;
 
-/// <summary>The format of <c>OFFSET.snapshot</c>, version 1: the producer state when the log ended at that offset, with the last batch of each producer.</summary>
+/// <summary>
+/// The format of <c>OFFSET.snapshot</c>, version 1: the producer state when the log ended at that offset, with the last batch of each
+/// producer.
+/// </summary>
 public static class ProducerSnapshot
 {
     private const short Version = 1;
@@ -37,8 +40,11 @@ public static class ProducerSnapshot
     /// <summary>Null when the snapshot is damaged or has another version.</summary>
     public static List<ProducerState>? TryDecode(ReadOnlyMemory<byte> bytes)
     {
-        if (bytes.Length < CrcCoveredFrom + sizeof(int) || BinaryPrimitives.ReadInt16BigEndian(bytes.Span) != Version ||
-            BinaryPrimitives.ReadUInt32BigEndian(bytes.Span[CrcAt..]) != Crc32C.Compute(bytes.Span[CrcCoveredFrom..]))
+        if (
+            bytes.Length < CrcCoveredFrom + sizeof(int)
+            || BinaryPrimitives.ReadInt16BigEndian(bytes.Span) != Version
+            || BinaryPrimitives.ReadUInt32BigEndian(bytes.Span[CrcAt..]) != Crc32C.Compute(bytes.Span[CrcCoveredFrom..])
+        )
         {
             return null;
         }

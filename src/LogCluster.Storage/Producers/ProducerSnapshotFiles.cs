@@ -3,8 +3,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Producers;
 
 /// <summary>
-/// The snapshots of one log's <see cref="ProducerStateTable"/>: one at the start of each segment, and the newest. They only save time: without a
-/// damaged snapshot, more of the log is read. Under the log's lock.
+/// The snapshots of one log's <see cref="ProducerStateTable"/>: one at the start of each segment, and the newest. They only save time:
+/// without a damaged snapshot, more of the log is read. Under the log's lock.
 /// </summary>
 internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnumerable<long> offsets)
 {

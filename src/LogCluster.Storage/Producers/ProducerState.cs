@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Producers;
 
 /// <summary>
-/// What a log knows about one producer id: its epoch, its open transaction, and its last five batches, as many as a producer may have in flight
-/// (KIP-98). Instances that the table returns never change; the table replaces them.
+/// What a log knows about one producer id: its epoch, its open transaction, and its last five batches, as many as a producer may have in
+/// flight (KIP-98). Instances that the table returns never change; the table replaces them.
 /// </summary>
 public sealed class ProducerState
 {
@@ -32,7 +32,8 @@ public sealed class ProducerState
     public long LastTimestampMs { get; private set; } = -1;
 
     /// <summary>
-    /// When the producer last appended to this log, by the broker's clock. Expiry counts from here, as the timestamps of records may be years old.
+    /// When the producer last appended to this log, by the broker's clock. Expiry counts from here, as the timestamps of records may be
+    /// years old.
     /// </summary>
     public long LastSeenMs { get; internal set; } = -1;
 

@@ -3,9 +3,9 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Producers;
 
 /// <summary>
-/// The producers that appended to one log (KIP-98). Decides whether a batch is new, a duplicate or out of order, and tracks open transactions.
-/// <see cref="Stage"/> checks the batches of one append without changing the table. Then <see cref="Commit"/> applies all of them, or
-/// <see cref="Discard"/> none. Under the log's lock.
+/// The producers that appended to one log (KIP-98). Decides whether a batch is new, a duplicate or out of order, and tracks open
+/// transactions. <see cref="Stage"/> checks the batches of one append without changing the table. Then <see cref="Commit"/> applies all of
+/// them, or <see cref="Discard"/> none. Under the log's lock.
 /// </summary>
 internal sealed class ProducerStateTable
 {
@@ -43,7 +43,10 @@ internal sealed class ProducerStateTable
         var error = ProducerChecks.CheckBatch(state, batch, origin);
         if (error != ErrorCode.None)
             return ProducerVerdict.Refused(error);
-        state.AddBatch(batch.ProducerEpoch, new ProducerBatch(batch.LastSequence, batch.LastOffset, batch.LastOffsetDelta, batch.MaxTimestampMs));
+        state.AddBatch(
+            batch.ProducerEpoch,
+            new ProducerBatch(batch.LastSequence, batch.LastOffset, batch.LastOffsetDelta, batch.MaxTimestampMs)
+        );
         if (batch.IsTransactional && state.TransactionFirstOffset is null)
         {
             state.TransactionFirstOffset = batch.BaseOffset;
@@ -111,7 +114,9 @@ internal sealed class ProducerStateTable
             _stagedTransactions.Clear();
     }
 
-    /// <summary>Ended transactions below the offset no longer count for <see cref="FirstUnstableOffset"/>. False if there are none.</summary>
+    /// <summary>
+    /// Ended transactions below the offset no longer count for <see cref="FirstUnstableOffset"/>. False if there are none.
+    /// </summary>
     public bool RemoveTransactionsEndedBelow(long offset) => _transactions?.RemoveEndedBelow(offset) == true;
 
     /// <summary>Removes producers that were idle for <c>producer.id.expiration.ms</c> and have no open transaction.</summary>

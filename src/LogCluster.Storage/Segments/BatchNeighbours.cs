@@ -3,7 +3,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// What the batches on both sides of a batch say of its base offset and leader epoch, which no checksum covers. Batches do not overlap, and epochs do not go back.
+/// What the batches on both sides of a batch say of its base offset and leader epoch, which no checksum covers. Batches do not overlap, and
+/// epochs do not go back.
 /// </summary>
 /// <param name="PreviousEnd">The offset after the batch before it, or the base offset of the segment.</param>
 /// <param name="PreviousEpoch">Null if unknown.</param>
@@ -17,7 +18,9 @@ internal readonly record struct BatchNeighbours(long PreviousEnd, LeaderEpoch? P
         batch.BaseOffset == PreviousEnd || (batch.BaseOffset > PreviousEnd && batch.NextOffset <= NextOffset);
 
     /// <param name="epoch">That of the batch.</param>
-    /// <param name="known">That of its offset in the epoch history. If they differ, the disk has changed one of them: the other one fits the neighbours.</param>
+    /// <param name="known">
+    /// That of its offset in the epoch history. If they differ, the disk has changed one of them: the other one fits the neighbours.
+    /// </param>
     public bool Allow(LeaderEpoch epoch, LeaderEpoch known)
     {
         if (epoch == known || known == LeaderEpoch.None)

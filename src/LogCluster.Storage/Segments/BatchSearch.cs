@@ -5,12 +5,14 @@ public static class BatchSearch
 {
     private static int StepBytes => Knob.Of(1 << 20, min: RecordBatchLayout.HeaderSizeBytes);
 
-    /// <summary>The position of the first sound batch from <paramref name="position"/> on whose offsets lie within a range; -1 without one.</summary>
+    /// <summary>
+    /// The position of the first sound batch from <paramref name="position"/> on whose offsets lie within a range; -1 without one.
+    /// </summary>
     public static int Find(IDiskFile file, int position, int fileBytes, long baseOffsetMin, long endOffset)
     {
         var buffer = BytePool.Rent(Math.Clamp(fileBytes - position, 1, StepBytes));
         var found = -1;
-        for (var at = position; found < 0 && fileBytes - at >= RecordBatchLayout.HeaderSizeBytes;)
+        for (var at = position; found < 0 && fileBytes - at >= RecordBatchLayout.HeaderSizeBytes; )
         {
             var bytes = buffer.AsSpan(0, file.Read(at, buffer.AsSpan(0, Math.Min(buffer.Length, fileBytes - at))));
             var count = bytes.Length - RecordBatchLayout.HeaderSizeBytes + 1;
@@ -18,10 +20,15 @@ public static class BatchSearch
                 break;
             for (var i = 0; i < count && found < 0; i++)
             {
-                if (bytes[i + RecordBatchLayout.MagicAt] == RecordBatchLayout.CurrentMagic &&
-                    RecordBatchHeader.TryRead(bytes[i..], out var header) == BatchReadStatus.Complete &&
-                    header.BaseOffset >= baseOffsetMin && header.LastOffset >= baseOffsetMin && header.LastOffset < endOffset &&
-                    header.SizeBytes <= fileBytes - at - i && IsSound(file, at + i, fileBytes))
+                if (
+                    bytes[i + RecordBatchLayout.MagicAt] == RecordBatchLayout.CurrentMagic
+                    && RecordBatchHeader.TryRead(bytes[i..], out var header) == BatchReadStatus.Complete
+                    && header.BaseOffset >= baseOffsetMin
+                    && header.LastOffset >= baseOffsetMin
+                    && header.LastOffset < endOffset
+                    && header.SizeBytes <= fileBytes - at - i
+                    && IsSound(file, at + i, fileBytes)
+                )
                 {
                     found = at + i;
                 }

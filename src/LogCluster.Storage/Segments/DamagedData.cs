@@ -1,9 +1,9 @@
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Keeps a copy of data that a recovery truncates. After a crash only the end of a log is torn, and no sound batch follows: nothing is kept. Sound
-/// batches after a damaged one mean that the disk or a person damaged the log, and they may exist nowhere else. They stay in the partition's
-/// directory as <c>OFFSET.log.damaged</c>, which neither this node nor Kafka reads.
+/// Keeps a copy of data that a recovery truncates. After a crash only the end of a log is torn, and no sound batch follows: nothing is
+/// kept. Sound batches after a damaged one mean that the disk or a person damaged the log, and they may exist nowhere else. They stay in
+/// the partition's directory as <c>OFFSET.log.damaged</c>, which neither this node nor Kafka reads.
 /// </summary>
 internal sealed class DamagedData(IDisk disk, string directory)
 {
@@ -13,8 +13,8 @@ internal sealed class DamagedData(IDisk disk, string directory)
     private const int CopiesMax = 100;
 
     /// <summary>
-    /// Copies the file from <paramref name="position"/> on if a sound batch follows; returns the name of the copy, or null for a torn end. Throws
-    /// when the copy cannot be written; the caller must then not truncate.
+    /// Copies the file from <paramref name="position"/> on if a sound batch follows; returns the name of the copy, or null for a torn end.
+    /// Throws when the copy cannot be written; the caller must then not truncate.
     /// </summary>
     /// <param name="nextOffset">The base offset that the next batch should have.</param>
     public string? SaveTail(LogSegment segment, int position, int fileBytes, long nextOffset)

@@ -5,26 +5,38 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Corrects base offsets and leader epochs that a disk has changed. No checksum covers these two fields, so the records are still sound, and the batches on both sides show the right
-/// value: where exactly this batch fits between them, its offset is certain.
+/// Corrects base offsets and leader epochs that a disk has changed. No checksum covers these two fields, so the records are still sound,
+/// and the batches on both sides show the right value: where exactly this batch fits between them, its offset is certain.
 /// </summary>
 public static class HeaderRepair
 {
     /// <summary>The changes that a segment file needs; none for one that is only compacted or torn.</summary>
     /// <param name="endOffset">Where the next segment starts; null for the last one.</param>
     /// <param name="epochs">The epoch history of the log, as far as it is known.</param>
-    public static IReadOnlyList<HeaderChange> Find(IDiskFile file, int sizeBytes, long baseOffset, long? endOffset, IReadOnlyList<EpochStart> epochs)
+    public static IReadOnlyList<HeaderChange> Find(
+        IDiskFile file,
+        int sizeBytes,
+        long baseOffset,
+        long? endOffset,
+        IReadOnlyList<EpochStart> epochs
+    )
     {
         var changes = new List<HeaderChange>();
         var walker = new BatchWalker(file, 0, sizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
         var (end, before) = (baseOffset, (LeaderEpoch?)null);
-        for (var isBatch = walker.MoveNext(); isBatch;)
+        for (var isBatch = walker.MoveNext(); isBatch; )
         {
             var (batch, position) = (walker.Current, walker.Position);
             isBatch = walker.MoveNext();
-            var nextOffset = isBatch ? walker.Current.BaseOffset : walker.Status == BatchReadStatus.Complete ? endOffset : null;
+            var nextOffset =
+                isBatch ? walker.Current.BaseOffset
+                : walker.Status == BatchReadStatus.Complete ? endOffset
+                : null;
             var offset = end + batch.LastOffsetDelta + 1 == nextOffset ? end : batch.BaseOffset;
-            var epoch = isBatch && before is { } first ? EpochBetween(first, walker.Current.LeaderEpoch, batch.LeaderEpoch, offset, epochs) : batch.LeaderEpoch;
+            var epoch =
+                isBatch && before is { } first
+                    ? EpochBetween(first, walker.Current.LeaderEpoch, batch.LeaderEpoch, offset, epochs)
+                    : batch.LeaderEpoch;
             if (offset != batch.BaseOffset || epoch != batch.LeaderEpoch)
                 changes.Add(new HeaderChange(position, batch.BaseOffset, offset, batch.LeaderEpoch, epoch));
             (end, before) = (offset + batch.LastOffsetDelta + 1, epoch);
@@ -35,10 +47,17 @@ public static class HeaderRepair
 
     /// <summary>False if <see cref="Find"/> would certainly leave this batch as it is.</summary>
     internal static bool MayChange(in RecordBatchHeader batch, in BatchNeighbours neighbours) =>
-        (batch.BaseOffset != neighbours.PreviousEnd && neighbours.PreviousEnd + batch.LastOffsetDelta + 1 == neighbours.NextOffset) ||
-        batch.LeaderEpoch < neighbours.PreviousEpoch || batch.LeaderEpoch > neighbours.NextEpoch;
+        (batch.BaseOffset != neighbours.PreviousEnd && neighbours.PreviousEnd + batch.LastOffsetDelta + 1 == neighbours.NextOffset)
+        || batch.LeaderEpoch < neighbours.PreviousEpoch
+        || batch.LeaderEpoch > neighbours.NextEpoch;
 
-    private static LeaderEpoch EpochBetween(LeaderEpoch first, LeaderEpoch last, LeaderEpoch found, long offset, IReadOnlyList<EpochStart> epochs)
+    private static LeaderEpoch EpochBetween(
+        LeaderEpoch first,
+        LeaderEpoch last,
+        LeaderEpoch found,
+        long offset,
+        IReadOnlyList<EpochStart> epochs
+    )
     {
         if (first > last || (found >= first && found <= last))
             return found;
@@ -64,6 +83,8 @@ public static class HeaderRepair
     }
 }
 
-/// <summary>A batch whose header has to change: its position in the file, and the offset and the epoch that it has and should have.</summary>
+/// <summary>
+/// A batch whose header has to change: its position in the file, and the offset and the epoch that it has and should have.
+/// </summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct HeaderChange(int Position, long FoundOffset, long Offset, LeaderEpoch FoundEpoch, LeaderEpoch Epoch);

@@ -1,8 +1,8 @@
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Index entries of a fixed size. They are in memory while their segment is active. <see cref="Seal"/> writes them to the file, from which they are
-/// then read one by one, so that a cold segment costs no memory. One writer (the log, under its lock), any number of readers.
+/// Index entries of a fixed size. They are in memory while their segment is active. <see cref="Seal"/> writes them to the file, from which
+/// they are then read one by one, so that a cold segment costs no memory. One writer (the log, under its lock), any number of readers.
 /// </summary>
 internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, int countMax) : IDisposable
 {
@@ -49,7 +49,9 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
             throw new EndOfStreamException($"{Path} ends before its entry {index}");
     }
 
-    /// <summary>False when the file is missing, too short or unreadable. An index is only a hint: the caller reads the log instead.</summary>
+    /// <summary>
+    /// False when the file is missing, too short or unreadable. An index is only a hint: the caller reads the log instead.
+    /// </summary>
     public bool TryRead(int index, Span<byte> entry)
     {
         try
@@ -124,7 +126,9 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
         _entries = null;
     }
 
-    /// <summary>Appends the new entries; false if the file must be replaced. To replace thousands of files would cost a clean stop seconds.</summary>
+    /// <summary>
+    /// Appends the new entries; false if the file must be replaced. To replace thousands of files would cost a clean stop seconds.
+    /// </summary>
     private bool TryExtendFile(ReadOnlySpan<byte> entries)
     {
         if (_storedBytes < 0)

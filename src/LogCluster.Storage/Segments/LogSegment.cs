@@ -3,18 +3,23 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// A file of batches with its three indexes. The log changes it under its lock; readers hold a lease while they use it. A segment never becomes
-/// shorter: a truncation creates a new object for the rest, and the old one lives as long as its leases (<see cref="Retire"/>). Files open when first
-/// needed, and close when the segment is retired and has no leases.
+/// A file of batches with its three indexes. The log changes it under its lock; readers hold a lease while they use it. A segment never
+/// becomes shorter: a truncation creates a new object for the rest, and the old one lives as long as its leases (<see cref="Retire"/>).
+/// Files open when first needed, and close when the segment is retired and has no leases.
 /// </summary>
 internal sealed class LogSegment
 {
     private const int Retired = int.MinValue;
 
-    /// <summary>Whole pages, so that no append changes a page that is being written. A thousand logs leave at most 64 MB to their flush.</summary>
+    /// <summary>
+    /// Whole pages, so that no append changes a page that is being written. A thousand logs leave at most 64 MB to their flush.
+    /// </summary>
     private static int WriteBackStepBytes => Knob.Of(64 << 10);
 
-    /// <summary>Acknowledgements wait while the write-back starts. Older bytes, from before the topic had flush.policy=group, are left to the next flush.</summary>
+    /// <summary>
+    /// Acknowledgements wait while the write-back starts. Older bytes, from before the topic had flush.policy=group, are left to the next
+    /// flush.
+    /// </summary>
     private static int WriteBackBytesMax => Knob.Of(16 << 20);
 
     private readonly IDisk _disk;
@@ -29,14 +34,25 @@ internal sealed class LogSegment
     private TimestampOffset? _largestTimestamp;
     private long? _firstTimestampMs;
 
-    /// <summary>A range that was checked since the log was opened: the first position in the upper half, the end in the lower one, so that both change at once.</summary>
+    /// <summary>
+    /// A range that was checked since the log was opened: the first position in the upper half, the end in the lower one, so that both
+    /// change at once.
+    /// </summary>
     private long _checked;
 
     /// <summary>This process wrote everything from this position on, or checked it in recovery.</summary>
     private int _writtenFrom;
 
     /// <param name="suffix">Of the names of its files, while they are not part of the log yet.</param>
-    public LogSegment(IDisk disk, string directory, long baseOffset, IndexSettings indexes, int sizeBytes, bool hasTransactionIndex, string suffix = "")
+    public LogSegment(
+        IDisk disk,
+        string directory,
+        long baseOffset,
+        IndexSettings indexes,
+        int sizeBytes,
+        bool hasTransactionIndex,
+        string suffix = ""
+    )
     {
         _disk = disk;
         _directory = directory;
@@ -110,8 +126,8 @@ internal sealed class LogSegment
     public SegmentFile NameOf(string extension) => new(_directory, BaseOffset, extension + _suffix);
 
     /// <summary>
-    /// The largest timestamp and the last offset of its batch; (-1, base offset) without any. Only for the writer: readers take it from their view,
-    /// or from the time index of a sealed segment.
+    /// The largest timestamp and the last offset of its batch; (-1, base offset) without any. Only for the writer: readers take it from
+    /// their view, or from the time index of a sealed segment.
     /// </summary>
     public TimestampOffset LargestTimestamp => _largestTimestamp ??= Times.LastEntry;
 
@@ -140,13 +156,20 @@ internal sealed class LogSegment
 
     private int ConfirmedPosition((long Offset, int Position) entry) => Confirms(entry) ? entry.Position : 0;
 
-    /// <summary>The index has no checksum, so an entry counts only if the batches at its position lead to exactly its offset. Kafka may have one entry for several batches.</summary>
+    /// <summary>
+    /// The index has no checksum, so an entry counts only if the batches at its position lead to exactly its offset. Kafka may have one
+    /// entry for several batches.
+    /// </summary>
     public bool Confirms((long Offset, int Position) entry)
     {
         if (entry.Position <= 0)
             return false;
         var walker = new BatchWalker(File, entry.Position, SizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
-        for (var last = BaseOffset; last < entry.Offset && walker.MoveNext() && walker.Current.BaseOffset > last; last = walker.Current.LastOffset)
+        for (
+            var last = BaseOffset;
+            last < entry.Offset && walker.MoveNext() && walker.Current.BaseOffset > last;
+            last = walker.Current.LastOffset
+        )
         {
             if (walker.Current.LastOffset == entry.Offset)
                 return true;
@@ -187,7 +210,9 @@ internal sealed class LogSegment
         return from >= writtenFrom || (from >= checkedFrom && (to <= checkedTo || checkedTo >= writtenFrom));
     }
 
-    /// <summary>Notes a range that was checked. It extends the known range, or replaces it if they do not touch: most readers go forward.</summary>
+    /// <summary>
+    /// Notes a range that was checked. It extends the known range, or replaces it if they do not touch: most readers go forward.
+    /// </summary>
     public void OnChecked(int from, int to)
     {
         var known = Volatile.Read(ref _checked);
@@ -353,8 +378,8 @@ internal sealed class LogSegment
     }
 
     /// <summary>
-    /// Refuses new leases and closes the files after the last one. Until then they stay open, so the caller can rename or unlink them. False when
-    /// there are readers.
+    /// Refuses new leases and closes the files after the last one. Until then they stay open, so the caller can rename or unlink them.
+    /// False when there are readers.
     /// </summary>
     public bool Retire()
     {
@@ -413,7 +438,8 @@ internal sealed class LogSegment
 }
 
 /// <summary>A write to a segment failed, and its remains could not be truncated: nothing may be appended any more.</summary>
-public sealed class SegmentDamagedException(string path, IOException fault) : IOException($"{path} may end with an incomplete write", fault);
+public sealed class SegmentDamagedException(string path, IOException fault)
+    : IOException($"{path} may end with an incomplete write", fault);
 
 /// <summary>The distance between index entries, and the size limit of each index.</summary>
 [StructLayout(LayoutKind.Auto)]

@@ -4,8 +4,8 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Consecutive whole batches of one segment, which stays readable and unchanged until the slice is disposed. Can be read from any thread. A second
-/// Dispose does nothing.
+/// Consecutive whole batches of one segment, which stays readable and unchanged until the slice is disposed. Can be read from any thread. A
+/// second Dispose does nothing.
 /// </summary>
 public sealed class LogSlice : IByteRegion
 {

@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Tells where to start searching for an offset. It has one entry for every <c>index.interval.bytes</c>: the last offset of a batch, relative to the
-/// segment's base offset, and its position. Results are hints: the caller checks that a batch starts there.
+/// Tells where to start searching for an offset. It has one entry for every <c>index.interval.bytes</c>: the last offset of a batch,
+/// relative to the segment's base offset, and its position. Results are hints: the caller checks that a batch starts there.
 /// </summary>
 internal sealed class OffsetIndex(IDisk disk, SegmentFile name, long baseOffset, int bytesMax) : IDisposable
 {
@@ -24,7 +24,10 @@ internal sealed class OffsetIndex(IDisk disk, SegmentFile name, long baseOffset,
         _file.Append(entry);
     }
 
-    /// <summary>The entry of a batch at or before the one with <paramref name="offset"/>. Its position is 0 without such an entry, or if the index is unreadable.</summary>
+    /// <summary>
+    /// The entry of a batch at or before the one with <paramref name="offset"/>. Its position is 0 without such an entry, or if the index
+    /// is unreadable.
+    /// </summary>
     public (long Offset, int Position) UnconfirmedEntryFor(long offset) => LastEntry(offset - baseOffset, byPosition: false);
 
     /// <summary>The last entry whose position is not above <paramref name="positionMax"/>.</summary>
@@ -42,7 +45,10 @@ internal sealed class OffsetIndex(IDisk disk, SegmentFile name, long baseOffset,
             var middle = (low + high) >>> 1;
             if (!_file.TryRead(middle, entry))
                 return (baseOffset, 0);
-            var (relativeOffset, position) = (BinaryPrimitives.ReadInt32BigEndian(entry), BinaryPrimitives.ReadInt32BigEndian(entry[sizeof(int)..]));
+            var (relativeOffset, position) = (
+                BinaryPrimitives.ReadInt32BigEndian(entry),
+                BinaryPrimitives.ReadInt32BigEndian(entry[sizeof(int)..])
+            );
             if ((byPosition ? position : relativeOffset) <= key)
                 (found, low) = ((baseOffset + relativeOffset, position), middle + 1);
             else

@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// A file in a partition directory whose name starts with an offset. The path is built on demand: with many partitions, the strings would take more
-/// memory than the logs.
+/// A file in a partition directory whose name starts with an offset. The path is built on demand: with many partitions, the strings would
+/// take more memory than the logs.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct SegmentFile(string Directory, long Offset, string Extension)
@@ -23,7 +23,8 @@ public readonly record struct SegmentFile(string Directory, long Offset, string 
     public const string Cleaned = ".cleaned";
 
     /// <summary>
-    /// <see cref="Cleaned"/> with the time at which a run began. Another run on the same offsets may still write, or delete, its own files: one on a former log of the partition, for example.
+    /// <see cref="Cleaned"/> with the time at which a run began. Another run on the same offsets may still write, or delete, its own files:
+    /// one on a former log of the partition, for example.
     /// </summary>
     public static string CleanedAt(long nowMs) => $".{nowMs}{Cleaned}";
 
@@ -41,8 +42,9 @@ public readonly record struct SegmentFile(string Directory, long Offset, string 
     public static bool TryParse(string name, string extension, out long offset)
     {
         offset = 0;
-        return name.Length == OffsetDigits + extension.Length && name.EndsWith(extension, StringComparison.Ordinal) &&
-            long.TryParse(name.AsSpan(0, OffsetDigits), NumberStyles.None, CultureInfo.InvariantCulture, out offset);
+        return name.Length == OffsetDigits + extension.Length
+            && name.EndsWith(extension, StringComparison.Ordinal)
+            && long.TryParse(name.AsSpan(0, OffsetDigits), NumberStyles.None, CultureInfo.InvariantCulture, out offset);
     }
 
     public override string ToString() => Path;

@@ -55,9 +55,12 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
     }
 
     private bool IsSound(BatchReader reader) =>
-        segment.CanHold(reader.Header.LastOffset) && (!checksCrc || reader.IsCrcValid) &&
-        (reader.Header.BaseOffset == EndOffset ||
-            (reader.Header.BaseOffset > EndOffset && (IsConfirmed(reader) ?? (_hasGap || IsLastOffsetSound(reader.Header)))));
+        segment.CanHold(reader.Header.LastOffset)
+        && (!checksCrc || reader.IsCrcValid)
+        && (
+            reader.Header.BaseOffset == EndOffset
+            || (reader.Header.BaseOffset > EndOffset && (IsConfirmed(reader) ?? (_hasGap || IsLastOffsetSound(reader.Header))))
+        );
 
     /// <summary>
     /// Compaction leaves a gap before a batch, and so does a disk that changes its offset. The next batch or segment can tell; null without

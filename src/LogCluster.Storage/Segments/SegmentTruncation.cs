@@ -3,15 +3,24 @@ using System.Buffers.Binary;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Truncates a segment. The remaining batches get a new segment object, and also a new file if the old segment has readers: these must never see new
-/// bytes at positions that they are reading. Truncation is durable before the next append, so that no crash brings truncated batches back.
+/// Truncates a segment. The remaining batches get a new segment object, and also a new file if the old segment has readers: these must
+/// never see new bytes at positions that they are reading. Truncation is durable before the next append, so that no crash brings truncated
+/// batches back.
 /// </summary>
 internal static class SegmentTruncation
 {
-    /// <summary>The position from which on the segment must be truncated to remove everything at or above <paramref name="offset"/>, and the next offset then.</summary>
+    /// <summary>
+    /// The position from which on the segment must be truncated to remove everything at or above <paramref name="offset"/>, and the next
+    /// offset then.
+    /// </summary>
     public static (int Position, long EndOffset) FindEnd(LogSegment segment, long offset)
     {
-        var walker = new BatchWalker(segment.File, segment.BatchPositionFor(offset), segment.SizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
+        var walker = new BatchWalker(
+            segment.File,
+            segment.BatchPositionFor(offset),
+            segment.SizeBytes,
+            stackalloc byte[BatchWalker.BufferBytes]
+        );
         while (walker.MoveNext())
         {
             if (walker.Current.LastOffset >= offset)
@@ -32,7 +41,10 @@ internal static class SegmentTruncation
             CopyPrefix(disk, old, sizeBytes);
         disk.FlushDirectory(directory);
 
-        var segment = new LogSegment(disk, directory, old.BaseOffset, indexes, sizeBytes, hasTransactionIndex: transactions.Count > 0) { CreatedMs = old.CreatedMs };
+        var segment = new LogSegment(disk, directory, old.BaseOffset, indexes, sizeBytes, hasTransactionIndex: transactions.Count > 0)
+        {
+            CreatedMs = old.CreatedMs,
+        };
         segment.LastAppendMs = old.LastAppendMs;
         segment.StartIndexes();
         foreach (var transaction in transactions.Where(transaction => transaction.LastOffset < endOffset))
@@ -85,7 +97,12 @@ internal static class SegmentTruncation
 
         var largest = segment.Times.LastEntry;
         segment.RestoreSize(sizeBytes);
-        var walker = new BatchWalker(segment.File, segment.BatchPositionAtMost(sizeBytes), sizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
+        var walker = new BatchWalker(
+            segment.File,
+            segment.BatchPositionAtMost(sizeBytes),
+            sizeBytes,
+            stackalloc byte[BatchWalker.BufferBytes]
+        );
         while (walker.MoveNext())
         {
             if (walker.Current.MaxTimestampMs > largest.TimestampMs)

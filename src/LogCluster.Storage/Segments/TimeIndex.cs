@@ -4,9 +4,9 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Tells where to start searching for a timestamp. An entry has the largest timestamp so far and the last offset of its batch, relative to the
-/// segment's base offset. Entries are added together with those of the offset index, and when the segment is sealed: the last entry of a sealed
-/// segment has its largest timestamp.
+/// Tells where to start searching for a timestamp. An entry has the largest timestamp so far and the last offset of its batch, relative to
+/// the segment's base offset. Entries are added together with those of the offset index, and when the segment is sealed: the last entry of
+/// a sealed segment has its largest timestamp.
 /// </summary>
 internal sealed class TimeIndex(IDisk disk, SegmentFile name, long baseOffset, int bytesMax) : IDisposable
 {
@@ -57,8 +57,8 @@ internal sealed class TimeIndex(IDisk disk, SegmentFile name, long baseOffset, i
         return _file.TryRead(index, entry) ? ToEntry(entry) : new TimestampOffset(long.MaxValue, baseOffset);
     }
 
-    private TimestampOffset ToEntry(ReadOnlySpan<byte> entry) => new(
-        BinaryPrimitives.ReadInt64BigEndian(entry), baseOffset + BinaryPrimitives.ReadInt32BigEndian(entry[sizeof(long)..]));
+    private TimestampOffset ToEntry(ReadOnlySpan<byte> entry) =>
+        new(BinaryPrimitives.ReadInt64BigEndian(entry), baseOffset + BinaryPrimitives.ReadInt32BigEndian(entry[sizeof(long)..]));
 
     /// <summary>True when the entries ascend and lie within the segment's offsets. The caller has checked the file's length.</summary>
     public bool AreEntriesSound(long nextOffset)

@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// The aborted transactions whose markers are in one segment, by marker offset. The file exists only if there are any, and is written with each new
-/// one, or on a full disk when the segment is sealed. One writer (the log, under its lock), any number of readers.
+/// The aborted transactions whose markers are in one segment, by marker offset. The file exists only if there are any, and is written with
+/// each new one, or on a full disk when the segment is sealed. One writer (the log, under its lock), any number of readers.
 /// </summary>
 internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists)
 {
@@ -126,8 +126,8 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     }
 
     /// <summary>
-    /// Adds the transactions with offsets from <paramref name="fetchOffset"/> to below <paramref name="endOffset"/>. False when later segments may
-    /// have more of them.
+    /// Adds the transactions with offsets from <paramref name="fetchOffset"/> to below <paramref name="endOffset"/>. False when later
+    /// segments may have more of them.
     /// </summary>
     public bool Collect(long fetchOffset, long endOffset, List<AbortedTransaction> found)
     {
@@ -173,8 +173,8 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
 }
 
 /// <summary>
-/// An aborted transaction of one producer: the offsets of its first record and of its marker, and the last stable offset when the marker was
-/// appended. No transaction that ended later can have started below that offset.
+/// An aborted transaction of one producer: the offsets of its first record and of its marker, and the last stable offset when the marker
+/// was appended. No transaction that ended later can have started below that offset.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct AbortedTransaction(long ProducerId, long FirstOffset, long LastOffset, long LastStableOffset)
@@ -191,7 +191,8 @@ public readonly record struct AbortedTransaction(long ProducerId, long FirstOffs
             BinaryPrimitives.ReadInt64BigEndian(entry[2..]),
             BinaryPrimitives.ReadInt64BigEndian(entry[10..]),
             BinaryPrimitives.ReadInt64BigEndian(entry[18..]),
-            BinaryPrimitives.ReadInt64BigEndian(entry[26..]));
+            BinaryPrimitives.ReadInt64BigEndian(entry[26..])
+        );
     }
 
     internal void Write(Span<byte> entry)

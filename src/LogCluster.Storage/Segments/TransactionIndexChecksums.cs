@@ -3,8 +3,9 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// The checksums of a log's transaction indexes, in <c>txnindex-checksums</c>. Kafka's format cannot show that an index is lost or changed, and aborted records
-/// would then look committed. Kafka ignores the file, so it may be outdated: that only costs the time to rebuild an index. Under the log's lock.
+/// The checksums of a log's transaction indexes, in <c>txnindex-checksums</c>. Kafka's format cannot show that an index is lost or changed,
+/// and aborted records would then look committed. Kafka ignores the file, so it may be outdated: that only costs the time to rebuild an
+/// index. Under the log's lock.
 /// </summary>
 internal sealed class TransactionIndexChecksums
 {
@@ -29,7 +30,9 @@ internal sealed class TransactionIndexChecksums
         }
     }
 
-    /// <summary>True if the index is as it was, or if its checksum is not known. Throws <see cref="IOException"/> if the index cannot be read.</summary>
+    /// <summary>
+    /// True if the index is as it was, or if its checksum is not known. Throws <see cref="IOException"/> if the index cannot be read.
+    /// </summary>
     public bool MatchesOrIsUnknown(LogSegment segment)
     {
         var checksum = segment.Transactions.Checksum;
@@ -41,7 +44,9 @@ internal sealed class TransactionIndexChecksums
     {
         try
         {
-            var checksums = segments.Where(segment => segment.Transactions.Exists).ToDictionary(segment => segment.BaseOffset, segment => (long)segment.Transactions.Checksum);
+            var checksums = segments
+                .Where(segment => segment.Transactions.Exists)
+                .ToDictionary(segment => segment.BaseOffset, segment => (long)segment.Transactions.Checksum);
             if (checksums.Count == _stored.Count && checksums.All(_stored.Contains))
                 return;
             _disk.ReplaceText(_path, CheckpointText.Format([.. checksums.Select(entry => $"{entry.Key} {entry.Value}")]), durable: false);

@@ -24,7 +24,9 @@ public sealed class ClusterDiscoveryTests
         var first = Task.WhenAll(cluster.Begin(1), cluster.Begin(2));
         cluster.Run(() => cluster.Delay(TimeSpan.FromMinutes(5)));
         Assert.False(first.IsCompleted);
-        Assert.Contains(cluster.Log, entry => entry.EventId == EventIds.ClusterAwaited && entry.Message.Contains("node3:9093 did not respond", StringComparison.Ordinal));
+        Assert.Contains(cluster.Log, entry =>
+            entry.EventId == EventIds.ClusterAwaited && entry.Message.Contains("node3:9093 did not respond", StringComparison.Ordinal)
+        );
         cluster.Start(3);
         cluster.Run(() => first);
         cluster.WaitForVoters(1, 2, 3);
@@ -47,7 +49,12 @@ public sealed class ClusterDiscoveryTests
         var others = Task.WhenAll(cluster.Begin(2), cluster.Begin(3));
         cluster.Run(() => Task.WhenAll(wiped, others));
         cluster.WaitForVoters(1, 2, 3);
-        cluster.Run(1, async connection => Assert.Equal(["kept"], (await connection.CallAsync(new MetadataRequest { Topics = null }, 12)).Topics.Select(topic => topic.Name)));
+        cluster.Run(1, async connection =>
+            Assert.Equal(
+                ["kept"],
+                (await connection.CallAsync(new MetadataRequest { Topics = null }, 12)).Topics.Select(topic => topic.Name)
+            )
+        );
         Assert.Single(cluster.Log, entry => entry.EventId == EventIds.ClusterCreated);
     }
 
@@ -100,7 +107,11 @@ public sealed class ClusterDiscoveryTests
     public void A_node_that_names_only_itself_as_localhost_creates_a_cluster_that_others_could_join(string roles, string listeners)
     {
         using var cluster = BlankNodes.Create(
-            1, ("process.roles", roles), ("listeners", listeners), ("controller.quorum.bootstrap.servers", "localhost:9093"));
+            1,
+            ("process.roles", roles),
+            ("listeners", listeners),
+            ("controller.quorum.bootstrap.servers", "localhost:9093")
+        );
         cluster.Start(1);
         Assert.True(cluster.Node(1).IsActiveController);
     }

@@ -24,8 +24,14 @@ public sealed class ControllerListenerTests
             var answer = await connection.CallAsync(new DescribeClusterRequest { EndpointType = 2 }, version);
             Assert.Equal((ErrorCode.None, 2, "the-cluster"), (answer.ErrorCode, answer.EndpointType, answer.ClusterId));
             Assert.Equal(cluster.ActiveController(), answer.ControllerId);
-            Assert.Equal([(1, "node1", 9093), (2, "node2", 9093), (3, "node3", 9093)], answer.Brokers.Select(node => (node.BrokerId, node.Host, node.Port)));
-            Assert.Equal(ErrorCode.UnsupportedEndpointType, (await connection.CallAsync(new DescribeClusterRequest { EndpointType = 9 }, version)).ErrorCode);
+            Assert.Equal(
+                [(1, "node1", 9093), (2, "node2", 9093), (3, "node3", 9093)],
+                answer.Brokers.Select(node => (node.BrokerId, node.Host, node.Port))
+            );
+            Assert.Equal(
+                ErrorCode.UnsupportedEndpointType,
+                (await connection.CallAsync(new DescribeClusterRequest { EndpointType = 9 }, version)).ErrorCode
+            );
         });
     }
 
@@ -55,7 +61,10 @@ public sealed class ControllerListenerTests
         cluster.Run(async () =>
         {
             using var connection = await cluster.ConnectAsync(killed, TestCluster.ControllerPort);
-            Assert.Equal([1, 2, 3], (await connection.CallAsync(new DescribeClusterRequest { EndpointType = 2 }, 2)).Brokers.Select(node => node.BrokerId));
+            Assert.Equal(
+                [1, 2, 3],
+                (await connection.CallAsync(new DescribeClusterRequest { EndpointType = 2 }, 2)).Brokers.Select(node => node.BrokerId)
+            );
         });
     }
 
@@ -67,7 +76,10 @@ public sealed class ControllerListenerTests
         cluster.Run(1, async connection =>
         {
             var answer = await connection.CallAsync(new ApiVersionsRequest { ClientSoftwareName = "test", ClientSoftwareVersion = "1" }, 4);
-            Assert.Equal(["eligible.leader.replicas.version", "metadata.version", "transaction.version"], answer.FinalizedFeatures.Select(feature => feature.Name));
+            Assert.Equal(
+                ["eligible.leader.replicas.version", "metadata.version", "transaction.version"],
+                answer.FinalizedFeatures.Select(feature => feature.Name)
+            );
         });
     }
 }

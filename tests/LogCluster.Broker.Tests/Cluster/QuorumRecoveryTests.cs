@@ -48,7 +48,10 @@ public sealed class QuorumRecoveryTests
         {
             await cluster.UntilInSyncAsync(3, "kept", 3);
             using var connection = await cluster.ConnectAsync((await cluster.DescribeAsync(3, "kept")).LeaderId);
-            Assert.Equal(["a"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "kept", Uuid.Zero, 0), version: 12)).Only().Records));
+            Assert.Equal(
+                ["a"],
+                Batches.ValuesOf((await connection.CallAsync(Fetch(12, "kept", Uuid.Zero, 0), version: 12)).Only().Records)
+            );
         });
         Assert.Empty(cluster.Failures);
     }
@@ -95,7 +98,9 @@ public sealed class QuorumRecoveryTests
         {
             await cluster.UntilInSyncAsync(longer, "t", 2);
             Assert.Equal(
-                ["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
+                ["a", "b"],
+                Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records)
+            );
         });
         Assert.Empty(cluster.Failures);
     }
@@ -116,7 +121,9 @@ public sealed class QuorumRecoveryTests
 
         Assert.Single(cluster.Log, entry => entry.EventId == EventIds.TruncatedRecordsSaved);
         Assert.Equal(
-            ["b"], Batches.ValuesOf(new RecordData(cluster.Machine(2).Disk.ReadAllBytes("/data/t-0/00000000000000000001.log.truncated"))));
+            ["b"],
+            Batches.ValuesOf(new RecordData(cluster.Machine(2).Disk.ReadAllBytes("/data/t-0/00000000000000000001.log.truncated")))
+        );
     }
 
     /// <summary>
@@ -127,7 +134,8 @@ public sealed class QuorumRecoveryTests
         var cluster = TestCluster.Unstarted(
             [ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BrokerRole, ClusterNodes.BrokerRole],
             ("controller.quorum.voters", ""),
-            ("controller.quorum.bootstrap.servers", "node1:9093,node2:9093,node3:9093"));
+            ("controller.quorum.bootstrap.servers", "node1:9093,node2:9093,node3:9093")
+        );
         cluster.Overrides = id => [("controller.quorum.auto.join.enable", id <= 3 ? "true" : "false")];
         cluster.StartAll();
         cluster.WaitForVoters(1, 2, 3);
@@ -174,7 +182,11 @@ public sealed class QuorumRecoveryTests
         cluster.Run(() => cluster.CreateReplicatedAsync("kept"));
         for (var id = 1; id <= 3; id++)
             cluster.Kill(id);
-        Assert.Contains("Set controller.quorum.voters to this controller alone", Assert.Throws<InvalidDataException>(() => Recover(cluster, isExecuted: true)).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "Set controller.quorum.voters to this controller alone",
+            Assert.Throws<InvalidDataException>(() => Recover(cluster, isExecuted: true)).Message,
+            StringComparison.Ordinal
+        );
         cluster.Voters = "1@node1:9093";
         cluster.Start(1);
         cluster.Run(1, async connection => Assert.Equal(3, (await cluster.DescribeAsync(1, "kept")).ReplicaNodes.Count));
@@ -186,14 +198,28 @@ public sealed class QuorumRecoveryTests
         using var cluster = BlankNodes.Create(3);
         cluster.StartAll();
         cluster.WaitForVoters(1, 2, 3);
-        Assert.Contains("stop the node first", Assert.Throws<IOException>(() => Recover(cluster, isExecuted: true)).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "stop the node first",
+            Assert.Throws<IOException>(() => Recover(cluster, isExecuted: true)).Message,
+            StringComparison.Ordinal
+        );
         cluster.Stop(1);
         cluster.Machine(1).Disk.CorruptByte($"{Metadata}/00000000000000000000.log", 70, 0x55);
         Assert.Throws<InvalidDataException>(() => Recover(cluster, isExecuted: true));
         cluster.Machine(1).Disk.DeleteDirectory(Metadata);
-        Assert.Contains("has no metadata log", Assert.Throws<InvalidDataException>(() => Recover(cluster, isExecuted: true)).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "has no metadata log",
+            Assert.Throws<InvalidDataException>(() => Recover(cluster, isExecuted: true)).Message,
+            StringComparison.Ordinal
+        );
     }
 
     private static string Recover(TestCluster cluster, bool isExecuted) =>
-        QuorumRecovery.Run(cluster.ConfigOf(1), cluster.Machine(1).Disk, "/", cluster.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(), isExecuted);
+        QuorumRecovery.Run(
+            cluster.ConfigOf(1),
+            cluster.Machine(1).Disk,
+            "/",
+            cluster.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(),
+            isExecuted
+        );
 }

@@ -15,7 +15,12 @@ public sealed class RestoredBackupTests : IDisposable
     private const int Count = 4;
 
     private static readonly string[] Roles =
-        [ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BrokerRole];
+    [
+        ClusterNodes.BothRoles,
+        ClusterNodes.BothRoles,
+        ClusterNodes.BothRoles,
+        ClusterNodes.BrokerRole,
+    ];
 
     private readonly TestCluster _cluster = TestCluster.Unstarted([.. Roles, .. Roles], ("controller.quorum.voters", ""));
     private string _source = "-1";
@@ -23,13 +28,15 @@ public sealed class RestoredBackupTests : IDisposable
     public RestoredBackupTests()
     {
         _cluster.Overrides = machine =>
-        [
-            ("node.id", $"{((machine - 1) % Count) + 1}"),
-            ("controller.quorum.bootstrap.servers",
-                machine <= Count ? "node1:9093,node2:9093,node3:9093" : "node5:9093,node6:9093,node7:9093"),
-            ("controller.quorum.auto.join.enable", machine % Count == 0 ? "false" : "true"),
-            (CopiedNode.RestoreKey, _source),
-        ];
+            [
+                ("node.id", $"{((machine - 1) % Count) + 1}"),
+                (
+                    "controller.quorum.bootstrap.servers",
+                    machine <= Count ? "node1:9093,node2:9093,node3:9093" : "node5:9093,node6:9093,node7:9093"
+                ),
+                ("controller.quorum.auto.join.enable", machine % Count == 0 ? "false" : "true"),
+                (CopiedNode.RestoreKey, _source),
+            ];
         _cluster.StartAll();
         _cluster.WaitForVoters(1, 2, 3);
         _cluster.Run(() => _cluster.CreateReplicatedAsync("t"));
@@ -60,7 +67,8 @@ public sealed class RestoredBackupTests : IDisposable
     {
         _source = "1";
         var overrides = _cluster.Overrides;
-        _cluster.Overrides = machine => [.. overrides(machine), ("controller.quorum.bootstrap.servers", "node1:9093,node2:9093,node3:9093")];
+        _cluster.Overrides = machine =>
+            [.. overrides(machine), ("controller.quorum.bootstrap.servers", "node1:9093,node2:9093,node3:9093")];
         var refusal = Assert.Throws<InvalidDataException>(() => _cluster.Start(7)).Message;
         Assert.Contains("still names controllers of the original cluster", refusal, StringComparison.Ordinal);
     }
@@ -114,11 +122,12 @@ public sealed class RestoredBackupTests : IDisposable
         cluster.Start(1);
     }
 
-    private void Produce(string value) => _cluster.Run(async () =>
-    {
-        using var connection = await _cluster.ConnectAsync((await _cluster.DescribeAsync(1, "t")).LeaderId);
-        Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Of(value))).ErrorCode);
-    });
+    private void Produce(string value) =>
+        _cluster.Run(async () =>
+        {
+            using var connection = await _cluster.ConnectAsync((await _cluster.DescribeAsync(1, "t")).LeaderId);
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Of(value))).ErrorCode);
+        });
 
     /// <param name="shift">The number of a machine minus the id of its node.</param>
     private List<string?> Read(int shift)

@@ -7,7 +7,9 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Tests.Cluster;
 
-/// <summary>Three nodes under one metadata quorum: any broker answers for the controller, and another controller goes on when one is gone.</summary>
+/// <summary>
+/// Three nodes under one metadata quorum: any broker answers for the controller, and another controller goes on when one is gone.
+/// </summary>
 public sealed class SeveralControllersTests
 {
     [Fact]
@@ -58,8 +60,9 @@ public sealed class SeveralControllersTests
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(1)));
         for (var id = 1; id <= 3; id++)
         {
-            cluster.Run(id, async connection => Assert.Equal(
-                ["made-by-1", "made-by-2", "made-by-3"], (await MetadataAsync(connection)).Topics.Select(topic => topic.Name)));
+            cluster.Run(id, async connection =>
+                Assert.Equal(["made-by-1", "made-by-2", "made-by-3"], (await MetadataAsync(connection)).Topics.Select(topic => topic.Name))
+            );
         }
     }
 
@@ -84,7 +87,12 @@ public sealed class SeveralControllersTests
     {
         RunOnEach(async connection =>
         {
-            var update = new UpdateFeaturesRequest.FeatureUpdateKey { Feature = "metadata.version", MaxVersionLevel = 30, AllowDowngrade = version == 0 };
+            var update = new UpdateFeaturesRequest.FeatureUpdateKey
+            {
+                Feature = "metadata.version",
+                MaxVersionLevel = 30,
+                AllowDowngrade = version == 0,
+            };
             var answer = await connection.CallAsync(new UpdateFeaturesRequest { FeatureUpdates = [update] }, version);
             Assert.Equal((ErrorCode.None, version < 2 ? 1 : 0), (answer.ErrorCode, answer.Results.Count));
         });
@@ -121,7 +129,9 @@ public sealed class SeveralControllersTests
         cluster.Run(other, async connection => Assert.Equal(ErrorCode.None, await CreateAsync(connection, "after")));
         Assert.NotEqual(killed, cluster.ActiveController());
         cluster.Start(killed);
-        cluster.Run(killed, async connection => Assert.Equal(["after"], (await MetadataAsync(connection)).Topics.Select(topic => topic.Name)));
+        cluster.Run(killed, async connection =>
+            Assert.Equal(["after"], (await MetadataAsync(connection)).Topics.Select(topic => topic.Name))
+        );
     }
 
     [Fact]
@@ -132,7 +142,8 @@ public sealed class SeveralControllersTests
         cluster.Kill(killed);
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(1.5)));
         cluster.Run(cluster.ActiveController(), async connection =>
-            Assert.DoesNotContain(killed, (await MetadataAsync(connection)).Brokers.Select(broker => broker.NodeId)));
+            Assert.DoesNotContain(killed, (await MetadataAsync(connection)).Brokers.Select(broker => broker.NodeId))
+        );
     }
 
     [Fact]
@@ -143,7 +154,8 @@ public sealed class SeveralControllersTests
         cluster.Kill(killed);
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(3)));
         cluster.Run(cluster.ActiveController(), async connection =>
-            Assert.DoesNotContain(killed, (await MetadataAsync(connection)).Brokers.Select(broker => broker.NodeId)));
+            Assert.DoesNotContain(killed, (await MetadataAsync(connection)).Brokers.Select(broker => broker.NodeId))
+        );
     }
 
     [Fact]
@@ -154,7 +166,8 @@ public sealed class SeveralControllersTests
         cluster.Machine(paused).Pause(TimeSpan.FromSeconds(5));
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(4)));
         cluster.Run(cluster.ActiveController(), async connection =>
-            Assert.Contains(paused, (await MetadataAsync(connection)).Brokers.Select(broker => broker.NodeId)));
+            Assert.Contains(paused, (await MetadataAsync(connection)).Brokers.Select(broker => broker.NodeId))
+        );
     }
 
     [Fact]
@@ -166,7 +179,10 @@ public sealed class SeveralControllersTests
         {
             cluster.Run(id, async connection =>
             {
-                var request = new DescribeQuorumRequest { Topics = [new() { TopicName = "__cluster_metadata", Partitions = [new() { PartitionIndex = 0 }] }] };
+                var request = new DescribeQuorumRequest
+                {
+                    Topics = [new() { TopicName = "__cluster_metadata", Partitions = [new() { PartitionIndex = 0 }] }],
+                };
                 var response = await connection.CallAsync(request, 2);
                 var partition = response.Topics.Single().Partitions.Single();
                 Assert.Equal(ErrorCode.None, partition.ErrorCode);
@@ -179,9 +195,22 @@ public sealed class SeveralControllersTests
 
     private static async Task<ErrorCode> CreateAsync(TestConnection connection, string topic)
     {
-        var request = new CreateTopicsRequest { Topics = [new() { Name = topic, NumPartitions = 1, ReplicationFactor = 1 }], TimeoutMs = 10_000 };
+        var request = new CreateTopicsRequest
+        {
+            Topics =
+            [
+                new()
+                {
+                    Name = topic,
+                    NumPartitions = 1,
+                    ReplicationFactor = 1,
+                },
+            ],
+            TimeoutMs = 10_000,
+        };
         return (await connection.CallAsync(request, 7)).Topics.Single().ErrorCode;
     }
 
-    private static Task<MetadataResponse> MetadataAsync(TestConnection connection) => connection.CallAsync(new MetadataRequest { Topics = null }, 12);
+    private static Task<MetadataResponse> MetadataAsync(TestConnection connection) =>
+        connection.CallAsync(new MetadataRequest { Topics = null }, 12);
 }

@@ -10,41 +10,42 @@ namespace LogCluster.Broker.Tests.Effects;
 internal static class BrokerEffects
 {
     public static IEnumerable<KeyEffect> All =>
-    [
-        new("broker.rack", "east", async trial => (await SelfAsync(trial)).Rack ?? "", "east"),
-        new("advertised.listeners", "PLAINTEXT://outside:1", async trial => (await SelfAsync(trial)).Host, "outside"),
-        new("auto.create.topics.enable", "false", async trial => (await AskForNewAsync(trial)).ErrorCode,
-            ErrorCode.UnknownTopicOrPartition),
-        new("num.partitions", "3", async trial => (await CreateWithDefaultsAsync(trial)).NumPartitions, 3),
-        new("default.replication.factor", "2", async trial => (await CreateWithDefaultsAsync(trial)).ReplicationFactor, (short)2)
-        {
-            Replicas = [1, 2],
-        },
-        new("delete.topic.enable", "false", DeleteAsync, ErrorCode.TopicDeletionDisabled),
-        new("max.request.partition.size.limit", "1", DescribedPartitionsAsync, 1),
-        new("fetch.max.bytes", "1024", FetchedOfTwoAsync, 1),
-        new("max.incremental.fetch.session.cache.slots", "0", GetsSessionAsync, false),
-
-        new("connections.max.idle.ms", "5000", trial => IsServedAsync(trial, idleSeconds: 30), false),
-        new("connections.max.idle.ms", "-1", trial => IsServedAsync(trial, idleSeconds: 30), true, "connections.max.idle.ms=5000"),
-        new("max.connections", "3", IsFourthServedAsync, false),
-        new("max.connections.per.ip", "3", IsFourthServedAsync, false),
-        new("max.connections.per.ip.overrides", "client:3", IsFourthServedAsync, false),
-
-        new("cordoned.log.dirs", "/b", IsAnyCordonedAsync, true, "log.dirs=/data,/b"),
-        new("metadata.log.dir", "/b", HasDirectory("/b/__cluster_metadata-0"), true),
-        new("log.dirs", "/b", HasDirectory("/b/t-0"), true),
-        new("logcluster.disk.reserved.bytes", "1000000000", ProduceOnSmallDiskAsync, ErrorCode.KafkaStorageError),
-        new("metadata.log.segment.bytes", "8388608", RollsMetadataAsync, true),
-
-        new("min.insync.replicas", "2", ProduceWithoutFollowerAsync, ErrorCode.NotEnoughReplicas) { Replicas = [1, 2] },
-        new("unclean.leader.election.enable", "true", LeaderAfterLossAsync, 3) { Replicas = [2, 3] },
-        new("auto.leader.rebalance.enable", "false", LeaderAfterReturnAsync, 3, "leader.imbalance.check.interval.seconds=5")
-        {
-            Replicas = [2, 3],
-        },
-        new("leader.imbalance.check.interval.seconds", "5", LeaderAfterReturnAsync, 2) { Replicas = [2, 3] },
-    ];
+        [
+            new("broker.rack", "east", async trial => (await SelfAsync(trial)).Rack ?? "", "east"),
+            new("advertised.listeners", "PLAINTEXT://outside:1", async trial => (await SelfAsync(trial)).Host, "outside"),
+            new(
+                "auto.create.topics.enable",
+                "false",
+                async trial => (await AskForNewAsync(trial)).ErrorCode,
+                ErrorCode.UnknownTopicOrPartition
+            ),
+            new("num.partitions", "3", async trial => (await CreateWithDefaultsAsync(trial)).NumPartitions, 3),
+            new("default.replication.factor", "2", async trial => (await CreateWithDefaultsAsync(trial)).ReplicationFactor, (short)2)
+            {
+                Replicas = [1, 2],
+            },
+            new("delete.topic.enable", "false", DeleteAsync, ErrorCode.TopicDeletionDisabled),
+            new("max.request.partition.size.limit", "1", DescribedPartitionsAsync, 1),
+            new("fetch.max.bytes", "1024", FetchedOfTwoAsync, 1),
+            new("max.incremental.fetch.session.cache.slots", "0", GetsSessionAsync, false),
+            new("connections.max.idle.ms", "5000", trial => IsServedAsync(trial, idleSeconds: 30), false),
+            new("connections.max.idle.ms", "-1", trial => IsServedAsync(trial, idleSeconds: 30), true, "connections.max.idle.ms=5000"),
+            new("max.connections", "3", IsFourthServedAsync, false),
+            new("max.connections.per.ip", "3", IsFourthServedAsync, false),
+            new("max.connections.per.ip.overrides", "client:3", IsFourthServedAsync, false),
+            new("cordoned.log.dirs", "/b", IsAnyCordonedAsync, true, "log.dirs=/data,/b"),
+            new("metadata.log.dir", "/b", HasDirectory("/b/__cluster_metadata-0"), true),
+            new("log.dirs", "/b", HasDirectory("/b/t-0"), true),
+            new("logcluster.disk.reserved.bytes", "1000000000", ProduceOnSmallDiskAsync, ErrorCode.KafkaStorageError),
+            new("metadata.log.segment.bytes", "8388608", RollsMetadataAsync, true),
+            new("min.insync.replicas", "2", ProduceWithoutFollowerAsync, ErrorCode.NotEnoughReplicas) { Replicas = [1, 2] },
+            new("unclean.leader.election.enable", "true", LeaderAfterLossAsync, 3) { Replicas = [2, 3] },
+            new("auto.leader.rebalance.enable", "false", LeaderAfterReturnAsync, 3, "leader.imbalance.check.interval.seconds=5")
+            {
+                Replicas = [2, 3],
+            },
+            new("leader.imbalance.check.interval.seconds", "5", LeaderAfterReturnAsync, 2) { Replicas = [2, 3] },
+        ];
 
     private static async Task<MetadataResponse.MetadataResponseBroker> SelfAsync(Trial trial) =>
         (await trial.CallAsync(new MetadataRequest { Topics = [] }, version: 12)).Brokers[0];
@@ -66,14 +67,17 @@ internal static class BrokerEffects
 
     private static async Task<object> DeleteAsync(Trial trial) =>
         (await trial.CallAsync(new DeleteTopicsRequest { TopicNames = [(await CreateWithDefaultsAsync(trial)).Name] }, 5))
-            .Responses[0].ErrorCode;
+            .Responses[0]
+            .ErrorCode;
 
     private static async Task<object> DescribedPartitionsAsync(Trial trial)
     {
         var topic = trial.NewName();
         await trial.UseAsync(connection => connection.CreateTopicAsync(topic, 2));
         return (await trial.CallAsync(new DescribeTopicPartitionsRequest { Topics = [new() { Name = topic }] }, 0))
-            .Topics[0].Partitions.Count;
+            .Topics[0]
+            .Partitions
+            .Count;
     }
 
     private static async Task<object> FetchedOfTwoAsync(Trial trial)
@@ -90,19 +94,20 @@ internal static class BrokerEffects
         return (await trial.CallAsync(request, LastFetchVersionByName)).SessionId != 0;
     }
 
-    private static Task<object> IsServedAsync(Trial trial, int idleSeconds) => trial.UseAsync<object>(async connection =>
-    {
-        await trial.WaitAsync(idleSeconds);
-        try
+    private static Task<object> IsServedAsync(Trial trial, int idleSeconds) =>
+        trial.UseAsync<object>(async connection =>
         {
-            await connection.CallAsync(new MetadataRequest { Topics = [] }, version: 12);
-            return true;
-        }
-        catch (IOException)
-        {
-            return false;
-        }
-    });
+            await trial.WaitAsync(idleSeconds);
+            try
+            {
+                await connection.CallAsync(new MetadataRequest { Topics = [] }, version: 12);
+                return true;
+            }
+            catch (IOException)
+            {
+                return false;
+            }
+        });
 
     private static async Task<object> IsFourthServedAsync(Trial trial)
     {

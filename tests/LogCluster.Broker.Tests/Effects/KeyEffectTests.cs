@@ -16,33 +16,49 @@ public sealed class KeyEffectTests
     /// </summary>
     private static readonly (string Test, string[] Keys)[] TestedElsewhere =
     [
-        ("LogCluster.Server.Tests/Validation/GeneratedFiles.cs",
-        [
-            "process.roles", "node.id", "listeners", "listener.security.protocol.map", "inter.broker.listener.name",
-            "security.inter.broker.protocol", "controller.listener.names", "controller.quorum.voters",
-        ]),
+        (
+            "LogCluster.Server.Tests/Validation/GeneratedFiles.cs",
+            [
+                "process.roles",
+                "node.id",
+                "listeners",
+                "listener.security.protocol.map",
+                "inter.broker.listener.name",
+                "security.inter.broker.protocol",
+                "controller.listener.names",
+                "controller.quorum.voters",
+            ]
+        ),
         ("LogCluster.Broker.Tests/Support/BlankNodes.cs", ["controller.quorum.bootstrap.servers", "controller.quorum.auto.join.enable"]),
         ("LogCluster.Broker.Tests/Lifecycle/StockConfigurationTests.cs", ["broker.id", "log.dir"]),
         ("LogCluster.Broker.Tests/Lifecycle/RefusedStartTests.cs", ["logcluster.cluster.id", "initial.broker.registration.timeout.ms"]),
         ("LogCluster.Broker.Tests/Lifecycle/CompactionTests.cs", ["log.cleaner.dedupe.buffer.size"]),
-        ("LogCluster.Broker.Tests/Failures/SeparateBudgetsTests.cs",
-            ["queued.max.request.bytes", "logcluster.queued.max.response.bytes"]),
+        ("LogCluster.Broker.Tests/Failures/SeparateBudgetsTests.cs", ["queued.max.request.bytes", "logcluster.queued.max.response.bytes"]),
         ("LogCluster.Broker.Tests/Logging/BrokerLoggerTests.cs", ["logcluster.log.level", "logcluster.log.levels"]),
         ("LogCluster.Broker.Tests/Replication/FollowerFetchTests.cs", ["replica.selector.class"]),
-        ("LogCluster.Interop.Tests/Replication/ReplicaPlacesTests.cs",
-            ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"]),
+        (
+            "LogCluster.Interop.Tests/Replication/ReplicaPlacesTests.cs",
+            ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"]
+        ),
         ("LogCluster.Storage.Tests/Disk/DiskJobsTests.cs", ["num.recovery.threads.per.data.dir"]),
         ("LogCluster.Broker.Tests/Cluster/RestoredBackupTests.cs", ["logcluster.restore.from.controller"]),
         ("LogCluster.Broker.Tests/Failures/StalledDiskTests.cs", ["log.dir.failure.timeout.ms"]),
         ("LogCluster.Broker.Tests/Metrics/ClusterMetricsTests.cs", ["logcluster.metrics.groups.max"]),
         ("LogCluster.Interop.Tests/Nodes/ConfigurationTests.cs", ["logcluster.log.format"]),
-        ("LogCluster.Interop.Tests/Nodes/HttpTests.cs",
-            ["logcluster.http.listener", "logcluster.metrics.topics.max", "logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]),
-        ("LogCluster.Server.Tests/ConfigSourcesTests.cs",
-        [
-            "config.providers", "socket.listen.backlog.size", "socket.receive.buffer.bytes", "socket.request.max.bytes",
-            "socket.send.buffer.bytes",
-        ]),
+        (
+            "LogCluster.Interop.Tests/Nodes/HttpTests.cs",
+            ["logcluster.http.listener", "logcluster.metrics.topics.max", "logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]
+        ),
+        (
+            "LogCluster.Server.Tests/ConfigSourcesTests.cs",
+            [
+                "config.providers",
+                "socket.listen.backlog.size",
+                "socket.receive.buffer.bytes",
+                "socket.request.max.bytes",
+                "socket.send.buffer.bytes",
+            ]
+        ),
     ];
 
     public static TheoryData<string, string> BrokerKeys => Rows(effect => ConfigTable.Find(ConfigScope.Broker, effect.Key) is not null);
@@ -118,8 +134,10 @@ public sealed class KeyEffectTests
             Assert.All(keys, key => Assert.Contains(key, text, StringComparison.Ordinal));
         }
 
-        var tested = Effects.SelectMany(effect => new[] { effect.Key, TopicKeyOf(effect) })
-            .Concat(TuningKeyTests.Keys).Concat(TestedElsewhere.SelectMany(entry => entry.Keys));
+        var tested = Effects
+            .SelectMany(effect => new[] { effect.Key, TopicKeyOf(effect) })
+            .Concat(TuningKeyTests.Keys)
+            .Concat(TestedElsewhere.SelectMany(entry => entry.Keys));
         var missing = ConfigTable.All.Where(key => key.HasEffect).Select(key => key.Name).Except(tested, StringComparer.Ordinal).ToList();
         Assert.True(missing.Count == 0, $"Add a row for {string.Join(", ", missing)}.");
     }

@@ -11,55 +11,67 @@ internal static class LogEffects
     private static readonly string[] Compacted = ["log.cleanup.policy=compact", "log.roll.ms=1000", "log.cleaner.min.cleanable.ratio=0"];
 
     public static IEnumerable<KeyEffect> All =>
-    [
-        new("message.max.bytes", "1000", trial => ErrorOfAsync(trial, Batches.OfSize(2000)), ErrorCode.MessageTooLarge),
-        new("log.message.timestamp.type", "LogAppendTime", async trial => (await trial.ProduceAsync(Batches.Of("a"))).LogAppendTimeMs > 0,
-            true),
-        new("log.message.timestamp.after.max.ms", "1000", trial => ErrorAtAsync(trial, 60_000), ErrorCode.InvalidTimestamp),
-        new("log.message.timestamp.before.max.ms", "1000", trial => ErrorAtAsync(trial, -60_000), ErrorCode.InvalidTimestamp),
-        new("compression.type", "gzip", StoredBytesAsync, null),
-        new("compression.gzip.level", "1", StoredBytesAsync, null, "compression.type=gzip"),
-        new("compression.lz4.level", "17", StoredBytesAsync, null, "compression.type=lz4"),
-        new("compression.zstd.level", "19", StoredBytesAsync, null, "compression.type=zstd"),
-
-        new("log.retention.ms", "60000", ExpiresAsync, true),
-        new("log.retention.minutes", "1", ExpiresAsync, true),
-        new("log.retention.hours", "1", ExpiresAsync, true),
-        new("log.retention.check.interval.ms", "3600000000", ExpiresAgainAsync, false, "log.retention.hours=1"),
-        new("log.initial.task.delay.ms", "3600000", ExpiresAsync, false, "log.retention.hours=1"),
-        new("log.retention.bytes", "1000", OverflowsAsync, true, "log.segment.bytes=1048576"),
-        new("log.segment.delete.delay.ms", "1000", UnlinksAsync, true, "log.retention.hours=1"),
-        new("producer.id.expiration.ms", "3600000", ForgetsProducerAsync, true),
-
-        new("log.segment.bytes", "1048576", Rolls(puts: 2, valueBytes: 600_000), true),
-        new("internal.segment.bytes", "1000", Rolls(puts: 2, valueBytes: 600), true),
-        new("log.roll.ms", "1000", Rolls(puts: 2, hoursApart: 2), true),
-        new("log.roll.hours", "1", Rolls(puts: 2, hoursApart: 2), true),
-        new("log.roll.jitter.ms", "36000000", Rolls(puts: 80, hoursApart: 1, moreThan: 8), true, "log.roll.hours=10",
-            "log.retention.ms=-1"),
-        new("log.roll.jitter.hours", "10", Rolls(puts: 80, hoursApart: 1, moreThan: 8), true, "log.roll.hours=10", "log.retention.ms=-1"),
-        new("log.index.size.max.bytes", "48", Rolls(puts: 10, valueBytes: 5000), true),
-        new("log.index.interval.bytes", "0", Rolls(puts: 10), true, "log.index.size.max.bytes=48"),
-
-        new("log.flush.interval.messages", "1", Flushes(Trial.LogPath, seconds: 0), true),
-        new("log.flush.interval.ms", "1000", Flushes(Trial.LogPath, seconds: 5), true),
-        new("log.flush.scheduler.interval.ms", "1000", Flushes(Trial.LogPath, seconds: 5), true),
-        new("log.flush.policy", "group", Flushes("/data/journal-", seconds: 0), true),
-
-        new("log.cleanup.policy", "compact", Compacts(), true, Compacted[1..]),
-        new("log.cleaner.enable", "false", Compacts(), false, Compacted),
-        new("log.cleaner.threads", "0", Compacts(), false, Compacted),
-        new("log.cleaner.backoff.ms", "3600000", Compacts(), false, Compacted),
-        new("log.cleaner.min.cleanable.ratio", "1", Compacts(), false, Compacted),
-        new("log.cleaner.min.compaction.lag.ms", "3600000", Compacts(), false, Compacted),
-        new("log.cleaner.max.compaction.lag.ms", "1000", Compacts(), true, [.. Compacted, "log.cleaner.min.cleanable.ratio=1"]),
-        new("log.cleaner.io.max.bytes.per.second", "1", Compacts(2_000_000), false, [.. Compacted, "message.max.bytes=3000000"]),
-        new("log.cleaner.delete.retention.ms", "1000", Compacts(valueBytes: -1), true, Compacted),
-
-        new("logcluster.scrub.interval.ms", "1000", ScrubsAsync, true, "log.roll.hours=1"),
-        new("logcluster.scrub.bytes.per.second", "0", ScrubsAsync, false, "log.roll.hours=1", "logcluster.scrub.interval.ms=1000"),
-        new("logcluster.log.open.files.max", "16", KeepsFewFilesOpenAsync, true),
-    ];
+        [
+            new("message.max.bytes", "1000", trial => ErrorOfAsync(trial, Batches.OfSize(2000)), ErrorCode.MessageTooLarge),
+            new(
+                "log.message.timestamp.type",
+                "LogAppendTime",
+                async trial => (await trial.ProduceAsync(Batches.Of("a"))).LogAppendTimeMs > 0,
+                true
+            ),
+            new("log.message.timestamp.after.max.ms", "1000", trial => ErrorAtAsync(trial, 60_000), ErrorCode.InvalidTimestamp),
+            new("log.message.timestamp.before.max.ms", "1000", trial => ErrorAtAsync(trial, -60_000), ErrorCode.InvalidTimestamp),
+            new("compression.type", "gzip", StoredBytesAsync, null),
+            new("compression.gzip.level", "1", StoredBytesAsync, null, "compression.type=gzip"),
+            new("compression.lz4.level", "17", StoredBytesAsync, null, "compression.type=lz4"),
+            new("compression.zstd.level", "19", StoredBytesAsync, null, "compression.type=zstd"),
+            new("log.retention.ms", "60000", ExpiresAsync, true),
+            new("log.retention.minutes", "1", ExpiresAsync, true),
+            new("log.retention.hours", "1", ExpiresAsync, true),
+            new("log.retention.check.interval.ms", "3600000000", ExpiresAgainAsync, false, "log.retention.hours=1"),
+            new("log.initial.task.delay.ms", "3600000", ExpiresAsync, false, "log.retention.hours=1"),
+            new("log.retention.bytes", "1000", OverflowsAsync, true, "log.segment.bytes=1048576"),
+            new("log.segment.delete.delay.ms", "1000", UnlinksAsync, true, "log.retention.hours=1"),
+            new("producer.id.expiration.ms", "3600000", ForgetsProducerAsync, true),
+            new("log.segment.bytes", "1048576", Rolls(puts: 2, valueBytes: 600_000), true),
+            new("internal.segment.bytes", "1000", Rolls(puts: 2, valueBytes: 600), true),
+            new("log.roll.ms", "1000", Rolls(puts: 2, hoursApart: 2), true),
+            new("log.roll.hours", "1", Rolls(puts: 2, hoursApart: 2), true),
+            new(
+                "log.roll.jitter.ms",
+                "36000000",
+                Rolls(puts: 80, hoursApart: 1, moreThan: 8),
+                true,
+                "log.roll.hours=10",
+                "log.retention.ms=-1"
+            ),
+            new(
+                "log.roll.jitter.hours",
+                "10",
+                Rolls(puts: 80, hoursApart: 1, moreThan: 8),
+                true,
+                "log.roll.hours=10",
+                "log.retention.ms=-1"
+            ),
+            new("log.index.size.max.bytes", "48", Rolls(puts: 10, valueBytes: 5000), true),
+            new("log.index.interval.bytes", "0", Rolls(puts: 10), true, "log.index.size.max.bytes=48"),
+            new("log.flush.interval.messages", "1", Flushes(Trial.LogPath, seconds: 0), true),
+            new("log.flush.interval.ms", "1000", Flushes(Trial.LogPath, seconds: 5), true),
+            new("log.flush.scheduler.interval.ms", "1000", Flushes(Trial.LogPath, seconds: 5), true),
+            new("log.flush.policy", "group", Flushes("/data/journal-", seconds: 0), true),
+            new("log.cleanup.policy", "compact", Compacts(), true, Compacted[1..]),
+            new("log.cleaner.enable", "false", Compacts(), false, Compacted),
+            new("log.cleaner.threads", "0", Compacts(), false, Compacted),
+            new("log.cleaner.backoff.ms", "3600000", Compacts(), false, Compacted),
+            new("log.cleaner.min.cleanable.ratio", "1", Compacts(), false, Compacted),
+            new("log.cleaner.min.compaction.lag.ms", "3600000", Compacts(), false, Compacted),
+            new("log.cleaner.max.compaction.lag.ms", "1000", Compacts(), true, [.. Compacted, "log.cleaner.min.cleanable.ratio=1"]),
+            new("log.cleaner.io.max.bytes.per.second", "1", Compacts(2_000_000), false, [.. Compacted, "message.max.bytes=3000000"]),
+            new("log.cleaner.delete.retention.ms", "1000", Compacts(valueBytes: -1), true, Compacted),
+            new("logcluster.scrub.interval.ms", "1000", ScrubsAsync, true, "log.roll.hours=1"),
+            new("logcluster.scrub.bytes.per.second", "0", ScrubsAsync, false, "log.roll.hours=1", "logcluster.scrub.interval.ms=1000"),
+            new("logcluster.log.open.files.max", "16", KeepsFewFilesOpenAsync, true),
+        ];
 
     private static async Task<object> ErrorOfAsync(Trial trial, byte[] batch) => (await trial.ProduceAsync(batch)).ErrorCode;
 
@@ -114,45 +126,48 @@ internal static class LogEffects
         return (await trial.CallAsync(request, version: 0)).Topics[0].Partitions[0].ActiveProducers.Count == 0;
     }
 
-    private static Probe Rolls(int puts, int valueBytes = 1, int hoursApart = 0, int moreThan = 0) => async trial =>
-    {
-        int Segments() => trial.Machine.Disk.ListFiles(Trial.LogPath).Count(name => name.EndsWith(".log", StringComparison.Ordinal));
-
-        var before = Segments();
-        for (var i = 0; i < puts; i++)
+    private static Probe Rolls(int puts, int valueBytes = 1, int hoursApart = 0, int moreThan = 0) =>
+        async trial =>
         {
-            trial.Skip(hoursApart);
-            await trial.PutAsync(valueBytes);
-        }
+            int Segments() => trial.Machine.Disk.ListFiles(Trial.LogPath).Count(name => name.EndsWith(".log", StringComparison.Ordinal));
 
-        return Segments() - before > moreThan;
-    };
+            var before = Segments();
+            for (var i = 0; i < puts; i++)
+            {
+                trial.Skip(hoursApart);
+                await trial.PutAsync(valueBytes);
+            }
+
+            return Segments() - before > moreThan;
+        };
 
     /// <summary>The first record of a file may be flushed for other reasons, so the second one counts.</summary>
-    private static Probe Flushes(string pathPrefix, int seconds) => async trial =>
-    {
-        await trial.PutAsync();
-        await trial.WaitAsync(5);
-        var isFlushed = false;
-        trial.Machine.Disk.Faults.Flushing = path => isFlushed |= path.StartsWith(pathPrefix, StringComparison.Ordinal);
-        await trial.PutAsync();
-        await trial.WaitAsync(seconds);
-        return isFlushed;
-    };
+    private static Probe Flushes(string pathPrefix, int seconds) =>
+        async trial =>
+        {
+            await trial.PutAsync();
+            await trial.WaitAsync(5);
+            var isFlushed = false;
+            trial.Machine.Disk.Faults.Flushing = path => isFlushed |= path.StartsWith(pathPrefix, StringComparison.Ordinal);
+            await trial.PutAsync();
+            await trial.WaitAsync(seconds);
+            return isFlushed;
+        };
 
     /// <summary>Whether a record goes that a later one replaces. With a negative size it is a tombstone, which nothing replaces.</summary>
-    private static Probe Compacts(int valueBytes = 1) => async trial =>
-    {
-        var offset = await trial.PutAsync(valueBytes, valueBytes < 0 ? "deleted" : "k");
-        for (var i = 0; i < 4; i++)
+    private static Probe Compacts(int valueBytes = 1) =>
+        async trial =>
         {
-            await trial.WaitAsync(3);
-            await trial.PutAsync();
-        }
+            var offset = await trial.PutAsync(valueBytes, valueBytes < 0 ? "deleted" : "k");
+            for (var i = 0; i < 4; i++)
+            {
+                await trial.WaitAsync(3);
+                await trial.PutAsync();
+            }
 
-        await trial.WaitAsync(3);
-        return !HasRecord((await trial.FetchAsync(offset)).Records.Memory.Span, offset);
-    };
+            await trial.WaitAsync(3);
+            return !HasRecord((await trial.FetchAsync(offset)).Records.Memory.Span, offset);
+        };
 
     private static bool HasRecord(ReadOnlySpan<byte> batches, long offset)
     {

@@ -16,8 +16,12 @@ internal sealed class Trial : IDisposable
     /// <summary>Background work must come within the seconds of a probe.</summary>
     private static readonly (string Key, string Value)[] Quick =
     [
-        ("log.initial.task.delay.ms", "1000"), ("log.retention.check.interval.ms", "1000"), ("log.cleaner.backoff.ms", "1000"),
-        ("offsets.topic.num.partitions", "1"), ("transaction.state.log.num.partitions", "1"), ("transaction.state.log.min.isr", "1"),
+        ("log.initial.task.delay.ms", "1000"),
+        ("log.retention.check.interval.ms", "1000"),
+        ("log.cleaner.backoff.ms", "1000"),
+        ("offsets.topic.num.partitions", "1"),
+        ("transaction.state.log.num.partitions", "1"),
+        ("transaction.state.log.min.isr", "1"),
     ];
 
     private readonly int _nodeCount;
@@ -28,7 +32,9 @@ internal sealed class Trial : IDisposable
     {
         _nodeCount = replicas.Max();
         Cluster = new TestCluster(
-            [ClusterNodes.BothRoles, .. Enumerable.Repeat(ClusterNodes.BrokerRole, _nodeCount - 1)], [.. Quick, .. ofNodes]);
+            [ClusterNodes.BothRoles, .. Enumerable.Repeat(ClusterNodes.BrokerRole, _nodeCount - 1)],
+            [.. Quick, .. ofNodes]
+        );
         var request = CreateTopic(Topic, -1, ofTopic);
         request.Topics[0].ReplicationFactor = -1;
         request.Topics[0].Assignments = [new() { PartitionIndex = 0, BrokerIds = [.. replicas] }];
@@ -70,7 +76,15 @@ internal sealed class Trial : IDisposable
     {
         var request = new IncrementalAlterConfigsRequest
         {
-            Resources = [new() { ResourceType = type, ResourceName = name, Configs = [new() { Name = key, Value = value }] }],
+            Resources =
+            [
+                new()
+                {
+                    ResourceType = type,
+                    ResourceName = name,
+                    Configs = [new() { Name = key, Value = value }],
+                },
+            ],
         };
         Assert.Null((await CallAsync(request, version: 1)).Responses[0].ErrorMessage);
     }

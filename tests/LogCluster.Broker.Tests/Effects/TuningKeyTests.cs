@@ -18,21 +18,40 @@ public sealed class TuningKeyTests
     /// <summary>KEY=VALUE, and then other settings that the key needs.</summary>
     private static readonly string[] Rows =
     [
-        "broker.heartbeat.interval.ms=500", "broker.session.timeout.ms=5000", "logcluster.broker.disconnect.grace.ms=3000",
-        "controller.quorum.election.timeout.ms=300", "controller.quorum.election.backoff.max.ms=50", "controller.quorum.fetch.max.bytes=1",
-        "controller.quorum.fetch.timeout.ms=1000", "controller.quorum.request.timeout.ms=900", "controller.quorum.retry.backoff.ms=200",
-        "controller.socket.timeout.ms=1000", "unclean.leader.election.interval.ms=1000",
-        Snapshots, "metadata.log.max.snapshot.interval.ms=1000", "metadata.log.segment.ms=1000",
-        $"metadata.max.retention.bytes=1 {Snapshots}", $"metadata.max.retention.ms=1 {Snapshots}",
-        "num.replica.fetchers=3", "replica.fetch.backoff.ms=50", "replica.fetch.max.bytes=1", "replica.fetch.min.bytes=1000000",
-        "replica.fetch.response.max.bytes=1", "replica.fetch.wait.max.ms=100", "replica.lag.time.max.ms=2000",
+        "broker.heartbeat.interval.ms=500",
+        "broker.session.timeout.ms=5000",
+        "logcluster.broker.disconnect.grace.ms=3000",
+        "controller.quorum.election.timeout.ms=300",
+        "controller.quorum.election.backoff.max.ms=50",
+        "controller.quorum.fetch.max.bytes=1",
+        "controller.quorum.fetch.timeout.ms=1000",
+        "controller.quorum.request.timeout.ms=900",
+        "controller.quorum.retry.backoff.ms=200",
+        "controller.socket.timeout.ms=1000",
+        "unclean.leader.election.interval.ms=1000",
+        Snapshots,
+        "metadata.log.max.snapshot.interval.ms=1000",
+        "metadata.log.segment.ms=1000",
+        $"metadata.max.retention.bytes=1 {Snapshots}",
+        $"metadata.max.retention.ms=1 {Snapshots}",
+        "num.replica.fetchers=3",
+        "replica.fetch.backoff.ms=50",
+        "replica.fetch.max.bytes=1",
+        "replica.fetch.min.bytes=1000000",
+        "replica.fetch.response.max.bytes=1",
+        "replica.fetch.wait.max.ms=100",
+        "replica.lag.time.max.ms=2000",
         "replica.socket.timeout.ms=1000",
-        "replication.quota.window.num=1", "replication.quota.window.size.seconds=5",
+        "replication.quota.window.num=1",
+        "replication.quota.window.size.seconds=5",
         "alter.log.dirs.replication.quota.window.num=1",
         "alter.log.dirs.replication.quota.window.size.seconds=5 alter.log.dirs.replication.quota.window.num=2",
-        "log.flush.offset.checkpoint.interval.ms=1000", "log.flush.start.offset.checkpoint.interval.ms=1000",
-        "replica.high.watermark.checkpoint.interval.ms=1000", "logcluster.journal.bytes.max=65536 log.flush.policy=group",
-        "offsets.commit.timeout.ms=100", "logcluster.connection.in.flight.requests.max=1",
+        "log.flush.offset.checkpoint.interval.ms=1000",
+        "log.flush.start.offset.checkpoint.interval.ms=1000",
+        "replica.high.watermark.checkpoint.interval.ms=1000",
+        "logcluster.journal.bytes.max=65536 log.flush.policy=group",
+        "offsets.commit.timeout.ms=100",
+        "logcluster.connection.in.flight.requests.max=1",
     ];
 
     private static readonly ConcurrentDictionary<string, Course> Baselines = new(StringComparer.Ordinal);
@@ -64,12 +83,18 @@ public sealed class TuningKeyTests
         using var cluster = TestCluster.Combined(
             3,
             [
-                ("log.dirs", "/data,/b"), ("log.initial.task.delay.ms", "1000"), ("offsets.topic.num.partitions", "1"),
+                ("log.dirs", "/data,/b"),
+                ("log.initial.task.delay.ms", "1000"),
+                ("offsets.topic.num.partitions", "1"),
                 .. settings.Select(setting => (setting.Split('=')[0], setting.Split('=')[1])),
-            ]);
+            ]
+        );
         cluster.Run(() => new EventfulDay(cluster).RunAsync(changes));
         return new Course(
-            cluster.World.EventCount, cluster.World.Now, Enumerable.Range(1, 3).Sum(id => cluster.Machine(id).Disk.ChangeCount));
+            cluster.World.EventCount,
+            cluster.World.Now,
+            Enumerable.Range(1, 3).Sum(id => cluster.Machine(id).Disk.ChangeCount)
+        );
     }
 
     private readonly record struct Course(long Events, TimeSpan Duration, int DiskChanges);
@@ -83,18 +108,36 @@ public sealed class TuningKeyTests
         private const int Partitions = 6;
 
         private static readonly string[] Rates =
-            ["leader.replication.throttled.rate", "follower.replication.throttled.rate", "replica.alter.log.dirs.io.max.bytes.per.second"];
+        [
+            "leader.replication.throttled.rate",
+            "follower.replication.throttled.rate",
+            "replica.alter.log.dirs.io.max.bytes.per.second",
+        ];
 
         public async Task RunAsync((string Key, string Value)[] changes)
         {
             await cluster.CreateReplicatedAsync(
-                Topic, Partitions, ("leader.replication.throttled.replicas", "*"), ("follower.replication.throttled.replicas", "*"));
+                Topic,
+                Partitions,
+                ("leader.replication.throttled.replicas", "*"),
+                ("follower.replication.throttled.replicas", "*")
+            );
             using var connection = await cluster.ConnectAsync(1);
-            var values = Rates.Select(key => (Key: key, Value: "100000")).Concat(changes)
+            var values = Rates
+                .Select(key => (Key: key, Value: "100000"))
+                .Concat(changes)
                 .Select(change => new IncrementalAlterConfigsRequest.AlterableConfig { Name = change.Key, Value = change.Value });
             var request = new IncrementalAlterConfigsRequest
             {
-                Resources = [new() { ResourceType = ConfigResource.BrokerType, ResourceName = "", Configs = [.. values] }],
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = ConfigResource.BrokerType,
+                        ResourceName = "",
+                        Configs = [.. values],
+                    },
+                ],
             };
             await connection.CallAsync(request, version: 1);
             await connection.CallAsync(new FindCoordinatorRequest { CoordinatorKeys = ["g"] }, version: 6);
@@ -124,10 +167,11 @@ public sealed class TuningKeyTests
 
         private Task WaitAsync(int seconds) => cluster.Delay(TimeSpan.FromSeconds(seconds));
 
-        private static AlterReplicaLogDirsRequest Move(string directory) => new()
-        {
-            Dirs = [new() { Path = directory, Topics = [new() { Name = Topic, Partitions = [.. Enumerable.Range(0, Partitions)] }] }],
-        };
+        private static AlterReplicaLogDirsRequest Move(string directory) =>
+            new()
+            {
+                Dirs = [new() { Path = directory, Topics = [new() { Name = Topic, Partitions = [.. Enumerable.Range(0, Partitions)] }] }],
+            };
 
         private async Task WriteAsync(int node, short acks)
         {

@@ -18,10 +18,10 @@ public sealed class BackgroundLoopsTests
         var loops = Loops(node);
         var starts = new List<TimeSpan>();
         _world.RunUntil(node.Run(() => loops.RunAsync("test", () =>
-        {
-            starts.Add(_world.Now);
-            return starts.Count < 5 ? throw new InvalidOperationException("again") : Task.CompletedTask;
-        })), TimeSpan.FromMinutes(1), "The loop");
+                {
+                    starts.Add(_world.Now);
+                    return starts.Count < 5 ? throw new InvalidOperationException("again") : Task.CompletedTask;
+                })), TimeSpan.FromMinutes(1), "The loop");
         Assert.Equal([0, 25, 75, 175, 375], starts.Select(start => (int)(start - starts[0]).TotalMilliseconds));
         Assert.Equal(4, _reported.Count(line => line == "BackgroundLoop test: again"));
     }
@@ -33,9 +33,16 @@ public sealed class BackgroundLoopsTests
         using var meters = new NodeMeters();
         var loops = Loops(node, new BrokerMetrics(meters, node.Time, topicsMax: 1));
         var starts = 0;
-        _world.RunUntil(node.Run(() => Task.WhenAll(
-            loops.RunAsync("sound", () => Task.CompletedTask),
-            loops.RunAsync("failing", () => ++starts <= 2 ? throw new InvalidOperationException("again") : Task.CompletedTask))), TimeSpan.FromMinutes(1), "The loops");
+        _world.RunUntil(
+            node.Run(() =>
+                Task.WhenAll(
+                    loops.RunAsync("sound", () => Task.CompletedTask),
+                    loops.RunAsync("failing", () => ++starts <= 2 ? throw new InvalidOperationException("again") : Task.CompletedTask)
+                )
+            ),
+            TimeSpan.FromMinutes(1),
+            "The loops"
+        );
         Assert.Equal(2, meters.Read("logcluster.failures", "BackgroundLoop"));
         Assert.Equal(2, meters.Read("logcluster.failures", "loop=failing"));
         Assert.Equal(0, meters.Read("logcluster.failures", "loop=sound"));
@@ -47,15 +54,24 @@ public sealed class BackgroundLoopsTests
         var node = _world.AddNode("node");
         var loops = Loops(node);
         var starts = 0;
-        _world.RunUntil(node.Run(async () =>
-        {
-            var loop = loops.RunAsync("test", () => ++starts > 0 ? throw new InvalidOperationException("again") : Task.CompletedTask);
-            loops.Stop();
-            await loop;
-        }), TimeSpan.FromMinutes(1), "The loop");
+        _world.RunUntil(
+            node.Run(async () =>
+            {
+                var loop = loops.RunAsync("test", () => ++starts > 0 ? throw new InvalidOperationException("again") : Task.CompletedTask);
+                loops.Stop();
+                await loop;
+            }),
+            TimeSpan.FromMinutes(1),
+            "The loop"
+        );
         Assert.Equal(1, starts);
     }
 
-    private BackgroundLoops Loops(SimulatedNode node, BrokerMetrics? metrics = null) => new(
-        new NodeFailures(node.Time, NullLogger<NodeFailures>.Instance, metrics?.Failures, (domain, unit, reason) => _reported.Add($"{domain} {unit}: {reason.Message}")), node.Time);
+    private BackgroundLoops Loops(SimulatedNode node, BrokerMetrics? metrics = null) =>
+        new(
+            new NodeFailures(node.Time, NullLogger<NodeFailures>.Instance, metrics?.Failures, (domain, unit, reason) =>
+                _reported.Add($"{domain} {unit}: {reason.Message}")
+            ),
+            node.Time
+        );
 }

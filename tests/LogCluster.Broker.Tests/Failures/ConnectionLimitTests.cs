@@ -24,8 +24,9 @@ public sealed class ConnectionLimitTests
         });
         cluster.Start(follower);
         cluster.Run(() => cluster.UntilInSyncAsync(follower, "t", 3));
-        Assert.DoesNotContain(cluster.Log, entry => entry.EventId == EventIds.ConnectionRefused
-            && !entry.Message.Contains("client:", StringComparison.Ordinal));
+        Assert.DoesNotContain(cluster.Log, entry =>
+            entry.EventId == EventIds.ConnectionRefused && !entry.Message.Contains("client:", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -162,12 +163,13 @@ public sealed class ConnectionLimitTests
         });
     }
 
-    private static FetchRequest LongFetch(int partitions) => new()
-    {
-        MaxWaitMs = int.MaxValue,
-        MinBytes = 1,
-        Topics = [Topic(12, "t", Uuid.Zero, [.. Enumerable.Repeat((0, 0L), partitions)])],
-    };
+    private static FetchRequest LongFetch(int partitions) =>
+        new()
+        {
+            MaxWaitMs = int.MaxValue,
+            MinBytes = 1,
+            Topics = [Topic(12, "t", Uuid.Zero, [.. Enumerable.Repeat((0, 0L), partitions)])],
+        };
 
     /// <summary>Leaves the connections open.</summary>
     private static async Task<int> CountServedAsync(Func<Task<TestConnection>> connect)

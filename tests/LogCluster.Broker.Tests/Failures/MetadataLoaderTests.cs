@@ -23,7 +23,13 @@ public sealed class MetadataLoaderTests
                 await cluster.Delay(TimeSpan.FromMilliseconds(100));
         });
         Assert.Equal(2, cluster.Failures.Count);
-        Assert.All(cluster.Failures, failure => Assert.StartsWith("node 1: BackgroundLoop metadata loader: System.InvalidOperationException: odd", failure, StringComparison.Ordinal));
+        Assert.All(cluster.Failures, failure =>
+            Assert.StartsWith(
+                "node 1: BackgroundLoop metadata loader: System.InvalidOperationException: odd",
+                failure,
+                StringComparison.Ordinal
+            )
+        );
         Assert.False(cluster.Node(1).Failed.IsFaulted);
     }
 

@@ -10,7 +10,10 @@ public sealed class OutOfHandlesTests
     private const int BatchCount = 6;
 
     private static readonly (string Key, string Value)[] Config =
-        [("logcluster.journal.bytes.max", "65536"), ("log.initial.task.delay.ms", "0")];
+    [
+        ("logcluster.journal.bytes.max", "65536"),
+        ("log.initial.task.delay.ms", "0"),
+    ];
 
     private static readonly string Value = new('v', 5_000);
 

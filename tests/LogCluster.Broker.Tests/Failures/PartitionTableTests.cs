@@ -26,16 +26,20 @@ public sealed class PartitionTableTests : IDisposable
     private bool _fails = true;
     private Action _creating = () => { };
 
-    public PartitionTableTests() => _table = new PartitionTable(
-        new LiveConfig(Self, NodeConfig.Of([])), _directories, new ReplicationContext(Self, TimeProvider.System, new ImageBrokers(Self)) { Changed = _ => _creating() })
-    {
-        Failed = (partition, reason) => _failures.Add($"{partition}: {reason.Message}"),
-        RoleChanged = partition =>
+    public PartitionTableTests() =>
+        _table = new PartitionTable(
+            new LiveConfig(Self, NodeConfig.Of([])),
+            _directories,
+            new ReplicationContext(Self, TimeProvider.System, new ImageBrokers(Self)) { Changed = _ => _creating() }
+        )
         {
-            if (_fails && partition.TopicPartition.Partition == Broken)
-                throw new InvalidOperationException("odd");
-        },
-    };
+            Failed = (partition, reason) => _failures.Add($"{partition}: {reason.Message}"),
+            RoleChanged = partition =>
+            {
+                if (_fails && partition.TopicPartition.Partition == Broken)
+                    throw new InvalidOperationException("odd");
+            },
+        };
 
     public void Dispose() => _directories.Dispose();
 
@@ -45,17 +49,19 @@ public sealed class PartitionTableTests : IDisposable
         image.Apply(new TopicRecord { Name = "t", TopicId = Topic });
         for (var index = 0; index < Partitions; index++)
         {
-            image.Apply(new PartitionRecord
-            {
-                TopicId = Topic,
-                PartitionId = index,
-                Replicas = [1],
-                Isr = [1],
-                Leader = 1,
-                LeaderEpoch = 0,
-                PartitionEpoch = 0,
-                Directories = [_directories.Metadata.Id],
-            });
+            image.Apply(
+                new PartitionRecord
+                {
+                    TopicId = Topic,
+                    PartitionId = index,
+                    Replicas = [1],
+                    Isr = [1],
+                    Leader = 1,
+                    LeaderEpoch = 0,
+                    PartitionEpoch = 0,
+                    Directories = [_directories.Metadata.Id],
+                }
+            );
         }
 
         _table.Apply(image.Build(nextOffset: 5), [Topic]);

@@ -57,7 +57,11 @@ public sealed class SeparateBudgetsTests
 
     private static async Task FetchAsync(TestConnection follower)
     {
-        var fetch = new FetchRequest { ReplicaState = new() { ReplicaId = 2 }, MinBytes = 0 };
+        var fetch = new FetchRequest
+        {
+            ReplicaState = new() { ReplicaId = 2 },
+            MinBytes = 0,
+        };
         Assert.Equal(ErrorCode.None, (await follower.CallAsync(fetch, FetchVersion)).ErrorCode);
     }
 

@@ -18,8 +18,12 @@ public sealed class StalledDiskTests
     public async Task A_leader_and_active_controller_gives_way_until_its_disk_answers_again(string stalledPaths)
     {
         using var answers = new ManualResetEventSlim();
-        await using var cluster =
-            await ThreadedCluster.StartAsync(3, Limit, ("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "300"));
+        await using var cluster = await ThreadedCluster.StartAsync(
+            3,
+            Limit,
+            ("broker.session.timeout.ms", "3000"),
+            ("broker.heartbeat.interval.ms", "300")
+        );
         var node = Enumerable.Range(1, 3).FirstOrDefault(id => cluster.Node(id).IsActiveController, 1);
         var other = (node % 3) + 1;
         using var connection = await cluster.ConnectAsync(node);
@@ -41,8 +45,9 @@ public sealed class StalledDiskTests
             answers.Set();
         }
 
-        await UntilAsync(async () => await DescribeAsync(cluster, other) is { IsrNodes.Count: 2 }
-            && cluster.Node(node).ReasonsNotReady.Count == 0);
+        await UntilAsync(async () =>
+            await DescribeAsync(cluster, other) is { IsrNodes.Count: 2 } && cluster.Node(node).ReasonsNotReady.Count == 0
+        );
     }
 
     [Fact]

@@ -8,7 +8,8 @@ using static LogCluster.Broker.Tests.Support.Requests;
 namespace LogCluster.Broker.Tests.Failures;
 
 /// <summary>
-/// Topics come, go and move under load, with real threads. The simulator has only one thread, so it lets code overtake other code only at chosen points.
+/// Topics come, go and move under load, with real threads. The simulator has only one thread, so it lets code overtake other code only at
+/// chosen points.
 /// </summary>
 public sealed class TopicStressTests
 {
@@ -34,10 +35,12 @@ public sealed class TopicStressTests
                 await connection.CallAsync(Creation(Kept), CreateTopicsVersion);
             _clock.Start();
             var acknowledged = Task.Run(ProduceKeptAsync);
-            await Task.WhenAll(
-            [
-                Repeat(1, CreateOrDeleteAsync), Repeat(2, CreateOrDeleteAsync), Repeat(3, MoveAsync),
-                .. Enumerable.Range(4, 3).Select(seed => Repeat(seed, ProduceAsync)), .. Enumerable.Range(7, 3).Select(seed => Repeat(seed, FetchAsync)),
+            await Task.WhenAll([
+                Repeat(1, CreateOrDeleteAsync),
+                Repeat(2, CreateOrDeleteAsync),
+                Repeat(3, MoveAsync),
+                .. Enumerable.Range(4, 3).Select(seed => Repeat(seed, ProduceAsync)),
+                .. Enumerable.Range(7, 3).Select(seed => Repeat(seed, FetchAsync)),
             ]);
             Assert.NotEmpty(await acknowledged);
             Assert.Empty((await acknowledged).Except(await ReadKeptAsync()));
@@ -46,16 +49,17 @@ public sealed class TopicStressTests
         Assert.Empty(_cluster.Failures);
     }
 
-    private Task Repeat(int seed, Func<TestConnection, Random, Task> step) => Task.Run(async () =>
-    {
-        var random = new Random(seed);
-        while (GoesOn)
+    private Task Repeat(int seed, Func<TestConnection, Random, Task> step) =>
+        Task.Run(async () =>
         {
-            using var connection = await _cluster.ConnectAsync(random.Next(1, Nodes + 1));
-            for (var i = 0; i < 10; i++)
-                await step(connection, random);
-        }
-    });
+            var random = new Random(seed);
+            while (GoesOn)
+            {
+                using var connection = await _cluster.ConnectAsync(random.Next(1, Nodes + 1));
+                for (var i = 0; i < 10; i++)
+                    await step(connection, random);
+            }
+        });
 
     private static string Any(Random random) => Names[random.Next(Names.Length)];
 
@@ -78,11 +82,21 @@ public sealed class TopicStressTests
     private static async Task MoveAsync(TestConnection connection, Random random)
     {
         var first = random.Next(Nodes);
-        await connection.CallAsync(new AlterPartitionReassignmentsRequest
-        {
-            TimeoutMs = 5_000,
-            Topics = [new() { Name = Any(random), Partitions = [new() { PartitionIndex = random.Next(2), Replicas = [first + 1, ((first + 1) % Nodes) + 1] }] }],
-        }, version: 1);
+        await connection.CallAsync(
+            new AlterPartitionReassignmentsRequest
+            {
+                TimeoutMs = 5_000,
+                Topics =
+                [
+                    new()
+                    {
+                        Name = Any(random),
+                        Partitions = [new() { PartitionIndex = random.Next(2), Replicas = [first + 1, ((first + 1) % Nodes) + 1] }],
+                    },
+                ],
+            },
+            version: 1
+        );
         await Task.Delay(random.Next(100));
     }
 
@@ -90,7 +104,10 @@ public sealed class TopicStressTests
         await connection.ProduceAsync(Any(random), Batches.Of("load"), acks: 1, partition: random.Next(2));
 
     private static async Task FetchAsync(TestConnection connection, Random random) =>
-        await connection.CallAsync(Fetch(LastFetchVersionByName, Any(random), Uuid.Zero, offset: random.Next(20), random.Next(2)), LastFetchVersionByName);
+        await connection.CallAsync(
+            Fetch(LastFetchVersionByName, Any(random), Uuid.Zero, offset: random.Next(20), random.Next(2)),
+            LastFetchVersionByName
+        );
 
     /// <summary>Returns the values that were acknowledged with acks=all.</summary>
     private async Task<List<string>> ProduceKeptAsync()
@@ -115,7 +132,10 @@ public sealed class TopicStressTests
         while (true)
         {
             using var connection = await ConnectToLeaderAsync();
-            if ((await connection.ProduceAsync(Kept, Batches.Of("last"))).ErrorCode == ErrorCode.None && await TryReadKeptAsync(connection) is { } values)
+            if (
+                (await connection.ProduceAsync(Kept, Batches.Of("last"))).ErrorCode == ErrorCode.None
+                && await TryReadKeptAsync(connection) is { } values
+            )
                 return values;
         }
     }

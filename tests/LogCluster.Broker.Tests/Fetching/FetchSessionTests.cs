@@ -8,14 +8,21 @@ namespace LogCluster.Broker.Tests.Fetching;
 /// <summary>Incremental fetch sessions (KIP-227).</summary>
 public sealed class FetchSessionTests
 {
-    private static FetchRequest Begin(Uuid id, params (int Partition, long Offset)[] partitions) => new()
-    {
-        SessionEpoch = 0,
-        MinBytes = 1,
-        Topics = [Topic(13, "t", id, partitions)],
-    };
+    private static FetchRequest Begin(Uuid id, params (int Partition, long Offset)[] partitions) =>
+        new()
+        {
+            SessionEpoch = 0,
+            MinBytes = 1,
+            Topics = [Topic(13, "t", id, partitions)],
+        };
 
-    private static FetchRequest Next(int session, int epoch) => new() { SessionId = session, SessionEpoch = epoch, MinBytes = 1 };
+    private static FetchRequest Next(int session, int epoch) =>
+        new()
+        {
+            SessionId = session,
+            SessionEpoch = epoch,
+            MinBytes = 1,
+        };
 
     private static int[] Told(FetchResponse response) =>
         [.. response.Responses.SelectMany(topic => topic.Partitions).Select(partition => partition.PartitionIndex)];
@@ -104,7 +111,10 @@ public sealed class FetchSessionTests
             var first = await connection.CallAsync(Begin(id, (0, 0)), version: 13);
             await connection.DeleteTopicAsync("t");
             for (var epoch = 1; epoch < 3; epoch++)
-                Assert.Equal(ErrorCode.UnknownTopicId, (await connection.CallAsync(Next(first.SessionId, epoch), version: 13)).Only().ErrorCode);
+                Assert.Equal(
+                    ErrorCode.UnknownTopicId,
+                    (await connection.CallAsync(Next(first.SessionId, epoch), version: 13)).Only().ErrorCode
+                );
         });
     }
 
@@ -136,7 +146,10 @@ public sealed class FetchSessionTests
             Assert.Equal(ErrorCode.FetchSessionIdNotFound, (await connection.CallAsync(Next(first.SessionId, 1), version: 13)).ErrorCode);
             var close = Next(second.SessionId, -1);
             close.Topics = [Topic(13, "t", id, (0, 0))];
-            Assert.Equal((ErrorCode.None, 0), ((await connection.CallAsync(close, version: 13)) is var closed ? (closed.ErrorCode, closed.SessionId) : default));
+            Assert.Equal(
+                (ErrorCode.None, 0),
+                ((await connection.CallAsync(close, version: 13)) is var closed ? (closed.ErrorCode, closed.SessionId) : default)
+            );
             Assert.Equal(ErrorCode.FetchSessionIdNotFound, (await connection.CallAsync(Next(second.SessionId, 1), version: 13)).ErrorCode);
         });
     }

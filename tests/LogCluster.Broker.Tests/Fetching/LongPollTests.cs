@@ -88,7 +88,12 @@ public sealed class LongPollTests
             request.Topics.Add(Topic(12, "none", Uuid.Zero, (0, 0)));
             var answer = await TimedAsync(broker, connection.CallAsync(request, version: 12), Ms(0), Ms(150));
             Assert.Equal(ErrorCode.UnknownTopicOrPartition, answer.Responses[1].Partitions[0].ErrorCode);
-            await TimedAsync(broker, connection.CallAsync(new FetchRequest { MaxWaitMs = 60_000, MinBytes = 1 }, version: 12), Ms(0), Ms(150));
+            await TimedAsync(
+                broker,
+                connection.CallAsync(new FetchRequest { MaxWaitMs = 60_000, MinBytes = 1 }, version: 12),
+                Ms(0),
+                Ms(150)
+            );
         });
     }
 

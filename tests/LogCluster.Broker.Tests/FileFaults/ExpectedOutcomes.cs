@@ -1,8 +1,9 @@
 namespace LogCluster.Broker.Tests.FileFaults;
 
 /// <summary>
-/// The one place that says what each fault may cost. Whatever is not named here costs nothing: all records are served and taken. No fault may end a node
-/// without a sentence, keep a start from ending, touch another partition, or cost a record that another replica or the file itself still has.
+/// The one place that says what each fault may cost. Whatever is not named here costs nothing: all records are served and taken. No fault
+/// may end a node without a sentence, keep a start from ending, touch another partition, or cost a record that another replica or the file
+/// itself still has.
 /// </summary>
 internal static class ExpectedOutcomes
 {
@@ -40,7 +41,8 @@ internal static class ExpectedOutcomes
         {
             "meta.properties" => !IsRefusal(fault),
             "quorum-state" => fault is FileFault.Empty or FileFault.Truncated,
-            // Other controllers have the metadata. Alone, only what was not flushed may go; after a power failure nothing tells that from a lost log.
+            // Other controllers have the metadata. Alone, only what was not flushed may go; after a power failure nothing tells that from a
+            // lost log.
             "metadata log" when count > 1 => fault == FileFault.BitFlipped && moment == FaultMoment.AfterStop,
             "metadata log" => fault == FileFault.BitFlipped || (!IsRefusal(fault) && moment != FaultMoment.AfterCrash),
             _ => false,
@@ -69,36 +71,38 @@ internal static class ExpectedOutcomes
     /// <summary>The expected text if one of its outcomes was seen; otherwise the outcome that was seen.</summary>
     public static string Match(string expected, string seen) => expected.Split(Or).Contains(seen, StringComparer.Ordinal) ? expected : seen;
 
-    private static string AtStart(FaultMoment moment, string kind, FileFault fault) => (kind, fault) switch
-    {
-        ("segment", FileFault.BitFlipped) => SomeOrAll,
-        // The rest of the log is served.
-        ("segment", not (FileFault.NotRenamable or FileFault.DiskFull)) => Some,
-        // After a crash, recovery sets the sound records behind the damage aside.
-        ("last segment", FileFault.Missing or FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped) => Some,
-        ("last segment", FileFault.DiskFull) => NoAppends,
-        ("last segment", _) when KeepsFromOpening(fault) => Offline,
-        // The file cannot be created again.
-        ("transaction index" or "leader-epoch-checkpoint", FileFault.TooManyOpenFiles) => Offline,
-        ("offset index" or "time index", FileFault.TooManyOpenFiles) when moment == FaultMoment.AfterCrash => Offline,
-        // The epoch that begins with the start must be noted before a record of it.
-        ("leader-epoch-checkpoint", FileFault.NotRenamable or FileFault.DiskFull) => NoAppends,
-        _ => All,
-    };
+    private static string AtStart(FaultMoment moment, string kind, FileFault fault) =>
+        (kind, fault) switch
+        {
+            ("segment", FileFault.BitFlipped) => SomeOrAll,
+            // The rest of the log is served.
+            ("segment", not (FileFault.NotRenamable or FileFault.DiskFull)) => Some,
+            // After a crash, recovery sets the sound records behind the damage aside.
+            ("last segment", FileFault.Missing or FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped) => Some,
+            ("last segment", FileFault.DiskFull) => NoAppends,
+            ("last segment", _) when KeepsFromOpening(fault) => Offline,
+            // The file cannot be created again.
+            ("transaction index" or "leader-epoch-checkpoint", FileFault.TooManyOpenFiles) => Offline,
+            ("offset index" or "time index", FileFault.TooManyOpenFiles) when moment == FaultMoment.AfterCrash => Offline,
+            // The epoch that begins with the start must be noted before a record of it.
+            ("leader-epoch-checkpoint", FileFault.NotRenamable or FileFault.DiskFull) => NoAppends,
+            _ => All,
+        };
 
-    private static string WhileRunning(string kind, FileFault fault) => (kind, fault) switch
-    {
-        ("segment", FileFault.BitFlipped) => SomeOrAll,
-        ("segment", FileFault.Missing or FileFault.Empty or FileFault.Truncated) => Some,
-        ("segment", _) when KeepsFromOpening(fault) => $"{Some}; after a restart {All}",
-        ("last segment", FileFault.Missing) => $"{Some}, no appends; after a restart {Some}",
-        ("last segment", FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped) => Some,
-        ("last segment", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",
-        ("last segment", _) when KeepsFromOpening(fault) => $"{Some}, no appends; after a restart {All}",
-        ("journal", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",
-        // The first record of an epoch writes the file.
-        ("leader-epoch-checkpoint", FileFault.NotRenamable or FileFault.DiskFull or FileFault.TooManyOpenFiles) =>
-            $"{NoAppends}; after a restart {All}",
-        _ => All,
-    };
+    private static string WhileRunning(string kind, FileFault fault) =>
+        (kind, fault) switch
+        {
+            ("segment", FileFault.BitFlipped) => SomeOrAll,
+            ("segment", FileFault.Missing or FileFault.Empty or FileFault.Truncated) => Some,
+            ("segment", _) when KeepsFromOpening(fault) => $"{Some}; after a restart {All}",
+            ("last segment", FileFault.Missing) => $"{Some}, no appends; after a restart {Some}",
+            ("last segment", FileFault.Empty or FileFault.Truncated or FileFault.BitFlipped) => Some,
+            ("last segment", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",
+            ("last segment", _) when KeepsFromOpening(fault) => $"{Some}, no appends; after a restart {All}",
+            ("journal", FileFault.DiskFull) => $"{NoAppends}; after a restart {All}",
+            // The first record of an epoch writes the file.
+            ("leader-epoch-checkpoint", FileFault.NotRenamable or FileFault.DiskFull or FileFault.TooManyOpenFiles) =>
+                $"{NoAppends}; after a restart {All}",
+            _ => All,
+        };
 }

@@ -87,7 +87,9 @@ internal sealed class FaultRun(TestCluster cluster, int count, int victim, FileK
         {
             // The process ends with this sentence; nothing of it must go on.
             cluster.Machine(id).Exit();
-            return e.Message.Contains('\n', StringComparison.Ordinal) || e.Message.Length == 0 ? $"NO SENTENCE: {e.Message}" : "refuses to start";
+            return e.Message.Contains('\n', StringComparison.Ordinal) || e.Message.Length == 0
+                ? $"NO SENTENCE: {e.Message}"
+                : "refuses to start";
         }
         catch (SimulationException)
         {
@@ -106,11 +108,16 @@ internal sealed class FaultRun(TestCluster cluster, int count, int victim, FileK
         {
             foreach (var (topic, values) in FaultyCluster.Acknowledged.Where(acknowledged => acknowledged.Topic != kind.Topic))
                 others.Add(await LookAsync(topic, values));
-            damaged = await LookAsync(kind.Topic, FaultyCluster.Acknowledged.Single(acknowledged => acknowledged.Topic == kind.Topic).Values);
+            damaged = await LookAsync(
+                kind.Topic,
+                FaultyCluster.Acknowledged.Single(acknowledged => acknowledged.Topic == kind.Topic).Values
+            );
             // The maintenance has its turns, and writes what it has to write.
             await cluster.Delay(TimeSpan.FromSeconds(3));
         });
-        return others.TrueForAll(seen => seen == "all records") ? damaged : $"{damaged}; ANOTHER PARTITION SUFFERS: {string.Join(" and ", others)}";
+        return others.TrueForAll(seen => seen == "all records")
+            ? damaged
+            : $"{damaged}; ANOTHER PARTITION SUFFERS: {string.Join(" and ", others)}";
     }
 
     private async Task<string> LookAsync(string topic, IReadOnlyList<string> acknowledged)
@@ -120,7 +127,10 @@ internal sealed class FaultRun(TestCluster cluster, int count, int victim, FileK
         if (await client.ReadAsync(asked: 1) is not { } read)
             return "offline";
         var missing = acknowledged.Except(read.Values, StringComparer.Ordinal).Count();
-        var seen = missing == 0 ? "all records" : missing == acknowledged.Count ? "no records" : "some records";
+        var seen =
+            missing == 0 ? "all records"
+            : missing == acknowledged.Count ? "no records"
+            : "some records";
         if (topic == "t" && read.Aborted == 0 && read.Values.Contains("aborted", StringComparer.Ordinal))
             seen += ", and an aborted one";
         return isWritable ? seen : $"{seen}, no appends";

@@ -9,8 +9,8 @@ using static LogCluster.Broker.Tests.Support.Requests;
 namespace LogCluster.Broker.Tests.FileFaults;
 
 /// <summary>
-/// One node or three with the topics t, in several segments and with an aborted transaction, u, with flush.policy=group, and a compacted one. Made once; each test of a fault begins
-/// with copies of their disks, as an orderly stop or a crash left them.
+/// One node or three with the topics t, in several segments and with an aborted transaction, u, with flush.policy=group, and a compacted
+/// one. Made once; each test of a fault begins with copies of their disks, as an orderly stop or a crash left them.
 /// </summary>
 internal sealed class FaultyCluster
 {
@@ -39,7 +39,7 @@ internal sealed class FaultyCluster
 
     /// <summary>The acknowledged records of each topic, without the aborted one and those that compaction removed.</summary>
     public static IReadOnlyList<(string Topic, string[] Values)> Acknowledged { get; } =
-        [("u", ["u"]), ("compacted", ["new", "active"]), ("t", [.. Enumerable.Range(1, Batches).Select(i => $"t{i}")])];
+    [("u", ["u"]), ("compacted", ["new", "active"]), ("t", [.. Enumerable.Range(1, Batches).Select(i => $"t{i}")])];
 
     public FaultyCluster(int count)
     {
@@ -58,7 +58,11 @@ internal sealed class FaultyCluster
             await CreateAsync(cluster, "u", count, ("flush.policy", "group"));
             await CreateAsync(cluster, "compacted", count, ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"));
             foreach (var (seconds, key, value) in ((int, string, string)[])[(0, "key", "old"), (10, "key", "new"), (20, "other", "active")])
-                await ProduceAsync(cluster, "compacted", Support.Batches.Keyed(Support.Batches.FirstTimestampMs + (seconds * 1_000), key, value));
+                await ProduceAsync(
+                    cluster,
+                    "compacted",
+                    Support.Batches.Keyed(Support.Batches.FirstTimestampMs + (seconds * 1_000), key, value)
+                );
             await ProduceAsync(cluster, "t", Support.Batches.Of("deleted"));
             for (var i = 1; i <= Batches / 2; i++)
                 await ProduceAsync(cluster, "t", Idempotent(i));
@@ -121,7 +125,12 @@ internal sealed class FaultyCluster
     /// <summary>Batches are two seconds apart, and segment.ms is five: each segment has a few.</summary>
     private static byte[] Idempotent(int i)
     {
-        using var builder = new RecordBatchBuilder { ProducerId = 7, ProducerEpoch = 0, BaseSequence = i - 1 };
+        using var builder = new RecordBatchBuilder
+        {
+            ProducerId = 7,
+            ProducerEpoch = 0,
+            BaseSequence = i - 1,
+        };
         builder.Append(Support.Batches.FirstTimestampMs + (i * 2_000), default, System.Text.Encoding.UTF8.GetBytes($"t{i}"));
         return builder.Build().ToArray();
     }
@@ -147,7 +156,11 @@ internal sealed class FaultyCluster
     private static async Task DeleteFirstAsync(TestCluster cluster)
     {
         using var connection = await cluster.ConnectAsync((await cluster.DescribeAsync(1, "t")).LeaderId);
-        var request = new DeleteRecordsRequest { TimeoutMs = 10_000, Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Offset = 1 }] }] };
+        var request = new DeleteRecordsRequest
+        {
+            TimeoutMs = 10_000,
+            Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Offset = 1 }] }],
+        };
         Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, version: 2)).Topics[0].Partitions[0].ErrorCode);
     }
 
@@ -157,7 +170,14 @@ internal sealed class FaultyCluster
         var nowMs = Support.Batches.FirstTimestampMs + (Batches * 1_000);
         using var directory = LogDirectory.Open(disk, DataDirectory, new LogDirectoryOptions { NowMs = nowMs });
         var log = directory.Find(new TopicPartition("t", 0))!;
-        Assert.True(log.AppendAsLeader(Support.Batches.Transactional(AbortedProducer, "aborted"), log.LeaderEpochs.Latest, AppendOrigin.Client, nowMs).Succeeded);
+        Assert.True(
+            log.AppendAsLeader(
+                Support.Batches.Transactional(AbortedProducer, "aborted"),
+                log.LeaderEpochs.Latest,
+                AppendOrigin.Client,
+                nowMs
+            ).Succeeded
+        );
         using var marker = new RecordBatchBuilder();
         new EndTransactionMarker(IsCommit: false, CoordinatorEpoch: 0).AppendTo(marker, AbortedProducer, 0, nowMs);
         Assert.True(log.AppendAsLeader(marker.Build().ToArray(), log.LeaderEpochs.Latest, AppendOrigin.Coordinator, nowMs).Succeeded);

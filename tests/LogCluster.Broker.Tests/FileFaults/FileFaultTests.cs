@@ -3,8 +3,8 @@ using System.Runtime.CompilerServices;
 namespace LogCluster.Broker.Tests.FileFaults;
 
 /// <summary>
-/// Every fault of every kind of file, on real nodes on simulated machines, against <see cref="ExpectedOutcomes"/>. FileFaults.md beside this file is what
-/// came of it; LOGCLUSTER_UPDATE_SNAPSHOTS=1 regenerates it: read the difference before you commit it.
+/// Every fault of every kind of file, on real nodes on simulated machines, against <see cref="ExpectedOutcomes"/>. FileFaults.md beside
+/// this file is what came of it; LOGCLUSTER_UPDATE_SNAPSHOTS=1 regenerates it: read the difference before you commit it.
 /// </summary>
 public sealed class FileFaultTests
 {
@@ -40,5 +40,6 @@ public sealed class FileFaultTests
         Assert.Equal(File.ReadAllText(TablePath()), text);
     }
 
-    private static string TablePath([CallerFilePath] string thisFile = "") => Path.Combine(Path.GetDirectoryName(thisFile)!, "FileFaults.md");
+    private static string TablePath([CallerFilePath] string thisFile = "") =>
+        Path.Combine(Path.GetDirectoryName(thisFile)!, "FileFaults.md");
 }

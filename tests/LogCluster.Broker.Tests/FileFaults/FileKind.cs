@@ -46,7 +46,8 @@ internal sealed record FileKind(string Name, string Directory, string Pattern, i
     {
         var directory = Directory.Length == 0 ? logDirectory : $"{logDirectory}/{Directory}";
         var names = disk.ListFiles(directory)
-            .Where(name => FileSystemName.MatchesSimpleExpression(Pattern, name) && disk.Stat($"{directory}/{name}").LengthBytes > 0).ToList();
+            .Where(name => FileSystemName.MatchesSimpleExpression(Pattern, name) && disk.Stat($"{directory}/{name}").LengthBytes > 0)
+            .ToList();
         return names.Count > FromEnd ? $"{directory}/{names[^(FromEnd + 1)]}" : null;
     }
 }

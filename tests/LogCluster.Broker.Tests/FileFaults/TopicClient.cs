@@ -57,10 +57,14 @@ internal sealed class TopicClient(TestCluster cluster, string topic)
         }
     }
 
-    public async Task<(List<string> Values, int Aborted)?> ReadAsync(int asked) => await RetryAsync(() => TryReadAsync(asked), read => read is not null);
+    public async Task<(List<string> Values, int Aborted)?> ReadAsync(int asked) =>
+        await RetryAsync(() => TryReadAsync(asked), read => read is not null);
 
     public async Task<bool> ProduceAsync(int asked, string value) =>
-        await RetryAsync(() => TryProduceAsync(asked, Batches.Keyed(Batches.FirstTimestampMs, value, value)), error => error == ErrorCode.None) == ErrorCode.None;
+        await RetryAsync(
+            () => TryProduceAsync(asked, Batches.Keyed(Batches.FirstTimestampMs, value, value)),
+            error => error == ErrorCode.None
+        ) == ErrorCode.None;
 
     private async Task<TResult?> RetryAsync<TResult>(Func<Task<TResult>> attempt, Predicate<TResult> isDone)
     {

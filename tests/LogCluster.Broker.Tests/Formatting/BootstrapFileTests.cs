@@ -29,7 +29,11 @@ public sealed class BootstrapFileTests
         disk.CreateDirectory("/d");
         using (var file = disk.Open("/d/bootstrap.checkpoint", DiskOpen.CreateNew))
             file.Write(0, new byte[100]);
-        Assert.Contains("bootstrap.checkpoint", Assert.Throws<InvalidDataException>(() => BootstrapFile.Read(disk, "/d", new QuorumRecords())).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "bootstrap.checkpoint",
+            Assert.Throws<InvalidDataException>(() => BootstrapFile.Read(disk, "/d", new QuorumRecords())).Message,
+            StringComparison.Ordinal
+        );
     }
 
     /// <summary>Formatted with every feature of Kafka 4.3, and a user.</summary>
@@ -40,8 +44,16 @@ public sealed class BootstrapFileTests
         using var archive = new OpenedArchive(Path.Combine(directory, "dynamic-quorum.tar.gz"), Path.Combine(directory, "expected"));
         var records = BootstrapFile.Read(PosixDisk.Instance, archive[1].Path, new QuorumRecords())!;
         Assert.Equal(
-            ["metadata.version", "eligible.leader.replicas.version", "group.version", "share.version", "streams.version", "transaction.version"],
-            records.OfType<FeatureLevelRecord>().Select(level => level.Name));
+            [
+                "metadata.version",
+                "eligible.leader.replicas.version",
+                "group.version",
+                "share.version",
+                "streams.version",
+                "transaction.version",
+            ],
+            records.OfType<FeatureLevelRecord>().Select(level => level.Name)
+        );
         Assert.Equal("quorum-user", Assert.Single(records.OfType<UserScramCredentialRecord>()).Name);
     }
 }

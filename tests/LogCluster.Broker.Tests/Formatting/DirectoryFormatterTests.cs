@@ -18,11 +18,16 @@ public sealed class DirectoryFormatterTests
 
     private readonly SimulatedDisk _disk = new();
 
-    private static NodeConfig Config(params (string Key, string Value)[] more) => NodeConfig.Of(
-    [
-        ("node.id", "1"), ("process.roles", "broker,controller"), ("log.dirs", "/d"), ("listeners", "PLAINTEXT://h:24092,CONTROLLER://h:24093"),
-        ("controller.listener.names", "CONTROLLER"), ("controller.quorum.bootstrap.servers", "h:24093"), .. more,
-    ]);
+    private static NodeConfig Config(params (string Key, string Value)[] more) =>
+        NodeConfig.Of([
+            ("node.id", "1"),
+            ("process.roles", "broker,controller"),
+            ("log.dirs", "/d"),
+            ("listeners", "PLAINTEXT://h:24092,CONTROLLER://h:24093"),
+            ("controller.listener.names", "CONTROLLER"),
+            ("controller.quorum.bootstrap.servers", "h:24093"),
+            .. more,
+        ]);
 
     private string Format(FormatRequest request, params (string Key, string Value)[] more) =>
         DirectoryFormatter.Format(Config(more), _disk, new Random(5), "/", request);
@@ -30,7 +35,8 @@ public sealed class DirectoryFormatterTests
     private string Refused(FormatRequest request, params (string Key, string Value)[] more) =>
         Assert.Throws<BrokerConfigurationException>(() => Format(request, more)).Message;
 
-    private SnapshotInfo? Voters() => _disk.DirectoryExists(MetadataDirectory) ? SnapshotStore.Open(_disk, MetadataDirectory, new QuorumRecords()).Newest : null;
+    private SnapshotInfo? Voters() =>
+        _disk.DirectoryExists(MetadataDirectory) ? SnapshotStore.Open(_disk, MetadataDirectory, new QuorumRecords()).Newest : null;
 
     [Fact]
     public void A_standalone_controller_is_the_only_first_voter()
@@ -40,7 +46,10 @@ public sealed class DirectoryFormatterTests
         Assert.Equal((Cluster, new NodeId(1), false), (meta.ClusterId, meta.NodeId, meta.DirectoryId.IsZero));
         Assert.Equal(["00000000000000000000-0000000000.checkpoint"], _disk.ListFiles(MetadataDirectory));
         var voter = Assert.Single(Voters()!.Voters!.Voters);
-        Assert.Equal((new NodeId(1), meta.DirectoryId, "CONTROLLER://h:24093"), (voter.Key.Id, voter.Key.DirectoryId, voter.Endpoints[0].ToString()));
+        Assert.Equal(
+            (new NodeId(1), meta.DirectoryId, "CONTROLLER://h:24093"),
+            (voter.Key.Id, voter.Key.DirectoryId, voter.Endpoints[0].ToString())
+        );
         Assert.Equal([".lock", "bootstrap.checkpoint", "meta.properties"], _disk.ListFiles("/d"));
     }
 
@@ -74,7 +83,10 @@ public sealed class DirectoryFormatterTests
     {
         Format(new FormatRequest(Cluster, Two));
         Assert.Equal("3Db5QLSqSZieL3rJBUUegA", MetaProperties.Read(_disk, "/d")!.DirectoryId.ToString());
-        Assert.Equal(["CONTROLLER://one:24093", "CONTROLLER://::1:24193"], Voters()!.Voters!.Voters.Select(voter => voter.Endpoints[0].ToString()));
+        Assert.Equal(
+            ["CONTROLLER://one:24093", "CONTROLLER://::1:24193"],
+            Voters()!.Voters!.Voters.Select(voter => voter.Endpoints[0].ToString())
+        );
     }
 
     [Fact]
@@ -99,9 +111,21 @@ public sealed class DirectoryFormatterTests
         Format(new FormatRequest(Cluster, IsStandalone: true));
         var before = _disk.ChangeCount;
         Assert.Contains("formatted already", Refused(new FormatRequest(Cluster, IsStandalone: true)), StringComparison.Ordinal);
-        Assert.Contains("belongs to cluster", Refused(new FormatRequest("other", IsStandalone: true, IgnoresFormatted: true)), StringComparison.Ordinal);
-        Assert.Contains("belongs to node 1", Refused(new FormatRequest(Cluster, IsStandalone: true, IgnoresFormatted: true), ("node.id", "2")), StringComparison.Ordinal);
-        Assert.Contains("formatted already", Format(new FormatRequest(Cluster, IsStandalone: true, IgnoresFormatted: true)), StringComparison.Ordinal);
+        Assert.Contains(
+            "belongs to cluster",
+            Refused(new FormatRequest("other", IsStandalone: true, IgnoresFormatted: true)),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "belongs to node 1",
+            Refused(new FormatRequest(Cluster, IsStandalone: true, IgnoresFormatted: true), ("node.id", "2")),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "formatted already",
+            Format(new FormatRequest(Cluster, IsStandalone: true, IgnoresFormatted: true)),
+            StringComparison.Ordinal
+        );
         Assert.Equal(before, _disk.ChangeCount);
     }
 
@@ -112,7 +136,11 @@ public sealed class DirectoryFormatterTests
         var before = _disk.ChangeCount;
         Assert.Contains("formatted already", Format(new FormatRequest(Cluster, Two, IgnoresFormatted: true)), StringComparison.Ordinal);
         var other = Two.Replace("3Db5QLSqSZieL3rJBUUegA", "JfZ3jIs0Vj5QB27QxdDCAg", StringComparison.Ordinal);
-        Assert.Contains("has the directory id 3Db5QLSqSZieL3rJBUUegA", Refused(new FormatRequest(Cluster, other, IgnoresFormatted: true)), StringComparison.Ordinal);
+        Assert.Contains(
+            "has the directory id 3Db5QLSqSZieL3rJBUUegA",
+            Refused(new FormatRequest(Cluster, other, IgnoresFormatted: true)),
+            StringComparison.Ordinal
+        );
         Assert.Equal(before, _disk.ChangeCount);
     }
 
@@ -148,6 +176,10 @@ public sealed class DirectoryFormatterTests
     {
         Assert.Contains("Only one of", Refused(new FormatRequest(Cluster, Two, IsStandalone: true)), StringComparison.Ordinal);
         Assert.Contains("needs one of", Refused(new FormatRequest(Cluster)), StringComparison.Ordinal);
-        Assert.Contains("names the voters already", Refused(new FormatRequest(Cluster, IsStandalone: true), ("controller.quorum.voters", "1@h:24093")), StringComparison.Ordinal);
+        Assert.Contains(
+            "names the voters already",
+            Refused(new FormatRequest(Cluster, IsStandalone: true), ("controller.quorum.voters", "1@h:24093")),
+            StringComparison.Ordinal
+        );
     }
 }

@@ -22,7 +22,10 @@ public sealed class CoordinatorFailureTests
             foreach (var topic in (string[])["__consumer_offsets", "__transaction_state"])
             {
                 var refused = await connection.ProduceAsync(topic, Batches.Of("x"));
-                Assert.Equal((ErrorCode.InvalidTopicException, $"Cannot append to internal topic {topic}"), (refused.ErrorCode, refused.ErrorMessage));
+                Assert.Equal(
+                    (ErrorCode.InvalidTopicException, $"Cannot append to internal topic {topic}"),
+                    (refused.ErrorCode, refused.ErrorMessage)
+                );
             }
         });
     }
@@ -63,7 +66,12 @@ public sealed class CoordinatorFailureTests
                     known += (await connection.CommittedAsync($"g{i}")).Length;
                 Assert.Equal(groups - 2, known);
             });
-            Assert.Equal(2, broker.Failures.Count(failure => failure.StartsWith("Coordinator ", StringComparison.Ordinal) && failure.Contains("is damaged", StringComparison.Ordinal)));
+            Assert.Equal(
+                2,
+                broker.Failures.Count(failure =>
+                    failure.StartsWith("Coordinator ", StringComparison.Ordinal) && failure.Contains("is damaged", StringComparison.Ordinal)
+                )
+            );
             broker.Failures.Clear();
             broker.Stop();
         }
@@ -101,10 +109,16 @@ public sealed class CoordinatorFailureTests
                 for (var i = 0; i < 200; i++)
                 {
                     var answer = await other.ReceiveAsync<OffsetCommitResponse>();
-                    Assert.Contains(answer.Topics[0].Partitions[0].ErrorCode, new[] { ErrorCode.None, ErrorCode.NotCoordinator, ErrorCode.CoordinatorNotAvailable });
+                    Assert.Contains(
+                        answer.Topics[0].Partitions[0].ErrorCode,
+                        new[] { ErrorCode.None, ErrorCode.NotCoordinator, ErrorCode.CoordinatorNotAvailable }
+                    );
                 }
 
-                Assert.Equal(ErrorCode.NotCoordinator, (await connection.CallAsync(Heartbeat("member", member), HeartbeatVersion)).ErrorCode);
+                Assert.Equal(
+                    ErrorCode.NotCoordinator,
+                    (await connection.CallAsync(Heartbeat("member", member), HeartbeatVersion)).ErrorCode
+                );
             }
         });
     }
@@ -123,7 +137,18 @@ public sealed class CoordinatorFailureTests
                 var move = new AlterPartitionReassignmentsRequest
                 {
                     TimeoutMs = 5_000,
-                    Topics = [new() { Name = "__consumer_offsets", Partitions = [new() { PartitionIndex = 0, Replicas = [target] }, new() { PartitionIndex = 1, Replicas = [target] }] }],
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = "__consumer_offsets",
+                            Partitions =
+                            [
+                                new() { PartitionIndex = 0, Replicas = [target] },
+                                new() { PartitionIndex = 1, Replicas = [target] },
+                            ],
+                        },
+                    ],
                 };
                 Assert.Equal(ErrorCode.None, (await connection.CallAsync(move, version: 1)).ErrorCode);
                 for (var i = 0; i < 100; i++)
@@ -184,7 +209,10 @@ public sealed class CoordinatorFailureTests
         {
             cluster.Run(id, async connection =>
             {
-                var answer = await connection.CallAsync(new MetadataRequest { Topics = [new() { Name = $"auto{id}" }], AllowAutoTopicCreation = true }, version: 12);
+                var answer = await connection.CallAsync(
+                    new MetadataRequest { Topics = [new() { Name = $"auto{id}" }], AllowAutoTopicCreation = true },
+                    version: 12
+                );
                 Assert.Equal(ErrorCode.None, answer.Topics[0].ErrorCode);
                 Assert.NotEmpty(answer.Topics[0].Partitions);
             });

@@ -105,7 +105,12 @@ public sealed class GroupLifecycleTests
     [Fact]
     public void The_offsets_topic_shrinks_and_keeps_the_latest_offsets_through_a_restart()
     {
-        using var broker = new TestBroker(("offsets.topic.num.partitions", "1"), ("log.roll.ms", "1000"), ("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "60000"));
+        using var broker = new TestBroker(
+            ("offsets.topic.num.partitions", "1"),
+            ("log.roll.ms", "1000"),
+            ("log.initial.task.delay.ms", "1000"),
+            ("log.cleaner.backoff.ms", "60000")
+        );
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("t", 2);
@@ -122,8 +127,12 @@ public sealed class GroupLifecycleTests
             await broker.Delay(TimeSpan.FromMinutes(1));
             Assert.InRange(await SizeAsync(), 1, uncompactedBytes / 10);
 
-            async Task<long> SizeAsync() => (await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version: 4))
-                .Results[0].Topics.Single(topic => topic.Name == "__consumer_offsets").Partitions[0].PartitionSize;
+            async Task<long> SizeAsync() =>
+                (await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version: 4))
+                    .Results[0]
+                    .Topics.Single(topic => topic.Name == "__consumer_offsets")
+                    .Partitions[0]
+                    .PartitionSize;
         });
         broker.Stop();
         broker.Start();
@@ -137,16 +146,36 @@ public sealed class GroupLifecycleTests
     [Fact]
     public void The_offsets_topic_is_compacted_whatever_the_defaults()
     {
-        using var broker = new TestBroker(("offsets.topic.segment.bytes", "2097152"), ("offsets.topic.replication.factor", "3"), ("num.partitions", "7"));
+        using var broker = new TestBroker(
+            ("offsets.topic.segment.bytes", "2097152"),
+            ("offsets.topic.replication.factor", "3"),
+            ("num.partitions", "7")
+        );
         broker.Run(async connection =>
         {
             await connection.FindCoordinatorAsync("g");
-            var topic = (await connection.CallAsync(new MetadataRequest { Topics = [new() { Name = "__consumer_offsets" }] }, version: 12)).Topics.Single();
+            var topic = (
+                await connection.CallAsync(new MetadataRequest { Topics = [new() { Name = "__consumer_offsets" }] }, version: 12)
+            ).Topics.Single();
             Assert.Equal(50, topic.Partitions.Count);
             Assert.All(topic.Partitions, partition => Assert.Equal([1], partition.ReplicaNodes));
-            var request = new DescribeConfigsRequest { Resources = [new() { ResourceType = 2, ResourceName = "__consumer_offsets", ConfigurationKeys = ["cleanup.policy", "segment.bytes", "compression.type"] }] };
+            var request = new DescribeConfigsRequest
+            {
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = 2,
+                        ResourceName = "__consumer_offsets",
+                        ConfigurationKeys = ["cleanup.policy", "segment.bytes", "compression.type"],
+                    },
+                ],
+            };
             var configs = (await connection.CallAsync(request, version: 4)).Results.Single().Configs;
-            Assert.Equal(["compact", "producer", "2097152"], configs.OrderBy(config => config.Name, StringComparer.Ordinal).Select(config => config.Value));
+            Assert.Equal(
+                ["compact", "producer", "2097152"],
+                configs.OrderBy(config => config.Name, StringComparer.Ordinal).Select(config => config.Value)
+            );
         });
     }
 }

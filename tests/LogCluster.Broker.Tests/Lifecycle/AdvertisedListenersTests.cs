@@ -14,8 +14,14 @@ public sealed class AdvertisedListenersTests
     [InlineData("PLAINTEXT://[::]:9092")]
     public void An_address_that_no_client_can_use_is_rejected(string advertised)
     {
-        var rejected = Assert.Throws<BrokerConfigurationException>(() => BrokerNode.Check(NodeConfig.Of([("advertised.listeners", advertised)]), "/"));
-        Assert.Contains("Name its host, such as PLAINTEXT://node1:9092, or remove the setting.", rejected.Message, StringComparison.Ordinal);
+        var rejected = Assert.Throws<BrokerConfigurationException>(() =>
+            BrokerNode.Check(NodeConfig.Of([("advertised.listeners", advertised)]), "/")
+        );
+        Assert.Contains(
+            "Name its host, such as PLAINTEXT://node1:9092, or remove the setting.",
+            rejected.Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -29,7 +35,10 @@ public sealed class AdvertisedListenersTests
         var protocols = ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT");
         var config = ClusterNodes.Config(1, ClusterNodes.BothRoles, "1@node1:9093,2@node2:9093", [protocols, (key, value)]);
         Assert.Contains(
-            mentioned, Assert.Throws<BrokerConfigurationException>(() => BrokerNode.Check(config, "/")).Message, StringComparison.Ordinal);
+            mentioned,
+            Assert.Throws<BrokerConfigurationException>(() => BrokerNode.Check(config, "/")).Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -47,11 +56,13 @@ public sealed class AdvertisedListenersTests
     }
 
     [Fact]
-    public void A_broker_that_starts_responds_when_it_can_name_itself() => AssertEarlyMetadata(isQuorumLost: false, [1, 2, 3], controller: 3);
+    public void A_broker_that_starts_responds_when_it_can_name_itself() =>
+        AssertEarlyMetadata(isQuorumLost: false, [1, 2, 3], controller: 3);
 
     /// <summary>librdkafka would wait for the address of any other controller until its call times out.</summary>
     [Fact]
-    public void A_broker_that_stays_fenced_names_a_listed_broker_as_the_controller() => AssertEarlyMetadata(isQuorumLost: true, [1, 2], controller: 1);
+    public void A_broker_that_stays_fenced_names_a_listed_broker_as_the_controller() =>
+        AssertEarlyMetadata(isQuorumLost: true, [1, 2], controller: 1);
 
     private static void AssertEarlyMetadata(bool isQuorumLost, int[] brokers, int controller)
     {

@@ -9,7 +9,12 @@ namespace LogCluster.Broker.Tests.Lifecycle;
 
 public sealed class CompactionTests
 {
-    private static readonly (string, string?)[] Compacted = [("cleanup.policy", "compact"), ("segment.ms", "1000"), ("min.cleanable.dirty.ratio", "0")];
+    private static readonly (string, string?)[] Compacted =
+    [
+        ("cleanup.policy", "compact"),
+        ("segment.ms", "1000"),
+        ("min.cleanable.dirty.ratio", "0"),
+    ];
 
     [Theory]
     [InlineData("1000")]
@@ -29,17 +34,33 @@ public sealed class CompactionTests
     [Fact]
     public void A_topic_with_both_policies_is_compacted_and_its_old_segments_expire()
     {
-        using var broker = new TestBroker(("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "1000"), ("log.retention.check.interval.ms", "1000"));
+        using var broker = new TestBroker(
+            ("log.initial.task.delay.ms", "1000"),
+            ("log.cleaner.backoff.ms", "1000"),
+            ("log.retention.check.interval.ms", "1000")
+        );
         broker.Run(async connection =>
         {
-            await connection.CreateTopicAsync("t", 1, [("cleanup.policy", "compact,delete"), ("segment.ms", "1000"), ("min.cleanable.dirty.ratio", "0"), ("retention.ms", "60000")]);
+            await connection.CreateTopicAsync(
+                "t",
+                1,
+                [
+                    ("cleanup.policy", "compact,delete"),
+                    ("segment.ms", "1000"),
+                    ("min.cleanable.dirty.ratio", "0"),
+                    ("retention.ms", "60000"),
+                ]
+            );
             await ProduceAsync(broker, connection, "t");
             await broker.Delay(TimeSpan.FromSeconds(30));
             await ProduceAsync(broker, connection, "t", "c", "young");
             Assert.Equal(["a8", "b9", "young"], await ReadAllAsync(connection, "t"));
 
             await broker.Delay(TimeSpan.FromSeconds(40));
-            Assert.Equal(ErrorCode.OffsetOutOfRange, (await connection.CallAsync(Fetch(LastFetchVersionByName, "t", Uuid.Zero, 10), LastFetchVersionByName)).Only().ErrorCode);
+            Assert.Equal(
+                ErrorCode.OffsetOutOfRange,
+                (await connection.CallAsync(Fetch(LastFetchVersionByName, "t", Uuid.Zero, 10), LastFetchVersionByName)).Only().ErrorCode
+            );
             Assert.Equal(["young"], await ReadAllAsync(connection, "t", offset: 11));
         });
     }
@@ -47,7 +68,12 @@ public sealed class CompactionTests
     [Fact]
     public void The_replaced_segments_of_an_idle_partition_are_deleted()
     {
-        using var broker = new TestBroker(("log.dirs", "/data"), ("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "30000"), ("log.segment.delete.delay.ms", "100"));
+        using var broker = new TestBroker(
+            ("log.dirs", "/data"),
+            ("log.initial.task.delay.ms", "1000"),
+            ("log.cleaner.backoff.ms", "30000"),
+            ("log.segment.delete.delay.ms", "100")
+        );
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("t", 1, Compacted);
@@ -64,7 +90,11 @@ public sealed class CompactionTests
         using var broker = new TestBroker(("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "1000"));
         broker.Run(async connection =>
         {
-            await connection.CreateTopicAsync("t", 1, [("cleanup.policy", "compact"), ("segment.ms", "1000"), ("min.cleanable.dirty.ratio", "0.7")]);
+            await connection.CreateTopicAsync(
+                "t",
+                1,
+                [("cleanup.policy", "compact"), ("segment.ms", "1000"), ("min.cleanable.dirty.ratio", "0.7")]
+            );
             // The first compaction makes these 10 kB clean.
             await ProduceAsync(broker, connection, "t", "clean", new string('x', 10_000));
             await ProduceAsync(broker, connection, "t", "dirty", "y");
@@ -83,7 +113,9 @@ public sealed class CompactionTests
         });
     }
 
-    /// <summary>A key needs 24 bytes, and a quarter of the buffer stays empty: 48,000 bytes hold 1,500 keys, so 4,000 records need three rounds.</summary>
+    /// <summary>
+    /// A key needs 24 bytes, and a quarter of the buffer stays empty: 48,000 bytes hold 1,500 keys, so 4,000 records need three rounds.
+    /// </summary>
     [Theory]
     [InlineData("48000", 3)]
     [InlineData("96000", 1)]
@@ -91,13 +123,21 @@ public sealed class CompactionTests
     {
         const int Keys = 2_000;
         using var broker = new TestBroker(
-            ("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "1000"), ("log.cleaner.dedupe.buffer.size", bufferBytes), ("logcluster.log.levels", "storage:debug"));
+            ("log.initial.task.delay.ms", "1000"),
+            ("log.cleaner.backoff.ms", "1000"),
+            ("log.cleaner.dedupe.buffer.size", bufferBytes),
+            ("logcluster.log.levels", "storage:debug")
+        );
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("t", 1, Compacted);
             using var batch = new RecordBatchBuilder();
             for (var i = 0; i < 2 * Keys; i++)
-                batch.Append(broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(), Encoding.UTF8.GetBytes($"k{i % Keys}"), Encoding.UTF8.GetBytes($"v{i}"));
+                batch.Append(
+                    broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(),
+                    Encoding.UTF8.GetBytes($"k{i % Keys}"),
+                    Encoding.UTF8.GetBytes($"v{i}")
+                );
             Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", batch.Build().ToArray())).ErrorCode);
             await broker.Delay(TimeSpan.FromSeconds(2));
             await ProduceAsync(broker, connection, "t", "last", null);
@@ -112,7 +152,8 @@ public sealed class CompactionTests
     {
         using var meters = new NodeMeters();
         using var broker = new TestBroker(meters, ("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "1000"));
-        broker.Machine.Disk.Faults.Unrenamable = path => path.Contains("/bad-0/", StringComparison.Ordinal) && path.EndsWith(".cleaned", StringComparison.Ordinal);
+        broker.Machine.Disk.Faults.Unrenamable = path =>
+            path.Contains("/bad-0/", StringComparison.Ordinal) && path.EndsWith(".cleaned", StringComparison.Ordinal);
         broker.Run(async connection =>
         {
             foreach (var topic in (string[])["bad", "good"])
@@ -144,7 +185,16 @@ public sealed class CompactionTests
         {
             foreach (var topic in (string[])["bad", "good"])
             {
-                await connection.CreateTopicAsync(topic, 1, [("cleanup.policy", "compact"), ("segment.ms", "1000"), ("min.cleanable.dirty.ratio", "1"), ("max.compaction.lag.ms", "60000")]);
+                await connection.CreateTopicAsync(
+                    topic,
+                    1,
+                    [
+                        ("cleanup.policy", "compact"),
+                        ("segment.ms", "1000"),
+                        ("min.cleanable.dirty.ratio", "1"),
+                        ("max.compaction.lag.ms", "60000"),
+                    ]
+                );
                 await ProduceAsync(broker, connection, topic);
             }
         });
@@ -165,7 +215,11 @@ public sealed class CompactionTests
     public void A_compaction_reports_the_damage_that_ends_it()
     {
         using var broker = new TestBroker(
-            ("log.dirs", "/data"), ("log.initial.task.delay.ms", "1000"), ("log.cleaner.backoff.ms", "1000"), ("logcluster.scrub.bytes.per.second", "0"));
+            ("log.dirs", "/data"),
+            ("log.initial.task.delay.ms", "1000"),
+            ("log.cleaner.backoff.ms", "1000"),
+            ("logcluster.scrub.bytes.per.second", "0")
+        );
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("t", 1, [.. Compacted, ("min.compaction.lag.ms", "30000")]);
@@ -173,7 +227,11 @@ public sealed class CompactionTests
             const string Segment = "/data/t-0/00000000000000000001.log";
             broker.Machine.Disk.CorruptByte(Segment, broker.Machine.Disk.Stat(Segment).LengthBytes - 1);
             await broker.Delay(TimeSpan.FromMinutes(1));
-            Assert.EndsWith($"{Segment} is damaged at offset 1.", Assert.Single(broker.Log, entry => entry.EventId == EventIds.OnlyReplicaDamaged).Message, StringComparison.Ordinal);
+            Assert.EndsWith(
+                $"{Segment} is damaged at offset 1.",
+                Assert.Single(broker.Log, entry => entry.EventId == EventIds.OnlyReplicaDamaged).Message,
+                StringComparison.Ordinal
+            );
         });
         broker.Failures.Clear();
     }
@@ -190,12 +248,26 @@ public sealed class CompactionTests
         {
             await connection.CreateTopicAsync("t", 1, Compacted);
             // Large enough for the rate to matter.
-            await connection.ProduceAsync("t", Batches.Keyed(broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(), "a", new string('x', 2_000_000)));
+            await connection.ProduceAsync(
+                "t",
+                Batches.Keyed(broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(), "a", new string('x', 2_000_000))
+            );
             await ProduceAsync(broker, connection, "t");
             await broker.Delay(TimeSpan.FromMinutes(1));
             Assert.Equal(11, (await ReadAllAsync(connection, "t")).Length);
 
-            var request = new IncrementalAlterConfigsRequest { Resources = [new() { ResourceType = 4, ResourceName = "", Configs = [new() { Name = key, Value = value }] }] };
+            var request = new IncrementalAlterConfigsRequest
+            {
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = 4,
+                        ResourceName = "",
+                        Configs = [new() { Name = key, Value = value }],
+                    },
+                ],
+            };
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, version: 1)).Responses[0].ErrorCode);
             await broker.Delay(TimeSpan.FromSeconds(20));
             Assert.Equal(["a8", "b9"], await ReadAllAsync(connection, "t"));
@@ -208,7 +280,10 @@ public sealed class CompactionTests
     {
         for (var i = 0; i < 11; i++)
         {
-            var (key, value) = i == 10 ? ("last", null) : i % 2 == 0 ? ("a", $"a{i}") : ("b", $"b{i}");
+            var (key, value) =
+                i == 10 ? ("last", null)
+                : i % 2 == 0 ? ("a", $"a{i}")
+                : ("b", $"b{i}");
             await ProduceAsync(broker, connection, topic, key, value);
         }
     }
@@ -216,7 +291,10 @@ public sealed class CompactionTests
     /// <summary>One record, and a pause after which the next one rolls the segment.</summary>
     private static async Task ProduceAsync(TestBroker broker, TestConnection connection, string topic, string key, string? value)
     {
-        var response = await connection.ProduceAsync(topic, Batches.Keyed(broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(), key, value));
+        var response = await connection.ProduceAsync(
+            topic,
+            Batches.Keyed(broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(), key, value)
+        );
         Assert.Equal(ErrorCode.None, response.ErrorCode);
         await broker.Delay(TimeSpan.FromSeconds(1.1));
     }

@@ -7,7 +7,9 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
 
-/// <summary>A node cannot do without its metadata log and its quorum state: it says what is wrong at once, and leaves the files as they are.</summary>
+/// <summary>
+/// A node cannot do without its metadata log and its quorum state: it says what is wrong at once, and leaves the files as they are.
+/// </summary>
 public sealed class DamagedMetadataTests
 {
     private const string Directory = "/data/__cluster_metadata-0";
@@ -51,7 +53,8 @@ public sealed class DamagedMetadataTests
     }
 
     /// <summary>
-    /// The checksum is right, so it shows only when the node applies what the others tell it is committed: it must not wait for its registration meanwhile.
+    /// The checksum is right, so it shows only when the node applies what the others tell it is committed: it must not wait for its
+    /// registration meanwhile.
     /// </summary>
     [Fact]
     public void An_invalid_metadata_record_ends_the_start_of_a_voter()
@@ -69,7 +72,11 @@ public sealed class DamagedMetadataTests
                 // Length, attributes, two deltas, no key, length of the value: then the value's frame version.
                 content.AsSpan(position + RecordBatchLayout.HeaderSizeBytes + 6, 3).Fill(0x7f);
                 BinaryPrimitives.WriteUInt32BigEndian(
-                    content.AsSpan(position + RecordBatchLayout.CrcAt), Crc32C.Compute(content.AsSpan(position + RecordBatchLayout.AttributesAt, batch.SizeBytes - RecordBatchLayout.AttributesAt)));
+                    content.AsSpan(position + RecordBatchLayout.CrcAt),
+                    Crc32C.Compute(
+                        content.AsSpan(position + RecordBatchLayout.AttributesAt, batch.SizeBytes - RecordBatchLayout.AttributesAt)
+                    )
+                );
                 break;
             }
 

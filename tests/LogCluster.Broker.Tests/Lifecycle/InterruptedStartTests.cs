@@ -14,7 +14,14 @@ public sealed class InterruptedStartTests
         cluster.Stop(1);
         var (machine, former) = (cluster.Machine(1), Epoch());
         using var stop = new CancellationTokenSource();
-        var node = new BrokerNode(cluster.ConfigOf(1), machine.Disk, machine.Network, machine.Time, machine.Random, new CollectedLog(1, cluster.Log));
+        var node = new BrokerNode(
+            cluster.ConfigOf(1),
+            machine.Disk,
+            machine.Network,
+            machine.Time,
+            machine.Random,
+            new CollectedLog(1, cluster.Log)
+        );
         var start = machine.Run(() => node.StartAsync("/", stop.Token));
         while (Epoch() == former && !start.IsCompleted)
             Assert.True(cluster.World.Step());

@@ -40,7 +40,8 @@ public sealed class LongLifeTests
             ("transactional.id.expiration.ms", LifetimeMs),
             ("producer.id.expiration.ms", LifetimeMs),
             ("metadata.log.segment.ms", "3600000"),
-            ("metadata.max.retention.ms", LifetimeMs));
+            ("metadata.max.retention.ms", LifetimeMs)
+        );
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("short", 1, ("retention.ms", LifetimeMs));
@@ -56,7 +57,8 @@ public sealed class LongLifeTests
         early[LazyQueue] *= 2;
         Assert.InRange(early.Count, 50, int.MaxValue);
         var grown = late.Where(collection => collection.Value > early.GetValueOrDefault(collection.Key) + SlackEntries)
-            .Select(collection => $"{collection.Key}: from {early.GetValueOrDefault(collection.Key)} to {collection.Value}").ToList();
+            .Select(collection => $"{collection.Key}: from {early.GetValueOrDefault(collection.Key)} to {collection.Value}")
+            .ToList();
         Assert.True(grown.Count == 0, string.Join('\n', grown));
     }
 
@@ -89,20 +91,38 @@ public sealed class LongLifeTests
         foreach (var topic in (string[])[name, "short", "week", "table"])
         {
             // A log without producers has its next deadline days ahead.
-            var batch = Batch(broker, topic == "week" ? new() : new() { ProducerId = 1_000_000 + round, ProducerEpoch = 0, BaseSequence = 0 });
+            var batch = Batch(
+                broker,
+                topic == "week"
+                    ? new()
+                    : new()
+                    {
+                        ProducerId = 1_000_000 + round,
+                        ProducerEpoch = 0,
+                        BaseSequence = 0,
+                    }
+            );
             Assert.Equal(ErrorCode.None, (await connection.ProduceAsync(topic, batch)).ErrorCode);
             var fetch = Fetch(LastFetchVersionByName, topic, Uuid.Zero, 0);
             (fetch.SessionEpoch, fetch.MaxWaitMs, fetch.MinBytes) = (0, 1_100, int.MaxValue);
             await connection.CallAsync(fetch, LastFetchVersionByName);
         }
 
-        var transactional = Produce(12, "short", Uuid.Zero, Batch(broker, new()
-        {
-            ProducerId = producer.ProducerId,
-            ProducerEpoch = producer.ProducerEpoch,
-            BaseSequence = 0,
-            IsTransactional = true,
-        }));
+        var transactional = Produce(
+            12,
+            "short",
+            Uuid.Zero,
+            Batch(
+                broker,
+                new()
+                {
+                    ProducerId = producer.ProducerId,
+                    ProducerEpoch = producer.ProducerEpoch,
+                    BaseSequence = 0,
+                    IsTransactional = true,
+                }
+            )
+        );
         transactional.TransactionalId = name;
         Assert.Equal(ErrorCode.None, (await connection.CallAsync(transactional, 12)).Only().ErrorCode);
         var ended = await connection.CallAsync(TransactionRequests.End(producer, isCommit: round % 2 == 0), TransactionRequests.EndVersion);

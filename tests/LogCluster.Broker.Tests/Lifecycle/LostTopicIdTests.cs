@@ -32,7 +32,9 @@ public sealed class LostTopicIdTests
         else
             broker.Machine.Disk.ReplaceText(file, content);
         broker.Start();
-        broker.Run(async connection => Assert.Equal(["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(13, "t", id, 0), version: 13)).Only().Records)));
+        broker.Run(async connection =>
+            Assert.Equal(["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(13, "t", id, 0), version: 13)).Only().Records))
+        );
         Assert.Equal(id, PartitionMetadata.Read(broker.Machine.Disk, Path.GetDirectoryName(file)!));
     }
 
@@ -50,7 +52,9 @@ public sealed class LostTopicIdTests
         PartitionMetadata.Write(disk, Path.GetDirectoryName(FileOf(broker))!, new Uuid(4711), durable: true);
         broker.Start();
         broker.Run(async connection => Assert.Equal(0, (await connection.ProduceAsync("t", Batches.Of("c"))).BaseOffset));
-        var stray = Assert.Single(disk.ListDirectories(broker.Node.DataDirectory), name => name.EndsWith("-stray", StringComparison.Ordinal));
+        var stray = Assert.Single(disk.ListDirectories(broker.Node.DataDirectory), name =>
+            name.EndsWith("-stray", StringComparison.Ordinal)
+        );
         Assert.True(disk.Stat($"{broker.Node.DataDirectory}/{stray}/00000000000000000000.log").LengthBytes > 0);
     }
 

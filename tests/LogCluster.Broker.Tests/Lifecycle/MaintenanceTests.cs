@@ -38,7 +38,10 @@ public sealed class MaintenanceTests
             await broker.Delay(TimeSpan.FromMinutes(4));
             Assert.Equal(["old"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
             await broker.Delay(TimeSpan.FromMinutes(2));
-            Assert.Equal(ErrorCode.OffsetOutOfRange, (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().ErrorCode);
+            Assert.Equal(
+                ErrorCode.OffsetOutOfRange,
+                (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().ErrorCode
+            );
         });
     }
 
@@ -53,10 +56,17 @@ public sealed class MaintenanceTests
                 await connection.ProduceAsync("t", Batches.Of(new string('x', 600_000)));
             await broker.Delay(TimeSpan.FromSeconds(5));
             broker.Machine.Disk.Faults.IsFull = path => !path.Contains("__cluster_metadata", StringComparison.Ordinal);
-            var delete = new DeleteRecordsRequest { TimeoutMs = 10_000, Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Offset = 3 }] }] };
+            var delete = new DeleteRecordsRequest
+            {
+                TimeoutMs = 10_000,
+                Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Offset = 3 }] }],
+            };
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(delete, version: 2)).Topics[0].Partitions[0].ErrorCode);
             await broker.Delay(TimeSpan.FromSeconds(3));
-            Assert.Equal(["00000000000000000003.log"], broker.Machine.Disk.ListFiles("/data/t-0").Where(name => name.Contains(".log", StringComparison.Ordinal)));
+            Assert.Equal(
+                ["00000000000000000003.log"],
+                broker.Machine.Disk.ListFiles("/data/t-0").Where(name => name.Contains(".log", StringComparison.Ordinal))
+            );
             broker.Machine.Disk.Faults.IsFull = null;
         });
     }
@@ -91,7 +101,8 @@ public sealed class MaintenanceTests
     public void A_file_that_cannot_be_renamed_affects_no_partition()
     {
         using var broker = new TestBroker(("log.initial.task.delay.ms", "1000"), ("log.retention.check.interval.ms", "1000"));
-        broker.Machine.Disk.Faults.Unrenamable = path => path.Contains("/a-0/", StringComparison.Ordinal) && path.EndsWith(".log", StringComparison.Ordinal);
+        broker.Machine.Disk.Faults.Unrenamable = path =>
+            path.Contains("/a-0/", StringComparison.Ordinal) && path.EndsWith(".log", StringComparison.Ordinal);
         broker.Run(async connection =>
         {
             var now = broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds();
@@ -103,11 +114,17 @@ public sealed class MaintenanceTests
 
             await broker.Delay(TimeSpan.FromSeconds(90));
             Assert.Equal(["old"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "a", Uuid.Zero, 0), version: 12)).Only().Records));
-            Assert.Equal(ErrorCode.OffsetOutOfRange, (await connection.CallAsync(Fetch(12, "b", Uuid.Zero, 0), version: 12)).Only().ErrorCode);
+            Assert.Equal(
+                ErrorCode.OffsetOutOfRange,
+                (await connection.CallAsync(Fetch(12, "b", Uuid.Zero, 0), version: 12)).Only().ErrorCode
+            );
             Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("a", Batches.Of("new"))).ErrorCode);
             broker.Machine.Disk.Faults.Unrenamable = null;
             await broker.Delay(TimeSpan.FromMinutes(2));
-            Assert.Equal(ErrorCode.OffsetOutOfRange, (await connection.CallAsync(Fetch(12, "a", Uuid.Zero, 0), version: 12)).Only().ErrorCode);
+            Assert.Equal(
+                ErrorCode.OffsetOutOfRange,
+                (await connection.CallAsync(Fetch(12, "a", Uuid.Zero, 0), version: 12)).Only().ErrorCode
+            );
         });
     }
 
@@ -123,11 +140,22 @@ public sealed class MaintenanceTests
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().ErrorCode);
             var shorter = new IncrementalAlterConfigsRequest
             {
-                Resources = [new() { ResourceType = 2, ResourceName = "t", Configs = [new() { Name = "retention.ms", Value = "60000" }] }],
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = 2,
+                        ResourceName = "t",
+                        Configs = [new() { Name = "retention.ms", Value = "60000" }],
+                    },
+                ],
             };
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(shorter, version: 1)).Responses[0].ErrorCode);
             await broker.Delay(TimeSpan.FromSeconds(3));
-            Assert.Equal(ErrorCode.OffsetOutOfRange, (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().ErrorCode);
+            Assert.Equal(
+                ErrorCode.OffsetOutOfRange,
+                (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().ErrorCode
+            );
         });
     }
 
@@ -145,7 +173,10 @@ public sealed class MaintenanceTests
         broker.Run(async connection =>
         {
             await broker.Delay(TimeSpan.FromSeconds(90));
-            Assert.Equal(ErrorCode.OffsetOutOfRange, (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().ErrorCode);
+            Assert.Equal(
+                ErrorCode.OffsetOutOfRange,
+                (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().ErrorCode
+            );
         });
     }
 

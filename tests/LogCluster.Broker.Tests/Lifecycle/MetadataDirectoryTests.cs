@@ -38,7 +38,10 @@ public sealed class MetadataDirectoryTests
             await cluster.Delay(TimeSpan.FromSeconds(1));
         });
         Assert.StartsWith(
-            "/a, the last of log.dirs, has failed", cluster.Node(1).Failed.Exception!.InnerException!.Message, StringComparison.Ordinal);
+            "/a, the last of log.dirs, has failed",
+            cluster.Node(1).Failed.Exception!.InnerException!.Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -52,8 +55,9 @@ public sealed class MetadataDirectoryTests
         broker.Stop();
         var (machine, config) = (broker.Machine, NodeConfig.Of(("log.dirs", directories), ("metadata.log.dir", metadata)));
         var node = new BrokerNode(config, machine.Disk, machine.Network, machine.Time, machine.Random, NullLoggerFactory.Instance);
-        var failure = Assert.Throws<InvalidDataException>(
-            () => broker.World.RunUntil(machine.Run(() => node.StartAsync("/")), TimeSpan.FromMinutes(1), "The start"));
+        var failure = Assert.Throws<InvalidDataException>(() =>
+            broker.World.RunUntil(machine.Run(() => node.StartAsync("/")), TimeSpan.FromMinutes(1), "The start")
+        );
         Assert.StartsWith(refusal, failure.Message, StringComparison.Ordinal);
     }
 }

@@ -4,7 +4,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
 
-/// <summary>A request that waits does not delay a stop. A supervisor would lose its patience, and kill the node before it has closed its logs.</summary>
+/// <summary>
+/// A request that waits does not delay a stop. A supervisor would lose its patience, and kill the node before it has closed its logs.
+/// </summary>
 public sealed class PromptStopTests
 {
     /// <summary>Without a quorum, a broker first waits 3 s for a controller that could move its partitions.</summary>
@@ -22,7 +24,10 @@ public sealed class PromptStopTests
             cluster.Kill(3);
             await cluster.Delay(TimeSpan.FromSeconds(10));
             for (var producer = 0; producer < 3; producer++)
-                await (await cluster.ConnectAsync(1)).SendAsync(new InitProducerIdRequest { TransactionalId = null }, TransactionRequests.InitVersion);
+                await (await cluster.ConnectAsync(1)).SendAsync(
+                    new InitProducerIdRequest { TransactionalId = null },
+                    TransactionRequests.InitVersion
+                );
             await AssertStopsAsync(cluster, 1);
         });
     }
@@ -39,7 +44,12 @@ public sealed class PromptStopTests
             var started = cluster.ClientTime.GetTimestamp();
             var responses = new List<Task<InitProducerIdResponse>>();
             for (var producer = 0; producer < 3; producer++)
-                responses.Add((await cluster.ConnectAsync(1)).CallAsync(new InitProducerIdRequest { TransactionalId = null }, TransactionRequests.InitVersion));
+                responses.Add(
+                    (await cluster.ConnectAsync(1)).CallAsync(
+                        new InitProducerIdRequest { TransactionalId = null },
+                        TransactionRequests.InitVersion
+                    )
+                );
             foreach (var response in responses)
                 Assert.Equal(ErrorCode.CoordinatorLoadInProgress, (await response).ErrorCode);
             Assert.InRange(cluster.ClientTime.GetElapsedTime(started).TotalSeconds, 10, 15);
@@ -74,7 +84,15 @@ public sealed class PromptStopTests
                 TimeoutMs = 60_000,
                 VoterId = 7,
                 VoterDirectoryId = Uuid.Random(new Random(1)),
-                Listeners = [new() { Name = "CONTROLLER", Host = "nowhere", Port = 9093 }],
+                Listeners =
+                [
+                    new()
+                    {
+                        Name = "CONTROLLER",
+                        Host = "nowhere",
+                        Port = 9093,
+                    },
+                ],
             };
             var response = connection.CallAsync(request, version: 0);
             await cluster.Delay(Moment);

@@ -29,7 +29,9 @@ public sealed class RefusedStartTests
 
     private string Refused()
     {
-        var failure = Assert.ThrowsAny<Exception>(() => _world.RunUntil(_machine.Run(() => NewNode().StartAsync("/")), AtOnce, "The start"));
+        var failure = Assert.ThrowsAny<Exception>(() =>
+            _world.RunUntil(_machine.Run(() => NewNode().StartAsync("/")), AtOnce, "The start")
+        );
         Assert.True(failure is IOException or InvalidDataException, failure.ToString());
         return failure.Message;
     }
@@ -88,10 +90,20 @@ public sealed class RefusedStartTests
         if (isNew)
             machine.Disk.DeleteDirectory("/data/__cluster_metadata-0");
         (meta with { ClusterId = "another-cluster" }).Write(machine.Disk, "/data");
-        var config = ClusterNodes.Config(3, ClusterNodes.BothRoles, ClusterNodes.Voters([.. Enumerable.Repeat(ClusterNodes.BothRoles, 3)]), [("logcluster.cluster.id", "another-cluster")]);
-        var failure = Assert.Throws<InvalidDataException>(
-            () => cluster.World.RunUntil(machine.Run(() => NewNode(config, machine).StartAsync("/")), AtOnce, "The start"));
-        Assert.StartsWith("This node's log directories belong to cluster another-cluster, but its controllers belong to another.", failure.Message, StringComparison.Ordinal);
+        var config = ClusterNodes.Config(
+            3,
+            ClusterNodes.BothRoles,
+            ClusterNodes.Voters([.. Enumerable.Repeat(ClusterNodes.BothRoles, 3)]),
+            [("logcluster.cluster.id", "another-cluster")]
+        );
+        var failure = Assert.Throws<InvalidDataException>(() =>
+            cluster.World.RunUntil(machine.Run(() => NewNode(config, machine).StartAsync("/")), AtOnce, "The start")
+        );
+        Assert.StartsWith(
+            "This node's log directories belong to cluster another-cluster, but its controllers belong to another.",
+            failure.Message,
+            StringComparison.Ordinal
+        );
         cluster.Run(1, async connection => await connection.CreateTopicAsync("t"));
         // After a restart the others hear of a wrong cluster id from one controller only.
         cluster.Stop(2);

@@ -35,7 +35,20 @@ public sealed class RestartTests
             Assert.Equal(["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(13, "t", id, 0), version: 13)).Only().Records));
             Assert.Equal(1, (await connection.ProduceAsync("t", Batches.Of("d"), partition: 1)).BaseOffset);
             var configs = await connection.CallAsync(
-                new DescribeConfigsRequest { Resources = [new() { ResourceType = 2, ResourceName = "t", ConfigurationKeys = ["retention.ms"] }] }, version: 4);
+                new DescribeConfigsRequest
+                {
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = 2,
+                            ResourceName = "t",
+                            ConfigurationKeys = ["retention.ms"],
+                        },
+                    ],
+                },
+                version: 4
+            );
             Assert.Equal("123456789", configs.Results[0].Configs[0].Value);
         });
     }
@@ -83,11 +96,8 @@ public sealed class RestartTests
         });
     }
 
-    private static ListOffsetsRequest Latest(long timestamp) => new()
-    {
-        ReplicaId = -1,
-        Topics = [new() { Name = "t", Partitions = [new() { Timestamp = timestamp }] }],
-    };
+    private static ListOffsetsRequest Latest(long timestamp) =>
+        new() { ReplicaId = -1, Topics = [new() { Name = "t", Partitions = [new() { Timestamp = timestamp }] }] };
 
     [Fact]
     public void A_stop_sends_no_wrong_response()
@@ -125,15 +135,29 @@ public sealed class RestartTests
         var disk = broker.Machine.Disk;
         broker.Run(async connection => await connection.CreateTopicAsync("t"));
         broker.Stop();
-        var config = LogCluster.Metadata.Configuration.NodeConfig.Of([("node.id", nodeId), .. clusterId.Length > 0 ? [("logcluster.cluster.id", clusterId)] : Array.Empty<(string, string)>()]);
+        var config = LogCluster.Metadata.Configuration.NodeConfig.Of([
+            ("node.id", nodeId),
+            .. clusterId.Length > 0 ? [("logcluster.cluster.id", clusterId)] : Array.Empty<(string, string)>(),
+        ]);
         var other = new BrokerNode(
-            config, disk, broker.Machine.Network, broker.Machine.Time, broker.Machine.Random, Microsoft.Extensions.Logging.Abstractions.NullLoggerFactory.Instance);
-        var failure = Assert.Throws<InvalidDataException>(
-            () => broker.World.RunUntil(broker.Machine.Run(() => other.StartAsync("/")), TimeSpan.FromMinutes(1), "The start"));
+            config,
+            disk,
+            broker.Machine.Network,
+            broker.Machine.Time,
+            broker.Machine.Random,
+            Microsoft.Extensions.Logging.Abstractions.NullLoggerFactory.Instance
+        );
+        var failure = Assert.Throws<InvalidDataException>(() =>
+            broker.World.RunUntil(broker.Machine.Run(() => other.StartAsync("/")), TimeSpan.FromMinutes(1), "The start")
+        );
         Assert.Contains(said, failure.Message, StringComparison.Ordinal);
         // The refusal let go of the directory, and needs no recovery.
         broker.Start();
-        Assert.Contains("after a clean stop", broker.Log.FindLast(entry => entry.EventId == EventIds.ReplicasRecovered)!.Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "after a clean stop",
+            broker.Log.FindLast(entry => entry.EventId == EventIds.ReplicasRecovered)!.Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]

@@ -19,7 +19,10 @@ public sealed class StockConfigurationTests
         ("inter.broker.listener.name", "PLAINTEXT"),
         ("advertised.listeners", "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093"),
         ("controller.listener.names", "CONTROLLER"),
-        ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL"),
+        (
+            "listener.security.protocol.map",
+            "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL"
+        ),
         ("num.network.threads", "3"),
         ("num.io.threads", "8"),
         ("socket.send.buffer.bytes", "102400"),
@@ -84,7 +87,15 @@ public sealed class StockConfigurationTests
             {
                 var request = new IncrementalAlterConfigsRequest
                 {
-                    Resources = [new() { ResourceType = 4, ResourceName = "1", Configs = [new() { Name = key, Value = "300" }] }],
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = 4,
+                            ResourceName = "1",
+                            Configs = [new() { Name = key, Value = "300" }],
+                        },
+                    ],
                 };
                 Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, version: 1)).Responses[0].ErrorCode);
             }
@@ -102,9 +113,14 @@ public sealed class StockConfigurationTests
     [InlineData("PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093", "1@localhost:9093,2@localhost:9193", 3000)]
     public void Only_a_lone_node_on_loopback_does_not_wait_for_more_members_of_a_group(string listeners, string voters, int delayMs)
     {
-        var config = voters.Length == 0
-            ? NodeConfig.Of(("listeners", listeners))
-            : NodeConfig.Of(("listeners", listeners), ("controller.listener.names", "CONTROLLER"), ("controller.quorum.voters", voters));
+        var config =
+            voters.Length == 0
+                ? NodeConfig.Of(("listeners", listeners))
+                : NodeConfig.Of(
+                    ("listeners", listeners),
+                    ("controller.listener.names", "CONTROLLER"),
+                    ("controller.quorum.voters", voters)
+                );
         Assert.Equal(delayMs, BrokerNode.Check(config, "/").Int("group.initial.rebalance.delay.ms"));
     }
 

@@ -64,7 +64,10 @@ public sealed class UnsupportedLevelTests
         disk.ReplaceFile(file, disk.ReadAllBytes("/bootstrap.checkpoint"));
         var failure = Assert.Throws<FeatureLevelException>(() => cluster.Start(1));
         Assert.Contains(
-            "formatted with metadata.version 33, but supports only metadata.version 30", failure.Message, StringComparison.Ordinal);
+            "formatted with metadata.version 33, but supports only metadata.version 30",
+            failure.Message,
+            StringComparison.Ordinal
+        );
     }
 
     private static TestCluster StoppedCluster(int count, (string Feature, short Level) level)
@@ -87,7 +90,8 @@ public sealed class UnsupportedLevelTests
         using var batch = new RecordBatchBuilder();
         var record = new FeatureLevelRecord { Name = level.Feature, FeatureLevel = level.Level };
         batch.Append(Batches.FirstTimestampMs, default, MetadataRecordCodec.Write(record));
-        Assert.True(log.AppendAsLeader(batch.Build(), log.LeaderEpochs.Latest, AppendOrigin.Coordinator, Batches.FirstTimestampMs)
-            .Succeeded);
+        Assert.True(
+            log.AppendAsLeader(batch.Build(), log.LeaderEpochs.Latest, AppendOrigin.Coordinator, Batches.FirstTimestampMs).Succeeded
+        );
     }
 }

@@ -20,14 +20,21 @@ public sealed class GroupEventTests
             var named = await connection.CallAsync(Join("g"), JoinVersion);
             var joined = await connection.CallAsync(Join("g", named.MemberId), JoinVersion);
             await connection.CallAsync(Sync("g", joined, SyncVersion, (joined.MemberId, "all")), SyncVersion);
-            await connection.CallAsync(new LeaveGroupRequest { GroupId = "g", Members = [new() { MemberId = joined.MemberId }] }, LeaveVersion);
+            await connection.CallAsync(
+                new LeaveGroupRequest { GroupId = "g", Members = [new() { MemberId = joined.MemberId }] },
+                LeaveVersion
+            );
         });
         var lines = broker.Log.FindAll(entry => entry.EventId == EventIds.GroupRebalanced).ConvertAll(entry => entry.Message);
         Assert.Equal(2, lines.Count);
         Assert.Matches("^Group g rebalanced in .*, because member test-.* joined. Generation: 1, members: 1$", lines[0]);
         Assert.Matches("^Group g rebalanced in .*, because member test-.* left. Generation: 2, members: 0$", lines[1]);
         var loaded = Assert.Single(broker.Log, entry => entry.EventId == EventIds.GroupsLoaded);
-        Assert.StartsWith("This broker coordinates the groups of 5 partitions (__consumer_offsets-0, ", loaded.Message, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "This broker coordinates the groups of 5 partitions (__consumer_offsets-0, ",
+            loaded.Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -40,7 +47,11 @@ public sealed class GroupEventTests
                 Assert.Equal(ErrorCode.CoordinatorNotAvailable, (await FindAsync(connection)).Coordinators[0].ErrorCode);
         });
         var line = Assert.Single(cluster.Log, entry => entry.EventId == EventIds.OffsetsTopicMissing);
-        Assert.EndsWith("offsets.topic.replication.factor is 3, but the number of registered brokers is 2", line.Message, StringComparison.Ordinal);
+        Assert.EndsWith(
+            "offsets.topic.replication.factor is 3, but the number of registered brokers is 2",
+            line.Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -59,9 +70,17 @@ public sealed class GroupEventTests
             await connection.CallAsync(Sync("g", joined, SyncVersion, (joined.MemberId, "all")), SyncVersion);
         });
         var waiting = Assert.Single(broker.Log, entry => entry.EventId == EventIds.GroupWaiting);
-        Assert.StartsWith("Group g has been rebalancing for 5 s, because these members have not joined again: " + dead, waiting.Message, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "Group g has been rebalancing for 5 s, because these members have not joined again: " + dead,
+            waiting.Message,
+            StringComparison.Ordinal
+        );
         var ended = broker.Log.FindLast(entry => entry.EventId == EventIds.GroupRebalanced)!.Message;
-        Assert.Contains($"joined; it waited for {dead}, which did not join again. Generation: 2, members: 1", ended, StringComparison.Ordinal);
+        Assert.Contains(
+            $"joined; it waited for {dead}, which did not join again. Generation: 2, members: 1",
+            ended,
+            StringComparison.Ordinal
+        );
     }
 
     private static Task<FindCoordinatorResponse> FindAsync(TestConnection connection) =>

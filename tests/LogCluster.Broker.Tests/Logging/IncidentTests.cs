@@ -10,7 +10,13 @@ public sealed class IncidentTests
 {
     private const int PartitionCount = 12;
 
-    private static readonly (string Key, string Value)[] Config = [("offsets.topic.num.partitions", "1"), ("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "500")];
+    private static readonly (string Key, string Value)[] Config =
+    [
+        ("offsets.topic.num.partitions", "1"),
+        ("replica.lag.time.max.ms", "4000"),
+        ("broker.session.timeout.ms", "3000"),
+        ("broker.heartbeat.interval.ms", "500"),
+    ];
 
     [Fact]
     public void The_death_of_the_controller_leaves_a_line_for_each_event()
@@ -22,12 +28,18 @@ public sealed class IncidentTests
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(20)));
 
         var controller = cluster.ActiveController();
-        Assert.Equal($"Controller {controller} was elected", Only(cluster, EventIds.ControllerElected).Message[..$"Controller {controller} was elected".Length]);
+        Assert.Equal(
+            $"Controller {controller} was elected",
+            Only(cluster, EventIds.ControllerElected).Message[..$"Controller {controller} was elected".Length]
+        );
         var follower = Only(cluster, EventIds.ControllerFollowed);
         Assert.Equal((6 - dead - controller, Microsoft.Extensions.Logging.LogLevel.Information), (follower.Node, follower.Level));
         Assert.StartsWith($"Controller {controller} is the active one", follower.Message, StringComparison.Ordinal);
         var fenced = Only(cluster, EventIds.BrokerFenced);
-        Assert.Equal((controller, $"Broker {dead} is fenced: its connection broke and it did not come back"), (fenced.Node, fenced.Message));
+        Assert.Equal(
+            (controller, $"Broker {dead} is fenced: its connection broke and it did not come back"),
+            (fenced.Node, fenced.Message)
+        );
         var moved = Only(cluster, EventIds.LeadersMoved);
         Assert.Matches($@"^Leadership moved for 4 partitions|^Leadership moved for partitions orders-\d+ \({dead} to \d\)", moved.Message);
         // Each leader of the other partitions says that the dead broker left their ISR.
@@ -40,10 +52,16 @@ public sealed class IncidentTests
         cluster.Start(dead);
         cluster.Run(() => cluster.UntilInSyncAsync(controller, "orders", 3));
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(5)));
-        Assert.StartsWith($"Broker {dead} registered with epoch ", Only(cluster, EventIds.BrokerRegistered).Message, StringComparison.Ordinal);
+        Assert.StartsWith(
+            $"Broker {dead} registered with epoch ",
+            Only(cluster, EventIds.BrokerRegistered).Message,
+            StringComparison.Ordinal
+        );
         Assert.Equal($"Broker {dead} is unfenced", Only(cluster, EventIds.BrokerUnfenced).Message);
         Assert.Contains("after an unclean stop", Only(cluster, EventIds.ReplicasRecovered).Message, StringComparison.Ordinal);
-        Assert.Contains(cluster.Log, entry => entry.EventId == EventIds.IsrExpanded && entry.Message.StartsWith($"Broker {dead} joined the ISR of ", StringComparison.Ordinal));
+        Assert.Contains(cluster.Log, entry =>
+            entry.EventId == EventIds.IsrExpanded && entry.Message.StartsWith($"Broker {dead} joined the ISR of ", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -138,7 +156,10 @@ public sealed class IncidentTests
         var started = cluster.ClientTime.GetTimestamp();
         cluster.Stop(1);
         Assert.InRange(cluster.ClientTime.GetElapsedTime(started), TimeSpan.Zero, TimeSpan.FromSeconds(5));
-        Assert.Equal("Node 1 waits for an active controller that could let other brokers take over, at most 3 s", Only(cluster, EventIds.StopAwaited).Message);
+        Assert.Equal(
+            "Node 1 waits for an active controller that could let other brokers take over, at most 3 s",
+            Only(cluster, EventIds.StopAwaited).Message
+        );
     }
 
     [Fact]
@@ -194,12 +215,19 @@ public sealed class IncidentTests
             leader = await cluster.UntilLedByAnotherAsync(behind[0], "risky", last);
             await cluster.Delay(TimeSpan.FromSeconds(5));
         });
-        Assert.Equal("The new leader may lack committed records of partition risky-0", Only(cluster, EventIds.UncleanLeadersElected).Message);
+        Assert.Equal(
+            "The new leader may lack committed records of partition risky-0",
+            Only(cluster, EventIds.UncleanLeadersElected).Message
+        );
         Assert.Equal(1, cluster.Meters[leader].Read("logcluster.leader.elections", "false"));
 
         cluster.Start(last);
         cluster.Run(() => cluster.UntilInSyncAsync(leader, "risky", 3));
-        Assert.StartsWith($"Truncated risky-0 from offset 3 to 1 to match leader {leader} in epoch ", Only(cluster, EventIds.Truncated).Message, StringComparison.Ordinal);
+        Assert.StartsWith(
+            $"Truncated risky-0 from offset 3 to 1 to match leader {leader} in epoch ",
+            Only(cluster, EventIds.Truncated).Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -216,7 +244,10 @@ public sealed class IncidentTests
             cluster.World.Links.Block($"node{late}", $"node{leader}");
             await ProduceAsync(cluster, leader, "pair", acks: 1, "a", "b");
             await cluster.Delay(TimeSpan.FromSeconds(10));
-            Assert.Equal($"Broker {late} left the ISR of partition pair-0: it is up to 2 records behind", Only(cluster, EventIds.IsrShrunk).Message);
+            Assert.Equal(
+                $"Broker {late} left the ISR of partition pair-0: it is up to 2 records behind",
+                Only(cluster, EventIds.IsrShrunk).Message
+            );
             cluster.World.Links.OpenAll();
         });
     }
@@ -238,10 +269,17 @@ public sealed class IncidentTests
         cluster.Stop(coordinator);
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(2)));
         var moved = Only(cluster, EventIds.GroupsMoved);
-        Assert.Equal((coordinator, "This broker no longer coordinates the groups of partition __consumer_offsets-0"), (moved.Node, moved.Message));
+        Assert.Equal(
+            (coordinator, "This broker no longer coordinates the groups of partition __consumer_offsets-0"),
+            (moved.Node, moved.Message)
+        );
         var loaded = Only(cluster, EventIds.GroupsLoaded);
         Assert.NotEqual(coordinator, loaded.Node);
-        Assert.StartsWith("This broker coordinates the groups of partition __consumer_offsets-0. Loaded 0 groups in ", loaded.Message, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "This broker coordinates the groups of partition __consumer_offsets-0. Loaded 0 groups in ",
+            loaded.Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -259,8 +297,13 @@ public sealed class IncidentTests
         broker.Start();
         Assert.Equal(
             "The log of orders-0 now ends at offset 2: recovery removed its last 10 bytes, which were an incomplete or damaged batch",
-            Assert.Single(broker.Log, entry => entry.EventId == EventIds.RecoveryTruncated).Message);
-        Assert.EndsWith("bytes truncated by recovery: 10", broker.Log.FindLast(entry => entry.EventId == EventIds.ReplicasRecovered)!.Message, StringComparison.Ordinal);
+            Assert.Single(broker.Log, entry => entry.EventId == EventIds.RecoveryTruncated).Message
+        );
+        Assert.EndsWith(
+            "bytes truncated by recovery: 10",
+            broker.Log.FindLast(entry => entry.EventId == EventIds.ReplicasRecovered)!.Message,
+            StringComparison.Ordinal
+        );
     }
 
     private static async Task CreateAsync(TestCluster cluster, string topic, short replicas, params (string Key, string? Value)[] configs)

@@ -28,7 +28,8 @@ public sealed class NodeLoggingTests
                 }
             }),
             TimeSpan.FromHours(2),
-            "The hour");
+            "The hour"
+        );
         Assert.InRange(_log.Count, 50, 150);
         var summaries = _log.FindAll(entry => entry.EventId == EventIds.EventsLeftOut);
         Assert.Matches(@"^Left out of the last .*: \d+ more events InvalidFrame$", summaries[0].Message);
@@ -43,8 +44,10 @@ public sealed class NodeLoggingTests
     {
         var fault = Assert.Throws<BrokerConfigurationException>(() => LogLevels.From(NodeConfig.Of(("logcluster.log.levels", levels))));
         Assert.Equal(
-            $"logcluster.log.levels has {levels}, but needs AREA:LEVEL with an area of node, controller, storage, replication, groups, network, transactions and a level of fatal, error, warn, info, debug, trace.",
-            fault.Message);
+            $"logcluster.log.levels has {levels}, but needs AREA:LEVEL with an area of node, controller, storage, replication, "
+                + "groups, network, transactions and a level of fatal, error, warn, info, debug, trace.",
+            fault.Message
+        );
     }
 
     [Theory]
@@ -52,5 +55,6 @@ public sealed class NodeLoggingTests
     [InlineData(4_250, "4.3 s")]
     [InlineData(600_000, "10 min")]
     [InlineData(18_000_000, "5 h")]
-    public void Durations_are_short_texts(int ms, string text) => Assert.Equal(text, new Duration(TimeSpan.FromMilliseconds(ms)).ToString());
+    public void Durations_are_short_texts(int ms, string text) =>
+        Assert.Equal(text, new Duration(TimeSpan.FromMilliseconds(ms)).ToString());
 }

@@ -37,11 +37,14 @@ public sealed class KafkaSnapshotTests
         }
     }
 
-    /// <summary>Kafka iterates over hash tables: over the records of each kind, and over the features of a broker or controller inside one.</summary>
+    /// <summary>
+    /// Kafka iterates over hash tables: over the records of each kind, and over the features of a broker or controller inside one.
+    /// </summary>
     private static IEnumerable<string> WithoutOrder(IEnumerable<string> records) =>
         records.Select(record => Convert.ToHexString([.. Convert.FromHexString(record).Order()])).Order(StringComparer.Ordinal);
 
-    private static List<string> Bytes(MetadataImage image) => [.. MetadataImageRecords.Of(image).Select(record => Convert.ToHexString(MetadataRecordCodec.Write(record)))];
+    private static List<string> Bytes(MetadataImage image) =>
+        [.. MetadataImageRecords.Of(image).Select(record => Convert.ToHexString(MetadataRecordCodec.Write(record)))];
 
     private static (MetadataImage Image, List<string> Records) Load(SnapshotStore store, SnapshotInfo snapshot)
     {

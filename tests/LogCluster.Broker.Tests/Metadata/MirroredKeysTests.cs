@@ -16,8 +16,10 @@ public sealed class MirroredKeysTests
         broker.Run(async connection =>
         {
             var created = await connection.CallAsync(CreateTopic("t", 1, ("remote.copy.lag.ms", "0")), CreateTopicsVersion);
-            var request =
-                new DescribeConfigsRequest { Resources = [new() { ResourceType = ConfigResource.TopicType, ResourceName = "t" }] };
+            var request = new DescribeConfigsRequest
+            {
+                Resources = [new() { ResourceType = ConfigResource.TopicType, ResourceName = "t" }],
+            };
             var described = (await connection.CallAsync(request, version: 4)).Results[0].Configs;
             string[] readOnly = ["flush.policy", "remote.copy.lag.ms"];
             Assert.Equal(readOnly, described.Where(config => config.ReadOnly).Select(config => config.Name));

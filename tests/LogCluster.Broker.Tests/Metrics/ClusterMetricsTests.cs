@@ -20,7 +20,8 @@ public sealed class ClusterMetricsTests
         return cluster;
     }
 
-    private static long Sum(TestCluster cluster, string name, string label, params int[] nodes) => nodes.Sum(id => cluster.Meters[id].Read(name, label));
+    private static long Sum(TestCluster cluster, string name, string label, params int[] nodes) =>
+        nodes.Sum(id => cluster.Meters[id].Read(name, label));
 
     [Fact]
     public void A_dead_broker_shows_until_it_is_back_in_sync()
@@ -39,7 +40,10 @@ public sealed class ClusterMetricsTests
                 await cluster.UntilInSyncAsync(1, "t", 2, index);
             Assert.Equal([3], (await cluster.DescribeAsync(1, "t")).OfflineReplicas);
             using var connection = await cluster.ConnectAsync(1);
-            var described = await connection.CallAsync(new DescribeTopicPartitionsRequest { Topics = [new() { Name = "t" }], ResponsePartitionLimit = Partitions }, version: 0);
+            var described = await connection.CallAsync(
+                new DescribeTopicPartitionsRequest { Topics = [new() { Name = "t" }], ResponsePartitionLimit = Partitions },
+                version: 0
+            );
             Assert.All(described.Topics[0].Partitions, partition => Assert.Equal([3], partition.OfflineReplicas));
             await cluster.Delay(TimeSpan.FromSeconds(1));
         });
@@ -126,7 +130,9 @@ public sealed class ClusterMetricsTests
             await broker.Machine.Run(broker.Node.RefreshMetricsAsync);
         });
         Assert.Equal(
-            (5, 0), (meters.Read("logcluster.group.committed.offset", "g"), meters.Read("logcluster.group.committed.offset", "h")));
+            (5, 0),
+            (meters.Read("logcluster.group.committed.offset", "g"), meters.Read("logcluster.group.committed.offset", "h"))
+        );
     }
 
     [Fact]

@@ -23,7 +23,9 @@ public sealed class IdempotenceTests
         });
     }
 
-    /// <summary>Jepsen found such spurious zeros in Bufstream 0.1.0. A client takes a refused duplicate for written, at the offset in the response.</summary>
+    /// <summary>
+    /// Jepsen found such spurious zeros in Bufstream 0.1.0. A client takes a refused duplicate for written, at the offset in the response.
+    /// </summary>
     [Fact]
     public void Neither_a_duplicate_nor_a_refused_batch_gets_a_spurious_offset_0()
     {
@@ -39,7 +41,8 @@ public sealed class IdempotenceTests
             Assert.Equal(-1, await OffsetAsync(epoch: 1, sequence: 20));
             Assert.Equal(-1, await OffsetAsync(epoch: 0, sequence: 8));
 
-            async Task<long> OffsetAsync(short epoch, int sequence) => (await connection.ProduceAsync("t", Batches.Idempotent(5, epoch, sequence, "a"))).BaseOffset;
+            async Task<long> OffsetAsync(short epoch, int sequence) =>
+                (await connection.ProduceAsync("t", Batches.Idempotent(5, epoch, sequence, "a"))).BaseOffset;
         });
     }
 
@@ -51,9 +54,15 @@ public sealed class IdempotenceTests
         {
             await connection.CreateTopicAsync("t");
             await connection.ProduceAsync("t", Batches.Idempotent(5, 1, 0, "a"));
-            Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, (await connection.ProduceAsync("t", Batches.Idempotent(5, 1, 2, "c"))).ErrorCode);
+            Assert.Equal(
+                ErrorCode.OutOfOrderSequenceNumber,
+                (await connection.ProduceAsync("t", Batches.Idempotent(5, 1, 2, "c"))).ErrorCode
+            );
             Assert.Equal(ErrorCode.InvalidProducerEpoch, (await connection.ProduceAsync("t", Batches.Idempotent(5, 0, 1, "b"))).ErrorCode);
-            Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, (await connection.ProduceAsync("t", Batches.Idempotent(5, 2, 1, "b"))).ErrorCode);
+            Assert.Equal(
+                ErrorCode.OutOfOrderSequenceNumber,
+                (await connection.ProduceAsync("t", Batches.Idempotent(5, 2, 1, "b"))).ErrorCode
+            );
             Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Idempotent(5, 2, 0, "b"))).ErrorCode);
             Assert.Equal(["a", "b"], await ReadAsync(connection));
         });
@@ -80,7 +89,10 @@ public sealed class IdempotenceTests
         {
             var again = await connection.ProduceAsync("t", Batches.Idempotent(5, 0, 1, "b"));
             Assert.Equal((ErrorCode.None, 1), (again.ErrorCode, again.BaseOffset));
-            Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, (await connection.ProduceAsync("t", Batches.Idempotent(5, 0, 3, "d"))).ErrorCode);
+            Assert.Equal(
+                ErrorCode.OutOfOrderSequenceNumber,
+                (await connection.ProduceAsync("t", Batches.Idempotent(5, 0, 3, "d"))).ErrorCode
+            );
             Assert.Equal(["a", "b"], await ReadAsync(connection));
         });
     }

@@ -15,9 +15,19 @@ public sealed class PipeliningTests
         {
             var id = await connection.CreateTopicAsync("t", partitions: 2);
             for (var i = 0; i < 300; i++)
-                await connection.SendAsync(Produce(13, "t", id, Batches.Of($"{i}"), acks: (short)(i % 3 == 0 ? 1 : -1), partition: i % 2), version: 13);
+                await connection.SendAsync(
+                    Produce(13, "t", id, Batches.Of($"{i}"), acks: (short)(i % 3 == 0 ? 1 : -1), partition: i % 2),
+                    version: 13
+                );
             for (var i = 0; i < 300; i++)
-                Assert.Equal((ErrorCode.None, i / 2), ((await connection.ReceiveAsync<ProduceResponse>()).Only() is var answer ? (answer.ErrorCode, answer.BaseOffset) : default));
+                Assert.Equal(
+                    (ErrorCode.None, i / 2),
+                    (
+                        (await connection.ReceiveAsync<ProduceResponse>()).Only() is var answer
+                            ? (answer.ErrorCode, answer.BaseOffset)
+                            : default
+                    )
+                );
             var read = (await connection.CallAsync(Fetch(13, "t", id, 0), version: 13)).Only();
             Assert.Equal(Enumerable.Range(0, 150).Select(i => $"{i * 2}"), Batches.ValuesOf(read.Records));
         });
@@ -30,7 +40,10 @@ public sealed class PipeliningTests
         broker.Run(async connection =>
         {
             await connection.SendAsync(CreateTopic("a"), CreateTopicsVersion);
-            await connection.SendAsync(new MetadataRequest { Topics = [new() { Name = "a" }], AllowAutoTopicCreation = false }, version: 12);
+            await connection.SendAsync(
+                new MetadataRequest { Topics = [new() { Name = "a" }], AllowAutoTopicCreation = false },
+                version: 12
+            );
             await connection.SendAsync(Produce(12, "a", Uuid.Zero, Batches.Of("1")), version: 12);
             await connection.SendAsync(new DeleteTopicsRequest { TopicNames = ["a"] }, version: 5);
             await connection.SendAsync(Produce(12, "a", Uuid.Zero, Batches.Of("2")), version: 12);
@@ -56,7 +69,8 @@ public sealed class PipeliningTests
             var answer = await connection.CallAsync(request, version: 12);
             Assert.Equal(
                 [ErrorCode.None, ErrorCode.UnknownTopicOrPartition, ErrorCode.None],
-                answer.Responses[0].PartitionResponses.Select(partition => partition.ErrorCode));
+                answer.Responses[0].PartitionResponses.Select(partition => partition.ErrorCode)
+            );
             Assert.Equal(ErrorCode.UnknownTopicOrPartition, answer.Responses[1].PartitionResponses[0].ErrorCode);
         });
     }

@@ -9,7 +9,9 @@ public sealed class TransactionOrderTests
 {
     private const short Version = 12;
 
-    /// <summary>A producer has several batches on their way. If the first one is refused for the moment, the second one must not take its place.</summary>
+    /// <summary>
+    /// A producer has several batches on their way. If the first one is refused for the moment, the second one must not take its place.
+    /// </summary>
     [Fact]
     public void A_transaction_begins_with_its_first_batch()
     {
@@ -19,8 +21,10 @@ public sealed class TransactionOrderTests
             await connection.CreateTopicAsync("t");
             await connection.CallAsync(new FindCoordinatorRequest { KeyType = 1, CoordinatorKeys = ["id"] }, version: 6);
             InitProducerIdResponse producer;
-            do
-                producer = await connection.CallAsync(new InitProducerIdRequest { TransactionalId = "id", TransactionTimeoutMs = 1_000 }, version: 5);
+            do producer = await connection.CallAsync(
+                new InitProducerIdRequest { TransactionalId = "id", TransactionTimeoutMs = 1_000 },
+                version: 5
+            );
             while (producer.ErrorCode != ErrorCode.None);
 
             Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, await ProduceAsync(1));

@@ -6,8 +6,8 @@ using static LogCluster.Broker.Tests.Support.Requests;
 namespace LogCluster.Broker.Tests.Replication;
 
 /// <summary>
-/// Three real nodes that are killed, lose power and stand still, one at a time, while a producer with acks=all goes on: what was acknowledged
-/// is at its offset on all three at the end.
+/// Three real nodes that are killed, lose power and stand still, one at a time, while a producer with acks=all goes on: what was
+/// acknowledged is at its offset on all three at the end.
 /// </summary>
 public sealed class CrashingClusterTests
 {
@@ -22,8 +22,15 @@ public sealed class CrashingClusterTests
     public void Acknowledged_records_keep_their_offsets(int seed)
     {
         using var cluster = TestCluster.Seeded(
-            seed, Nodes, ("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "500"),
-            ("replica.high.watermark.checkpoint.interval.ms", "900"), ("log.flush.offset.checkpoint.interval.ms", "700"), ("log.initial.task.delay.ms", "300"));
+            seed,
+            Nodes,
+            ("replica.lag.time.max.ms", "4000"),
+            ("broker.session.timeout.ms", "3000"),
+            ("broker.heartbeat.interval.ms", "500"),
+            ("replica.high.watermark.checkpoint.interval.ms", "900"),
+            ("log.flush.offset.checkpoint.interval.ms", "700"),
+            ("log.initial.task.delay.ms", "300")
+        );
         var history = new History(cluster, new Random(seed));
         cluster.Run(history.RunAsync);
     }

@@ -7,13 +7,20 @@ using static LogCluster.Broker.Tests.Support.Requests;
 
 namespace LogCluster.Broker.Tests.Replication;
 
-/// <summary>The scrubber finds what a disk has changed in old segments, and the node gets these records back from another replica.</summary>
+/// <summary>
+/// The scrubber finds what a disk has changed in old segments, and the node gets these records back from another replica.
+/// </summary>
 public sealed class DamagedSegmentTests
 {
     private const int Segments = 6;
     private const string First = "/data/t-0/00000000000000000000.log";
 
-    private static readonly (string, string)[] Scrubbing = [("log.dirs", "/data"), ("log.initial.task.delay.ms", "1000"), ("logcluster.scrub.interval.ms", "1000")];
+    private static readonly (string, string)[] Scrubbing =
+    [
+        ("log.dirs", "/data"),
+        ("log.initial.task.delay.ms", "1000"),
+        ("logcluster.scrub.interval.ms", "1000"),
+    ];
 
     [Theory]
     [InlineData(true)]
@@ -54,7 +61,10 @@ public sealed class DamagedSegmentTests
             var line = Assert.Single(broker.Log, entry => entry.EventId == EventIds.OnlyReplicaDamaged);
             Assert.StartsWith("The log of t-0 is damaged, and it has no other replica.", line.Message, StringComparison.Ordinal);
             Assert.EndsWith($"{First} is damaged at offset 0.", line.Message, StringComparison.Ordinal);
-            var described = (await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version: 4)).Results[0].Topics.Single(topic => topic.Name == "t").Partitions[0];
+            var described = (await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version: 4))
+                .Results[0]
+                .Topics.Single(topic => topic.Name == "t")
+                .Partitions[0];
             Assert.Equal((0, First), (described.DamagedOffset, described.DamagedFile));
             var read = (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only();
             Assert.Equal((ErrorCode.CorruptMessage, 1), (read.ErrorCode, read.OffsetAfterDamage));
@@ -71,7 +81,11 @@ public sealed class DamagedSegmentTests
     public void The_scrubber_reads_at_its_rate(string bytesPerSecond, int seconds)
     {
         const string Fifth = "/data/t-0/00000000000000000004.log";
-        using var broker = new TestBroker(("log.dirs", "/data"), ("log.initial.task.delay.ms", "10000"), ("logcluster.scrub.bytes.per.second", bytesPerSecond));
+        using var broker = new TestBroker(
+            ("log.dirs", "/data"),
+            ("log.initial.task.delay.ms", "10000"),
+            ("logcluster.scrub.bytes.per.second", bytesPerSecond)
+        );
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("t", 1, ("segment.ms", "1000"));
@@ -107,7 +121,12 @@ public sealed class DamagedSegmentTests
     {
         const string Rate = "logcluster.scrub.bytes.per.second";
         const string Fifth = "/data/t-0/00000000000000000004.log";
-        using var broker = new TestBroker(("log.dirs", "/data"), ("log.initial.task.delay.ms", "10000"), ("logcluster.scrub.interval.ms", "1000"), (Rate, "100000"));
+        using var broker = new TestBroker(
+            ("log.dirs", "/data"),
+            ("log.initial.task.delay.ms", "10000"),
+            ("logcluster.scrub.interval.ms", "1000"),
+            (Rate, "100000")
+        );
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("t", 1, ("segment.ms", "1000"));
@@ -116,7 +135,18 @@ public sealed class DamagedSegmentTests
             await broker.Delay(TimeSpan.FromSeconds(15));
             foreach (var (rate, found) in ((string, int)[])[("0", 0), ("10000000", 1)])
             {
-                var request = new IncrementalAlterConfigsRequest { Resources = [new() { ResourceType = 4, ResourceName = "", Configs = [new() { Name = Rate, Value = rate }] }] };
+                var request = new IncrementalAlterConfigsRequest
+                {
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = 4,
+                            ResourceName = "",
+                            Configs = [new() { Name = Rate, Value = rate }],
+                        },
+                    ],
+                };
                 Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, version: 1)).Responses[0].ErrorCode);
                 await broker.Delay(TimeSpan.FromMinutes(1));
                 Assert.Equal(found, broker.Log.Count(entry => entry.EventId == EventIds.OnlyReplicaDamaged));
@@ -129,7 +159,14 @@ public sealed class DamagedSegmentTests
     public void A_leader_whose_follower_is_away_gets_its_records_back_from_it_later()
     {
         using var cluster = TestCluster.Combined(
-            3, [.. Scrubbing, ("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "500")]);
+            3,
+            [
+                .. Scrubbing,
+                ("replica.lag.time.max.ms", "4000"),
+                ("broker.session.timeout.ms", "3000"),
+                ("broker.heartbeat.interval.ms", "500"),
+            ]
+        );
         var (leader, follower) = (0, 0);
         cluster.Run(async () =>
         {
@@ -195,7 +232,15 @@ public sealed class DamagedSegmentTests
             using (var connection = await cluster.ConnectAsync(leader))
             {
                 for (var i = 0; i < 12; i++)
-                    Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Keyed(Batches.FirstTimestampMs + (i * 2_000), $"k{i}", new string('v', 900_000)))).ErrorCode);
+                    Assert.Equal(
+                        ErrorCode.None,
+                        (
+                            await connection.ProduceAsync(
+                                "t",
+                                Batches.Keyed(Batches.FirstTimestampMs + (i * 2_000), $"k{i}", new string('v', 900_000))
+                            )
+                        ).ErrorCode
+                    );
             }
 
             var disk = cluster.Machine((leader % 3) + 1).Disk;
@@ -224,7 +269,10 @@ public sealed class DamagedSegmentTests
             using (var connection = await cluster.ConnectAsync(leader))
             {
                 for (var i = 0; i < 3; i++)
-                    Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Keyed(Batches.FirstTimestampMs + (i * 2_000), $"k{i}", "v"))).ErrorCode);
+                    Assert.Equal(
+                        ErrorCode.None,
+                        (await connection.ProduceAsync("t", Batches.Keyed(Batches.FirstTimestampMs + (i * 2_000), $"k{i}", "v"))).ErrorCode
+                    );
             }
 
             var disk = cluster.Machine((leader % 3) + 1).Disk;
@@ -249,6 +297,11 @@ public sealed class DamagedSegmentTests
     private static async Task FillAsync(TestConnection connection, int valueBytes = 0)
     {
         for (var i = 0; i < Segments; i++)
-            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.At(Batches.FirstTimestampMs + (i * 2_000), $"v{i}".PadRight(valueBytes)))).ErrorCode);
+            Assert.Equal(
+                ErrorCode.None,
+                (
+                    await connection.ProduceAsync("t", Batches.At(Batches.FirstTimestampMs + (i * 2_000), $"v{i}".PadRight(valueBytes)))
+                ).ErrorCode
+            );
     }
 }

@@ -31,7 +31,10 @@ public sealed class DeathOfAllReplicasTests
         cluster.Run(async () =>
         {
             using var connection = await cluster.ConnectAsync(await cluster.UntilLedByAnotherAsync(1, "t", old: replaced));
-            Assert.Equal(["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
+            Assert.Equal(
+                ["a", "b"],
+                Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records)
+            );
             await cluster.UntilInSyncAsync(1, "t", Replicas);
         });
     }
@@ -76,7 +79,10 @@ public sealed class DeathOfAllReplicasTests
             await cluster.UntilInSyncAsync(1, "t", Replicas);
             using var connection = await cluster.ConnectAsync((await cluster.DescribeAsync(1, "t")).LeaderId);
             await cluster.Delay(TimeSpan.FromSeconds(1));
-            Assert.Equal(["a", "b"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
+            Assert.Equal(
+                ["a", "b"],
+                Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records)
+            );
         });
     }
 }

@@ -6,32 +6,78 @@ using static LogCluster.Broker.Tests.Support.Requests;
 
 namespace LogCluster.Broker.Tests.Replication;
 
-/// <summary>Replicas that move between the log directories of their broker (KIP-113, KIP-858), and directories that get no new partitions (KIP-1066).</summary>
+/// <summary>
+/// Replicas that move between the log directories of their broker (KIP-113, KIP-858), and directories that get no new partitions
+/// (KIP-1066).
+/// </summary>
 public sealed class DirectoryMovesTests
 {
     /// <summary>A slash at the end must make no difference.</summary>
-    private static readonly (string Key, string Value)[] TwoDirectories = [("log.dirs", "/a/,/b"), ("broker.heartbeat.interval.ms", "500"), ("broker.session.timeout.ms", "3000")];
+    private static readonly (string Key, string Value)[] TwoDirectories =
+    [
+        ("log.dirs", "/a/,/b"),
+        ("broker.heartbeat.interval.ms", "500"),
+        ("broker.session.timeout.ms", "3000"),
+    ];
 
     private static AlterReplicaLogDirsRequest MoveTo(string path, string topic = "t", params int[] partitions) =>
         new() { Dirs = [new() { Path = path, Topics = [new() { Name = topic, Partitions = [.. partitions] }] }] };
 
-    private static async Task<ErrorCode> MoveAsync(TestConnection connection, string path, string topic = "t", int partition = 0, short version = 2) =>
-        (await connection.CallAsync(MoveTo(path, topic, partition), version)).Results[0].Partitions[0].ErrorCode;
+    private static async Task<ErrorCode> MoveAsync(
+        TestConnection connection,
+        string path,
+        string topic = "t",
+        int partition = 0,
+        short version = 2
+    ) => (await connection.CallAsync(MoveTo(path, topic, partition), version)).Results[0].Partitions[0].ErrorCode;
 
     /// <summary>The places of partition 0 of topic t.</summary>
-    private static async Task<List<(string Path, DescribeLogDirsResponse.DescribeLogDirsPartition Log)>> PlacesAsync(TestConnection connection)
+    private static async Task<List<(string Path, DescribeLogDirsResponse.DescribeLogDirsPartition Log)>> PlacesAsync(
+        TestConnection connection
+    )
     {
-        var described = await connection.CallAsync(new DescribeLogDirsRequest { Topics = [new() { Topic = "t", Partitions = [0] }] }, version: 5);
-        return [.. described.Results.SelectMany(directory => directory.Topics.SelectMany(topic => topic.Partitions.Select(log => (directory.LogDir, log))))];
+        var described = await connection.CallAsync(
+            new DescribeLogDirsRequest { Topics = [new() { Topic = "t", Partitions = [0] }] },
+            version: 5
+        );
+        return
+        [
+            .. described.Results.SelectMany(directory =>
+                directory.Topics.SelectMany(topic => topic.Partitions.Select(log => (directory.LogDir, log)))
+            ),
+        ];
     }
 
-    private static async Task<string> OtherDirectoryAsync(TestConnection connection) => (await PlacesAsync(connection))[0].Path == "/a" ? "/b" : "/a";
+    private static async Task<string> OtherDirectoryAsync(TestConnection connection) =>
+        (await PlacesAsync(connection))[0].Path == "/a" ? "/b" : "/a";
 
-    private static async Task SetAsync(TestConnection connection, string broker, string key, string? value, ErrorCode expected = ErrorCode.None)
+    private static async Task SetAsync(
+        TestConnection connection,
+        string broker,
+        string key,
+        string? value,
+        ErrorCode expected = ErrorCode.None
+    )
     {
         var request = new IncrementalAlterConfigsRequest
         {
-            Resources = [new() { ResourceType = 4, ResourceName = broker, Configs = [new() { Name = key, Value = value, ConfigOperation = value is null ? (sbyte)1 : (sbyte)0 }] }],
+            Resources =
+            [
+                new()
+                {
+                    ResourceType = 4,
+                    ResourceName = broker,
+                    Configs =
+                    [
+                        new()
+                        {
+                            Name = key,
+                            Value = value,
+                            ConfigOperation = value is null ? (sbyte)1 : (sbyte)0,
+                        },
+                    ],
+                },
+            ],
         };
         Assert.Equal(expected, (await connection.CallAsync(request, version: 1)).Responses[0].ErrorCode);
     }
@@ -181,7 +227,9 @@ public sealed class DirectoryMovesTests
         broker.Kill();
         broker.Machine.Disk.Faults.Unreadable = path => path.StartsWith("/b/t-0/", StringComparison.Ordinal);
         broker.Start();
-        broker.Run(async connection => Assert.Equal(ErrorCode.KafkaStorageError, (await connection.ProduceAsync("t", Batches.Of("b"))).ErrorCode));
+        broker.Run(async connection =>
+            Assert.Equal(ErrorCode.KafkaStorageError, (await connection.ProduceAsync("t", Batches.Of("b"))).ErrorCode)
+        );
         broker.Kill();
         broker.Machine.Disk.DeleteDirectory("/b/t-0");
         broker.Start();
@@ -216,7 +264,10 @@ public sealed class DirectoryMovesTests
             Assert.Equal(ErrorCode.None, await MoveAsync(connection, target, version: version));
             broker.Machine.Disk.Faults.BrokenDirectory = "/b";
             await connection.ProduceAsync("t", Batches.Of("a"));
-            while ((await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version: 5)).Results[1].ErrorCode == ErrorCode.None)
+            while (
+                (await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version: 5)).Results[1].ErrorCode
+                == ErrorCode.None
+            )
                 await broker.Delay(TimeSpan.FromMilliseconds(50));
             Assert.Equal(ErrorCode.KafkaStorageError, await MoveAsync(connection, "/b", version: version));
         });
@@ -245,7 +296,11 @@ public sealed class DirectoryMovesTests
 
             async Task ReassignAsync(params int[] replicas)
             {
-                var request = new AlterPartitionReassignmentsRequest { TimeoutMs = 10_000, Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Replicas = [.. replicas] }] }] };
+                var request = new AlterPartitionReassignmentsRequest
+                {
+                    TimeoutMs = 10_000,
+                    Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Replicas = [.. replicas] }] }],
+                };
                 Assert.Equal(ErrorCode.None, (await one.CallAsync(request, version: 0)).Responses[0].Partitions[0].ErrorCode);
                 await cluster.UntilInSyncAsync(other, "t", replicas.Length);
             }
@@ -268,18 +323,28 @@ public sealed class DirectoryMovesTests
             Assert.Equal([("/a", false, 3), ("/b", true, 4)], await DirectoriesAsync());
             await SetAsync(connection, "1", "cordoned.log.dirs", "*");
             await broker.Delay(TimeSpan.FromSeconds(1));
-            Assert.Equal(ErrorCode.InvalidReplicationFactor, (await connection.CallAsync(CreateTopic("three"), CreateTopicsVersion)).Topics[0].ErrorCode);
+            Assert.Equal(
+                ErrorCode.InvalidReplicationFactor,
+                (await connection.CallAsync(CreateTopic("three"), CreateTopicsVersion)).Topics[0].ErrorCode
+            );
             Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("one", Batches.Of("a"))).ErrorCode);
 
             async Task<List<(string, bool, int)>> DirectoriesAsync() =>
-                [.. (await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version: 5)).Results
-                    .Select(directory => (directory.LogDir, directory.IsCordoned, directory.Topics.Sum(topic => topic.Partitions.Count)))];
+                [
+                    .. (await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version: 5)).Results.Select(directory =>
+                        (directory.LogDir, directory.IsCordoned, directory.Topics.Sum(topic => topic.Partitions.Count))
+                    ),
+                ];
         });
         // The controller knows it as soon as the broker is back.
         broker.Stop();
         broker.Start();
         broker.Run(async connection =>
-            Assert.Equal(ErrorCode.InvalidReplicationFactor, (await connection.CallAsync(CreateTopic("three"), CreateTopicsVersion)).Topics[0].ErrorCode));
+            Assert.Equal(
+                ErrorCode.InvalidReplicationFactor,
+                (await connection.CallAsync(CreateTopic("three"), CreateTopicsVersion)).Topics[0].ErrorCode
+            )
+        );
     }
 
     [Fact]

@@ -11,8 +11,11 @@ public sealed class FollowerFetchTests
 {
     private static readonly (string Key, string Value)[] Racks =
     [
-        ("broker.rack", "rack-{id}"), ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
-        ("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "500"),
+        ("broker.rack", "rack-{id}"),
+        ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
+        ("replica.lag.time.max.ms", "4000"),
+        ("broker.session.timeout.ms", "3000"),
+        ("broker.heartbeat.interval.ms", "500"),
     ];
 
     private static FetchRequest From(string rack, long offset = 0, int maxWaitMs = 5_000, int epoch = -1)
@@ -45,7 +48,10 @@ public sealed class FollowerFetchTests
             }
 
             // No other replica has a future offset. A consumer of an old version is not redirected.
-            Assert.Equal(-1, (await FetchAsync(cluster, leader, From($"rack-{other}", offset: 1, maxWaitMs: 0), version: 10)).PreferredReadReplica);
+            Assert.Equal(
+                -1,
+                (await FetchAsync(cluster, leader, From($"rack-{other}", offset: 1, maxWaitMs: 0), version: 10)).PreferredReadReplica
+            );
             Assert.Equal(ErrorCode.OffsetOutOfRange, (await FetchAsync(cluster, leader, From($"rack-{other}", offset: 9))).ErrorCode);
             Assert.Equal(ErrorCode.FencedLeaderEpoch, (await FetchAsync(cluster, leader, From($"rack-{other}", epoch: 0))).ErrorCode);
         });
@@ -118,10 +124,18 @@ public sealed class FollowerFetchTests
                 TimeoutMs = 10_000,
                 Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Replicas = [.. others, leader] }] }],
             },
-            version: 1);
+            version: 1
+        );
         Assert.Equal(ErrorCode.None, moved.ErrorCode);
         var elected = await connection.CallAsync(
-            new ElectLeadersRequest { ElectionType = 0, TimeoutMs = 10_000, TopicPartitions = [new() { Topic = "t", Partitions = [0] }] }, version: 2);
+            new ElectLeadersRequest
+            {
+                ElectionType = 0,
+                TimeoutMs = 10_000,
+                TopicPartitions = [new() { Topic = "t", Partitions = [0] }],
+            },
+            version: 2
+        );
         Assert.Equal(ErrorCode.None, elected.ErrorCode);
     }
 }

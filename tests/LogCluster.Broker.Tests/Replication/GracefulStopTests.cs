@@ -4,8 +4,8 @@ using LogCluster.Core;
 namespace LogCluster.Broker.Tests.Replication;
 
 /// <summary>
-/// A clean stop of a leader, seen by a producer with acks=all, in virtual time. The producer loses no record and sees no error except a change of leader. The
-/// next leader accepts records soon, although the fetchers of the other brokers are in a long poll at that moment.
+/// A clean stop of a leader, seen by a producer with acks=all, in virtual time. The producer loses no record and sees no error except a
+/// change of leader. The next leader accepts records soon, although the fetchers of the other brokers are in a long poll at that moment.
 /// </summary>
 public sealed class GracefulStopTests
 {
@@ -66,7 +66,8 @@ public sealed class GracefulStopTests
             using (var first = await cluster.ConnectAsync(leader))
                 Assert.Equal(ErrorCode.None, (await first.ProduceAsync(Topic, Batches.Idempotent(7, 0, 0, "a"))).ErrorCode);
             using var connection = await cluster.ConnectAsync(next);
-            async Task<ErrorCode> ProduceAsync(int sequence) => (await connection.ProduceAsync(Topic, Batches.Idempotent(7, 0, sequence, "a"))).ErrorCode;
+            async Task<ErrorCode> ProduceAsync(int sequence) =>
+                (await connection.ProduceAsync(Topic, Batches.Idempotent(7, 0, sequence, "a"))).ErrorCode;
 
             Assert.Equal(ErrorCode.NotLeaderOrFollower, await ProduceAsync(0));
             var stop = cluster.End(leader);
@@ -83,7 +84,9 @@ public sealed class GracefulStopTests
         });
     }
 
-    /// <summary>One record after the other until the node has stopped and another leads; returns the longest time without an acknowledgement.</summary>
+    /// <summary>
+    /// One record after the other until the node has stopped and another leads; returns the longest time without an acknowledgement.
+    /// </summary>
     private static async Task<TimeSpan> ProduceUntilAsync(TestCluster cluster, int partition, int leader, Task stop)
     {
         var time = cluster.ClientTime;

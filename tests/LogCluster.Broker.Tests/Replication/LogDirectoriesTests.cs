@@ -11,7 +11,12 @@ public sealed class LogDirectoriesTests
     private const int Partitions = 4;
 
     private static readonly (string Key, string Value)[] TwoDirectories =
-        [("log.dirs", "/a,/b"), ("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "500")];
+    [
+        ("log.dirs", "/a,/b"),
+        ("replica.lag.time.max.ms", "4000"),
+        ("broker.session.timeout.ms", "3000"),
+        ("broker.heartbeat.interval.ms", "500"),
+    ];
 
     [Fact]
     public void Partitions_are_spread_over_the_directories_and_found_again()
@@ -54,14 +59,22 @@ public sealed class LogDirectoriesTests
         if (fault is "no access" or "damaged identity" or "a file")
         {
             var sentences = DirectoryFormatter.Format(
-                cluster.ConfigOf(2), disk, new Random(1), "/", new FormatRequest("the-cluster", IgnoresFormatted: true));
+                cluster.ConfigOf(2),
+                disk,
+                new Random(1),
+                "/",
+                new FormatRequest("the-cluster", IgnoresFormatted: true)
+            );
             Assert.Contains("Skipped /b: ", sentences, StringComparison.Ordinal);
         }
 
         cluster.Start(2);
-        cluster.Run(async () => Assert.Equal(
-            [(ErrorCode.None, "/a"), (ErrorCode.KafkaStorageError, "/b")],
-            (await DescribeAsync(cluster, 2)).Select(one => (one.ErrorCode, one.LogDir))));
+        cluster.Run(async () =>
+            Assert.Equal(
+                [(ErrorCode.None, "/a"), (ErrorCode.KafkaStorageError, "/b")],
+                (await DescribeAsync(cluster, 2)).Select(one => (one.ErrorCode, one.LogDir))
+            )
+        );
         Assert.Single(cluster.Log, entry => entry.EventId == EventIds.DirectoryUnopened);
     }
 
@@ -82,7 +95,8 @@ public sealed class LogDirectoriesTests
     {
         using var cluster = TestCluster.Combined(3, TwoDirectories);
         var node = 0;
-        int[] lost = [], kept = [];
+        int[] lost = [],
+            kept = [];
         cluster.Run(async () =>
         {
             node = await cluster.CreateReplicatedAsync("t", Partitions);
@@ -109,15 +123,25 @@ public sealed class LogDirectoriesTests
             }
 
             var after = await DescribeAsync(cluster, node);
-            Assert.Equal([(ErrorCode.None, "/a"), (ErrorCode.KafkaStorageError, "/b")], after.Select(directory => (directory.ErrorCode, directory.LogDir)));
+            Assert.Equal(
+                [(ErrorCode.None, "/a"), (ErrorCode.KafkaStorageError, "/b")],
+                after.Select(directory => (directory.ErrorCode, directory.LogDir))
+            );
             Assert.Equal(kept, PartitionsIn(after, "/a"));
             Assert.Empty(after[1].Topics);
             Assert.Empty(cluster.Node(node).ReasonsNotReady);
             await cluster.CreateReplicatedAsync("later", Partitions);
             await cluster.Delay(TimeSpan.FromSeconds(1));
         });
-        Assert.StartsWith("The log directory /b failed and is offline until the node is started again: ", Assert.Single(cluster.Log, entry => entry.EventId == EventIds.DirectoryFailed).Message, StringComparison.Ordinal);
-        Assert.Equal($"Broker {node} has 1 fewer log directories online than before", Assert.Single(cluster.Log, entry => entry.EventId == EventIds.DirectoriesOffline).Message);
+        Assert.StartsWith(
+            "The log directory /b failed and is offline until the node is started again: ",
+            Assert.Single(cluster.Log, entry => entry.EventId == EventIds.DirectoryFailed).Message,
+            StringComparison.Ordinal
+        );
+        Assert.Equal(
+            $"Broker {node} has 1 fewer log directories online than before",
+            Assert.Single(cluster.Log, entry => entry.EventId == EventIds.DirectoriesOffline).Message
+        );
         Assert.False(cluster.Node(node).Failed.IsFaulted);
         // Broken still: the node starts with what it has.
         cluster.Kill(node);
@@ -151,7 +175,8 @@ public sealed class LogDirectoriesTests
         });
         Assert.Equal(
             $"Broker {node} has 1 more log directories online than before",
-            cluster.Log.FindLast(entry => entry.EventId is EventIds.DirectoriesOffline or EventIds.DirectoriesOnline)!.Message);
+            cluster.Log.FindLast(entry => entry.EventId is EventIds.DirectoriesOffline or EventIds.DirectoriesOnline)!.Message
+        );
     }
 
     [Fact]
@@ -171,7 +196,8 @@ public sealed class LogDirectoriesTests
         });
         Assert.Equal(
             "The log directory /a, which has the metadata log, has failed",
-            Assert.IsType<IOException>(cluster.Node(node).Failed.Exception!.InnerException).Message.Split(':')[0]);
+            Assert.IsType<IOException>(cluster.Node(node).Failed.Exception!.InnerException).Message.Split(':')[0]
+        );
     }
 
     private static async Task<List<DescribeLogDirsResponse.DescribeLogDirsResult>> DescribeAsync(TestCluster cluster, int id)
@@ -181,7 +207,14 @@ public sealed class LogDirectoriesTests
     }
 
     private static int[] PartitionsIn(List<DescribeLogDirsResponse.DescribeLogDirsResult> directories, string path) =>
-        [.. directories.Single(directory => directory.LogDir == path).Topics.Where(topic => topic.Name == "t").SelectMany(topic => topic.Partitions).Select(partition => partition.PartitionIndex).Order()];
+        [
+            .. directories
+                .Single(directory => directory.LogDir == path)
+                .Topics.Where(topic => topic.Name == "t")
+                .SelectMany(topic => topic.Partitions)
+                .Select(partition => partition.PartitionIndex)
+                .Order(),
+        ];
 
     private static async Task<ErrorCode> ProduceAsync(TestCluster cluster, int id, int partition)
     {

@@ -5,7 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Tests.Replication;
 
 /// <summary>
-/// A broker that was paused for longer than its session still believes that it leads. It must learn what the controller decided before it answers anybody.
+/// A broker that was paused for longer than its session still believes that it leads. It must learn what the controller decided before it
+/// answers anybody.
 /// </summary>
 public sealed class PausedLeaderTests
 {
@@ -81,7 +82,22 @@ public sealed class PausedLeaderTests
         cluster.Run(async () =>
         {
             using var connection = await cluster.ConnectAsync(2);
-            await connection.CallAsync(new CreateTopicsRequest { Topics = [new() { Name = Topic, NumPartitions = 1, ReplicationFactor = 1 }], TimeoutMs = 10_000 }, version: 7);
+            await connection.CallAsync(
+                new CreateTopicsRequest
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = Topic,
+                            NumPartitions = 1,
+                            ReplicationFactor = 1,
+                        },
+                    ],
+                    TimeoutMs = 10_000,
+                },
+                version: 7
+            );
             cluster.Kill(1);
             await cluster.Delay(TimeSpan.FromSeconds(30));
             for (var i = 0; i < 20; i++)

@@ -54,23 +54,32 @@ public sealed class ReplacedDiskTests
     {
         if (hasOtherLogs)
             Run(Placed(Absent, leader: 2));
-        var only = new PartitionRecord { TopicId = Topic, PartitionId = 1, Replicas = [1], Isr = [1], Leader = -1, Directories = [Absent] };
+        var only = new PartitionRecord
+        {
+            TopicId = Topic,
+            PartitionId = 1,
+            Replicas = [1],
+            Isr = [1],
+            Leader = -1,
+            Directories = [Absent],
+        };
         Run(only, table => Assert.Equal(hasOtherLogs, table.IsUnavailable(Topic, 1)));
     }
 
     private static void Append(PartitionTable table) =>
         table.Find(Topic, 0)!.Log.AppendAsLeader(Batches.Of("a"), new LeaderEpoch(0), AppendOrigin.Client, 0);
 
-    private static PartitionRecord Placed(Uuid directory, int leader) => new()
-    {
-        TopicId = Topic,
-        PartitionId = 0,
-        Replicas = [1, 2],
-        Isr = [2],
-        Leader = leader,
-        LeaderEpoch = 0,
-        Directories = [directory, DirectoryIds.Unassigned],
-    };
+    private static PartitionRecord Placed(Uuid directory, int leader) =>
+        new()
+        {
+            TopicId = Topic,
+            PartitionId = 0,
+            Replicas = [1, 2],
+            Isr = [2],
+            Leader = leader,
+            LeaderEpoch = 0,
+            Directories = [directory, DirectoryIds.Unassigned],
+        };
 
     /// <summary>Starts the broker's partitions with this metadata, and stops them.</summary>
     private void Run(PartitionRecord placed, Action<PartitionTable>? action = null)

@@ -33,11 +33,20 @@ public sealed class ReplicaFetcherTests
         var network = new SimulatedWorld(1).AddNode("follower").Network;
         using var client = new PeerClient(network, "fetcher", time);
         using var fetcher = new ReplicaFetcher(
-            new ReplicaSource(Nodes.Self, Nodes.Leader, brokers, settings, client), settings, new ReplicationQuota(time, 1, Pause), (_, _) => { }, time, NullLogger.Instance);
+            new ReplicaSource(Nodes.Self, Nodes.Leader, brokers, settings, client),
+            settings,
+            new ReplicationQuota(time, 1, Pause),
+            (_, _) => { },
+            time,
+            NullLogger.Instance
+        );
         using var loops = new BackgroundLoops(new NodeFailures(time, NullLogger.Instance), time);
         using var log = PartitionLog.Open(NewDisk(), Directory, new TopicPartition("t", 0), LogConfig.Default, new LogOpenOptions());
         var leadership = new PartitionLeadership(Nodes.Leader, new LeaderEpoch(0), 0, [Nodes.Self, Nodes.Leader], [Nodes.Leader]);
-        fetcher.Follow(new Partition(new Uuid(1), log, PartitionSettings.Default, leadership, new ReplicationContext(Nodes.Self, time, brokers)), leadership.Epoch);
+        fetcher.Follow(
+            new Partition(new Uuid(1), log, PartitionSettings.Default, leadership, new ReplicationContext(Nodes.Self, time, brokers)),
+            leadership.Epoch
+        );
 
         fetcher.Start(loops, network);
 

@@ -10,7 +10,12 @@ public sealed class ReplicaRecoveryTests
     private const string FirstSegment = "00000000000000000000.log";
 
     private static readonly (string Key, string Value)[] Config =
-        [("log.dirs", "/a,/b"), ("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "500")];
+    [
+        ("log.dirs", "/a,/b"),
+        ("replica.lag.time.max.ms", "4000"),
+        ("broker.session.timeout.ms", "3000"),
+        ("broker.heartbeat.interval.ms", "500"),
+    ];
 
     private static bool IsMetadata(string path) => path.Contains("__cluster_metadata", StringComparison.Ordinal);
 
@@ -124,7 +129,13 @@ public sealed class ReplicaRecoveryTests
             cluster.Kill(leader);
             Assert.NotEqual(leader, await cluster.UntilLedByAnotherAsync(damaged, "t", leader));
             var copied = disk.ListDirectories("/a").Contains("t-0") ? "/a" : "/b";
-            Assert.Equal(cluster.Machine(leader).Disk.Stat($"{(cluster.Machine(leader).Disk.DirectoryExists("/a/t-0") ? "/a" : "/b")}/t-0/{FirstSegment}").LengthBytes, disk.Stat($"{copied}/t-0/{FirstSegment}").LengthBytes);
+            Assert.Equal(
+                cluster
+                    .Machine(leader)
+                    .Disk.Stat($"{(cluster.Machine(leader).Disk.DirectoryExists("/a/t-0") ? "/a" : "/b")}/t-0/{FirstSegment}")
+                    .LengthBytes,
+                disk.Stat($"{copied}/t-0/{FirstSegment}").LengthBytes
+            );
         });
     }
 
@@ -173,7 +184,11 @@ public sealed class ReplicaRecoveryTests
             for (var i = 0; i < 5; i++)
                 Assert.Equal(ErrorCode.None, await ProduceAsync(cluster, damaged));
             var disk = cluster.Machine(damaged).Disk;
-            disk.CorruptByte($"{(disk.DirectoryExists("/a/t-0") ? "/a" : "/b")}/t-0/{FirstSegment}", Records.RecordBatchLayout.MagicAt, 0x70);
+            disk.CorruptByte(
+                $"{(disk.DirectoryExists("/a/t-0") ? "/a" : "/b")}/t-0/{FirstSegment}",
+                Records.RecordBatchLayout.MagicAt,
+                0x70
+            );
             Assert.Equal(ErrorCode.KafkaStorageError, await FetchAsync(cluster, damaged));
             foreach (var restarted in Enumerable.Range(1, 3).Where(id => id != damaged))
             {

@@ -8,7 +8,12 @@ namespace LogCluster.Broker.Tests.Replication;
 /// <summary>Partitions with several replicas on real nodes: what is acknowledged outlives its leader.</summary>
 public sealed class ReplicationTests
 {
-    private static readonly (string Key, string Value)[] FastLag = [("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "500")];
+    private static readonly (string Key, string Value)[] FastLag =
+    [
+        ("replica.lag.time.max.ms", "4000"),
+        ("broker.session.timeout.ms", "3000"),
+        ("broker.heartbeat.interval.ms", "500"),
+    ];
 
     [Fact]
     public void Acknowledged_records_are_on_all_replicas()
@@ -60,15 +65,16 @@ public sealed class ReplicationTests
         var (leader, fails) = (0, false);
         cluster.Run(async () => leader = await cluster.CreateReplicatedAsync("t", partitions: 1));
         var follower = leader == 1 ? 2 : 1;
-        cluster.Replication = context => context with
-        {
-            Changed = partition =>
+        cluster.Replication = context =>
+            context with
             {
-                if (fails && partition.TopicPartition.Topic == "t")
-                    throw new InvalidOperationException("odd");
-                context.Changed!(partition);
-            },
-        };
+                Changed = partition =>
+                {
+                    if (fails && partition.TopicPartition.Topic == "t")
+                        throw new InvalidOperationException("odd");
+                    context.Changed!(partition);
+                },
+            };
         cluster.Stop(follower);
         cluster.Start(follower);
         cluster.Run(async () =>
@@ -84,7 +90,9 @@ public sealed class ReplicationTests
             await cluster.UntilInSyncAsync(leader, "t", 3);
         });
         Assert.NotEmpty(cluster.Failures);
-        Assert.All(cluster.Failures, failure => Assert.StartsWith($"node {follower}: Partition t-0: System.InvalidOperationException: odd", failure, StringComparison.Ordinal));
+        Assert.All(cluster.Failures, failure =>
+            Assert.StartsWith($"node {follower}: Partition t-0: System.InvalidOperationException: odd", failure, StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -115,7 +123,10 @@ public sealed class ReplicationTests
             using var connection = await cluster.ConnectAsync(leader == 1 ? 2 : 1);
             var produced = await connection.CallAsync(Produce(12, "t", Uuid.Zero, Batches.Of("a")), version: 12);
             Assert.Equal((ErrorCode.NotLeaderOrFollower, leader), (produced.Only().ErrorCode, produced.Only().CurrentLeader!.LeaderId));
-            Assert.Equal([(leader, $"node{leader}", TestCluster.BrokerPort)], produced.NodeEndpoints.Select(node => (node.NodeId, node.Host, node.Port)));
+            Assert.Equal(
+                [(leader, $"node{leader}", TestCluster.BrokerPort)],
+                produced.NodeEndpoints.Select(node => (node.NodeId, node.Host, node.Port))
+            );
             var id = (await connection.CallAsync(new MetadataRequest { Topics = [new() { Name = "t" }] }, version: 12)).Topics[0].TopicId;
             var request = Fetch(18, "t", id, 0);
             request.Topics[0].Partitions[0].CurrentLeaderEpoch = 0;
@@ -214,9 +225,14 @@ public sealed class ReplicationTests
         }
     }
 
-    private static (ErrorCode Error, long Offset) Outcome(ProduceResponse.PartitionProduceResponse response) => (response.ErrorCode, response.BaseOffset);
+    private static (ErrorCode Error, long Offset) Outcome(ProduceResponse.PartitionProduceResponse response) =>
+        (response.ErrorCode, response.BaseOffset);
 
-    private static async Task<ProduceResponse.PartitionProduceResponse> UntilTakenAsync(TestCluster cluster, TestConnection connection, string value)
+    private static async Task<ProduceResponse.PartitionProduceResponse> UntilTakenAsync(
+        TestCluster cluster,
+        TestConnection connection,
+        string value
+    )
     {
         while (true)
         {

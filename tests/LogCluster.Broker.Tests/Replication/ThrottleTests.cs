@@ -12,7 +12,12 @@ public sealed class ThrottleTests
     private const int RateBytes = 50_000;
 
     private static readonly (string Key, string Value)[] Fast =
-        [("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "500"), ("replica.fetch.max.bytes", "20000")];
+    [
+        ("replica.lag.time.max.ms", "4000"),
+        ("broker.session.timeout.ms", "3000"),
+        ("broker.heartbeat.interval.ms", "500"),
+        ("replica.fetch.max.bytes", "20000"),
+    ];
 
     [Theory]
     [InlineData("leader")]
@@ -101,11 +106,22 @@ public sealed class ThrottleTests
                     {
                         ResourceType = type,
                         ResourceName = name,
-                        Configs = [.. values.Select(value => new IncrementalAlterConfigsRequest.AlterableConfig { Name = value.Key, Value = value.Value })],
+                        Configs =
+                        [
+                            .. values.Select(value => new IncrementalAlterConfigsRequest.AlterableConfig
+                            {
+                                Name = value.Key,
+                                Value = value.Value,
+                            }),
+                        ],
                     },
                 ],
             },
-            version: 1);
-        Assert.Equal((ErrorCode.None, (string?)null), (altered.Responses[0].ErrorCode, altered.Responses[0].ErrorMessage is { Length: > 0 } message ? message : null));
+            version: 1
+        );
+        Assert.Equal(
+            (ErrorCode.None, (string?)null),
+            (altered.Responses[0].ErrorCode, altered.Responses[0].ErrorMessage is { Length: > 0 } message ? message : null)
+        );
     }
 }

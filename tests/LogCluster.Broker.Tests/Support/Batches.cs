@@ -16,10 +16,29 @@ internal static class Batches
     public static byte[] At(long timestampMs, params string[] values) => Build(new RecordBatchBuilder(), values, timestampMs);
 
     public static byte[] Idempotent(long producerId, short epoch, int sequence, params string[] values) =>
-        Build(new RecordBatchBuilder { ProducerId = producerId, ProducerEpoch = epoch, BaseSequence = sequence }, values, FirstTimestampMs);
+        Build(
+            new RecordBatchBuilder
+            {
+                ProducerId = producerId,
+                ProducerEpoch = epoch,
+                BaseSequence = sequence,
+            },
+            values,
+            FirstTimestampMs
+        );
 
     public static byte[] Transactional(long producerId, string value, short epoch = 0, int sequence = 0) =>
-        Build(new RecordBatchBuilder { ProducerId = producerId, ProducerEpoch = epoch, BaseSequence = sequence, IsTransactional = true }, [value], FirstTimestampMs);
+        Build(
+            new RecordBatchBuilder
+            {
+                ProducerId = producerId,
+                ProducerEpoch = epoch,
+                BaseSequence = sequence,
+                IsTransactional = true,
+            },
+            [value],
+            FirstTimestampMs
+        );
 
     /// <summary>One record for a compacted topic; a null value is a tombstone.</summary>
     public static byte[] Keyed(long timestampMs, string key, string? value)

@@ -8,7 +8,12 @@ namespace LogCluster.Broker.Tests.Support;
 internal static class ClusterTopics
 {
     /// <summary>Makes a topic on all three nodes; returns the leader of partition 0 when every node knows that all are in sync.</summary>
-    public static async Task<int> CreateReplicatedAsync(this TestCluster cluster, string topic, int partitions = 1, params (string Key, string Value)[] configs)
+    public static async Task<int> CreateReplicatedAsync(
+        this TestCluster cluster,
+        string topic,
+        int partitions = 1,
+        params (string Key, string Value)[] configs
+    )
     {
         using var connection = await cluster.ConnectAsync(1);
         var request = CreateTopic(topic, partitions, [.. configs.Select(config => (config.Key, (string?)config.Value))]);
@@ -21,7 +26,12 @@ internal static class ClusterTopics
     }
 
     /// <summary>A leader of -1 while the node asked does not know the partition.</summary>
-    public static async Task<MetadataResponse.MetadataResponsePartition> DescribeAsync(this TestCluster cluster, int asked, string topic, int partition = 0)
+    public static async Task<MetadataResponse.MetadataResponsePartition> DescribeAsync(
+        this TestCluster cluster,
+        int asked,
+        string topic,
+        int partition = 0
+    )
     {
         using var connection = await cluster.ConnectAsync(asked);
         var request = new MetadataRequest { Topics = [new() { Name = topic }], AllowAutoTopicCreation = false };

@@ -17,9 +17,7 @@ internal sealed class CollectedLog(int node, List<LogEntry> entries) : ILoggerFa
 
     public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     private sealed class Collector(int node, string area, List<LogEntry> entries) : ILogger
     {
@@ -28,7 +26,12 @@ internal sealed class CollectedLog(int node, List<LogEntry> entries) : ILoggerFa
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => null;
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-            entries.Add(new LogEntry(node, logLevel, area, eventId.Id, LogLine.NameOf(eventId), formatter(state, exception)));
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        ) => entries.Add(new LogEntry(node, logLevel, area, eventId.Id, LogLine.NameOf(eventId), formatter(state, exception)));
     }
 }

@@ -18,7 +18,10 @@ internal static class CollectionCensus
             foreach (var (field, value) in PartsOf(current).Where(part => IsOfNode(part.Value) && seen.Add(part.Value!)))
             {
                 waiting.Push(value!);
-                if (field?.DeclaringType?.Namespace?.StartsWith("LogCluster", StringComparison.Ordinal) == true && CountOf(value!) is { } count)
+                if (
+                    field?.DeclaringType?.Namespace?.StartsWith("LogCluster", StringComparison.Ordinal) == true
+                    && CountOf(value!) is { } count
+                )
                 {
                     var name = $"{field.DeclaringType.Name}.{field.Name}";
                     counts[name] = counts.GetValueOrDefault(name) + count;
@@ -31,8 +34,11 @@ internal static class CollectionCensus
 
     /// <summary>The machine and the test are no part of the node, and buffers are not collections.</summary>
     private static bool IsOfNode(object? value) =>
-        value is not (null or string or byte[] or MemberInfo or Pointer or ExecutionContext) && value.GetType() is { IsPrimitive: false } type &&
-        !type.IsEnum && type.Assembly != typeof(Simulation.SimulatedWorld).Assembly && type.Assembly != typeof(CollectionCensus).Assembly;
+        value is not (null or string or byte[] or MemberInfo or Pointer or ExecutionContext)
+        && value.GetType() is { IsPrimitive: false } type
+        && !type.IsEnum
+        && type.Assembly != typeof(Simulation.SimulatedWorld).Assembly
+        && type.Assembly != typeof(CollectionCensus).Assembly;
 
     private static IEnumerable<(FieldInfo? Field, object? Value)> PartsOf(object value)
     {
@@ -49,12 +55,14 @@ internal static class CollectionCensus
         }
     }
 
-    private static int? CountOf(object value) => value switch
-    {
-        _ when value.GetType().Namespace?.StartsWith("System.Collections", StringComparison.Ordinal) != true && value is not Array => null,
-        Array array => array.Length,
-        ValueType and IEnumerable when value.GetType().GetProperty("IsDefault")?.GetValue(value) is true => 0,
-        ICollection collection => collection.Count,
-        _ => value.GetType().GetProperty("Count")?.GetValue(value) as int?,
-    };
+    private static int? CountOf(object value) =>
+        value switch
+        {
+            _ when value.GetType().Namespace?.StartsWith("System.Collections", StringComparison.Ordinal) != true && value is not Array =>
+                null,
+            Array array => array.Length,
+            ValueType and IEnumerable when value.GetType().GetProperty("IsDefault")?.GetValue(value) is true => 0,
+            ICollection collection => collection.Count,
+            _ => value.GetType().GetProperty("Count")?.GetValue(value) as int?,
+        };
 }

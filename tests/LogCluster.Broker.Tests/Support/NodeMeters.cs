@@ -48,7 +48,9 @@ internal sealed class NodeMeters : IMeterFactory
         return meter;
     }
 
-    /// <summary>The value of an instrument, for the series whose first label has this value. <c>name=value</c> selects by a later label.</summary>
+    /// <summary>
+    /// The value of an instrument, for the series whose first label has this value. <c>name=value</c> selects by a later label.
+    /// </summary>
     public long Read(string name, string label = "")
     {
         _observed.Clear();

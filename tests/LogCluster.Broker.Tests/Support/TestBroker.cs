@@ -22,9 +22,7 @@ internal sealed class TestBroker : IDisposable
     private bool _running;
 
     public TestBroker(params (string Key, string Value)[] config)
-        : this(meters: null, config)
-    {
-    }
+        : this(meters: null, config) { }
 
     /// <param name="meters">Belong to the caller. Without them the node measures nothing.</param>
     public TestBroker(NodeMeters? meters, params (string Key, string Value)[] config)
@@ -92,11 +90,12 @@ internal sealed class TestBroker : IDisposable
     }
 
     /// <summary>Runs client code with a connection of its own.</summary>
-    public void Run(Func<TestConnection, Task> scenario) => Run(async () =>
-    {
-        using var connection = await ConnectAsync();
-        await scenario(connection);
-    });
+    public void Run(Func<TestConnection, Task> scenario) =>
+        Run(async () =>
+        {
+            using var connection = await ConnectAsync();
+            await scenario(connection);
+        });
 
     public async Task<TestConnection> ConnectAsync() =>
         new(await _client.Network.ConnectAsync(new PeerAddress(_machine.Name, Port), CancellationToken.None));

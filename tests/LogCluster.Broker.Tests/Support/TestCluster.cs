@@ -7,7 +7,9 @@ using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Broker.Tests.Support;
 
-/// <summary>Several real nodes on simulated machines, controllers and brokers, and one more machine from which tests speak to them.</summary>
+/// <summary>
+/// Several real nodes on simulated machines, controllers and brokers, and one more machine from which tests speak to them.
+/// </summary>
 internal sealed class TestCluster : IDisposable
 {
     public const int BrokerPort = ClusterNodes.BrokerPort;
@@ -23,9 +25,7 @@ internal sealed class TestCluster : IDisposable
     /// <param name="roles">Of node 1, 2, ...: process.roles of each.</param>
     /// <param name="config">Of each node; <c>{id}</c> in a value stands for its id.</param>
     public TestCluster(string[] roles, params (string Key, string Value)[] config)
-        : this(11, roles, config)
-    {
-    }
+        : this(11, roles, config) { }
 
     private TestCluster(int seed, string[] roles, (string Key, string Value)[] config, bool isStarted = true)
     {
@@ -95,7 +95,15 @@ internal sealed class TestCluster : IDisposable
     public Task Begin(int id)
     {
         var (machine, _, roles) = _nodes[id];
-        var node = new BrokerNode(ConfigOf(id), machine.Disk, machine.Network, machine.Time, machine.Random, new CollectedLog(id, Log), Meters.GetValueOrDefault(id))
+        var node = new BrokerNode(
+            ConfigOf(id),
+            machine.Disk,
+            machine.Network,
+            machine.Time,
+            machine.Random,
+            new CollectedLog(id, Log),
+            Meters.GetValueOrDefault(id)
+        )
         {
             Probe = new NodeProbe
             {
@@ -113,13 +121,17 @@ internal sealed class TestCluster : IDisposable
         return machine.Run(() => node.StartAsync("/"));
     }
 
-    public NodeConfig ConfigOf(int id) => ClusterNodes.Config(
-        id, _nodes[id].Roles, Voters,
-        [
-            ("log.initial.task.delay.ms", "3600000"),
-            .. _config.Select(setting => (setting.Key, setting.Value.Replace("{id}", $"{id}", StringComparison.Ordinal))),
-            .. Overrides(id),
-        ]);
+    public NodeConfig ConfigOf(int id) =>
+        ClusterNodes.Config(
+            id,
+            _nodes[id].Roles,
+            Voters,
+            [
+                ("log.initial.task.delay.ms", "3600000"),
+                .. _config.Select(setting => (setting.Key, setting.Value.Replace("{id}", $"{id}", StringComparison.Ordinal))),
+                .. Overrides(id),
+            ]
+        );
 
     public void Stop(int id) => World.RunUntil(End(id), Limit, $"The stop of node {id}");
 
@@ -133,16 +145,18 @@ internal sealed class TestCluster : IDisposable
     }
 
     /// <summary>The node that leads the metadata quorum, as the node asked knows.</summary>
-    public int ActiveController() => _nodes.First(node => !_killed.Contains(node.Key) && node.Value.Machine.Context.IsAlive && node.Value.Node.IsActiveController).Key;
+    public int ActiveController() =>
+        _nodes.First(node => !_killed.Contains(node.Key) && node.Value.Machine.Context.IsAlive && node.Value.Node.IsActiveController).Key;
 
     public void Run(Func<Task> scenario) => World.RunUntil(_client.Run(scenario), Limit, "The scenario");
 
     /// <summary>Runs client code with a connection to one broker.</summary>
-    public void Run(int id, Func<TestConnection, Task> scenario) => Run(async () =>
-    {
-        using var connection = await ConnectAsync(id);
-        await scenario(connection);
-    });
+    public void Run(int id, Func<TestConnection, Task> scenario) =>
+        Run(async () =>
+        {
+            using var connection = await ConnectAsync(id);
+            await scenario(connection);
+        });
 
     public async Task<TestConnection> ConnectAsync(int id, int port = BrokerPort) =>
         new(await _client.Network.ConnectAsync(new PeerAddress($"node{id}", port), CancellationToken.None));

@@ -21,9 +21,7 @@ internal sealed class ThreadedCluster : IAsyncDisposable
     private readonly List<BrokerNode> _nodes = [];
     private readonly List<SimulatedDisk> _disks = [];
 
-    private ThreadedCluster()
-    {
-    }
+    private ThreadedCluster() { }
 
     /// <summary>What parts of the nodes reported and recovered from.</summary>
     public ConcurrentQueue<string> Failures { get; } = [];
@@ -43,10 +41,12 @@ internal sealed class ThreadedCluster : IAsyncDisposable
         var listeners = $"PLAINTEXT://{HostOf(id)}:{BrokerPort},CONTROLLER://{HostOf(id)}:{ControllerPort}";
         var settings = ClusterNodes.Config(id, ClusterNodes.BothRoles, voters, [("listeners", listeners), .. config]);
         _disks.Add(new SimulatedDisk(id));
-        _nodes.Add(new BrokerNode(settings, _disks[^1], _tcp, TimeProvider.System, new Random(id), NullLoggerFactory.Instance)
-        {
-            Probe = new NodeProbe { Failed = (domain, unit, reason) => Failures.Enqueue($"node {id}: {domain} {unit}: {reason}") },
-        });
+        _nodes.Add(
+            new BrokerNode(settings, _disks[^1], _tcp, TimeProvider.System, new Random(id), NullLoggerFactory.Instance)
+            {
+                Probe = new NodeProbe { Failed = (domain, unit, reason) => Failures.Enqueue($"node {id}: {domain} {unit}: {reason}") },
+            }
+        );
     }
 
     public BrokerNode Node(int id) => _nodes[id - 1];

@@ -22,7 +22,9 @@ internal static class TransactionRequests
     /// <summary>The node that coordinates a transactional id. It has loaded its transactions.</summary>
     public static async Task<int> FindTransactionsAsync(this TestConnection connection, string id)
     {
-        var found = (await connection.CallAsync(new FindCoordinatorRequest { KeyType = TransactionType, CoordinatorKeys = [id] }, version: 6)).Coordinators[0];
+        var found = (
+            await connection.CallAsync(new FindCoordinatorRequest { KeyType = TransactionType, CoordinatorKeys = [id] }, version: 6)
+        ).Coordinators[0];
         Assert.Equal(ErrorCode.None, found.ErrorCode);
         return found.NodeId;
     }
@@ -41,49 +43,73 @@ internal static class TransactionRequests
         }
     }
 
-    public static AddPartitionsToTxnRequest Add(TransactionalProducer producer, short version, string topic, params int[] partitions) => version < 4
-        ? new()
-        {
-            V3AndBelowTransactionalId = producer.TransactionalId,
-            V3AndBelowProducerId = producer.ProducerId,
-            V3AndBelowProducerEpoch = producer.ProducerEpoch,
-            V3AndBelowTopics = [new() { Name = topic, Partitions = [.. partitions] }],
-        }
-        : new()
-        {
-            Transactions =
-            [
-                new()
-                {
-                    TransactionalId = producer.TransactionalId,
-                    ProducerId = producer.ProducerId,
-                    ProducerEpoch = producer.ProducerEpoch,
-                    Topics = [new() { Name = topic, Partitions = [.. partitions] }],
-                },
-            ],
-        };
+    public static AddPartitionsToTxnRequest Add(TransactionalProducer producer, short version, string topic, params int[] partitions) =>
+        version < 4
+            ? new()
+            {
+                V3AndBelowTransactionalId = producer.TransactionalId,
+                V3AndBelowProducerId = producer.ProducerId,
+                V3AndBelowProducerEpoch = producer.ProducerEpoch,
+                V3AndBelowTopics = [new() { Name = topic, Partitions = [.. partitions] }],
+            }
+            : new()
+            {
+                Transactions =
+                [
+                    new()
+                    {
+                        TransactionalId = producer.TransactionalId,
+                        ProducerId = producer.ProducerId,
+                        ProducerEpoch = producer.ProducerEpoch,
+                        Topics = [new() { Name = topic, Partitions = [.. partitions] }],
+                    },
+                ],
+            };
 
     public static EndTxnRequest End(TransactionalProducer producer, bool isCommit = true) =>
-        new() { TransactionalId = producer.TransactionalId, ProducerId = producer.ProducerId, ProducerEpoch = producer.ProducerEpoch, Committed = isCommit };
+        new()
+        {
+            TransactionalId = producer.TransactionalId,
+            ProducerId = producer.ProducerId,
+            ProducerEpoch = producer.ProducerEpoch,
+            Committed = isCommit,
+        };
 
-    public static ProduceRequest Produce(short version, TransactionalProducer producer, string topic, Uuid topicId, string value, int sequence = 0, int partition = 0)
+    public static ProduceRequest Produce(
+        short version,
+        TransactionalProducer producer,
+        string topic,
+        Uuid topicId,
+        string value,
+        int sequence = 0,
+        int partition = 0
+    )
     {
-        var request = Requests.Produce(version, topic, topicId, Batches.Transactional(producer.ProducerId, value, producer.ProducerEpoch, sequence), partition: partition);
+        var request = Requests.Produce(
+            version,
+            topic,
+            topicId,
+            Batches.Transactional(producer.ProducerId, value, producer.ProducerEpoch, sequence),
+            partition: partition
+        );
         request.TransactionalId = producer.TransactionalId;
         return request;
     }
 
-    public static TxnOffsetCommitRequest Commit(TransactionalProducer producer, string group, string topic, long offset) => new()
-    {
-        TransactionalId = producer.TransactionalId,
-        GroupId = group,
-        ProducerId = producer.ProducerId,
-        ProducerEpoch = producer.ProducerEpoch,
-        Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = 0, CommittedOffset = offset }] }],
-    };
+    public static TxnOffsetCommitRequest Commit(TransactionalProducer producer, string group, string topic, long offset) =>
+        new()
+        {
+            TransactionalId = producer.TransactionalId,
+            GroupId = group,
+            ProducerId = producer.ProducerId,
+            ProducerEpoch = producer.ProducerEpoch,
+            Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = 0, CommittedOffset = offset }] }],
+        };
 
     public static async Task<string> StateAsync(this TestConnection connection, string id) =>
-        (await connection.CallAsync(new DescribeTransactionsRequest { TransactionalIds = [id] }, version: 0)).TransactionStates[0].TransactionState;
+        (await connection.CallAsync(new DescribeTransactionsRequest { TransactionalIds = [id] }, version: 0))
+            .TransactionStates[0]
+            .TransactionState;
 
     /// <summary>The values that a consumer of committed records reads from the start of a partition. Each batch has one record.</summary>
     public static async Task<string[]> ReadCommittedAsync(this TestConnection connection, string topic, int partition = 0)
@@ -99,7 +125,11 @@ internal static class TransactionRequests
             var (producerId, lastOffset) = (batch.Header.ProducerId, batch.Header.LastOffset);
             if (batch.Header.IsControl)
                 aborted.Remove(producerId);
-            else if (response.AbortedTransactions!.Exists(transaction => transaction.ProducerId == producerId && transaction.FirstOffset == lastOffset))
+            else if (
+                response.AbortedTransactions!.Exists(transaction =>
+                    transaction.ProducerId == producerId && transaction.FirstOffset == lastOffset
+                )
+            )
                 aborted.Add(producerId);
             using var records = new RecordReader(batch);
             while (!batch.Header.IsControl && !aborted.Contains(producerId) && records.MoveNext())

@@ -30,7 +30,14 @@ public sealed class CutOffCoordinatorTests
             Assert.Equal(ErrorCode.None, await FetchAsync(requireStable: false));
 
             async Task<ErrorCode> FetchAsync(bool requireStable) =>
-                (await client.CallAsync(new OffsetFetchRequest { RequireStable = requireStable, Groups = [new() { GroupId = cluster.Group }] }, version: 9)).Groups[0].ErrorCode;
+                (
+                    await client.CallAsync(
+                        new OffsetFetchRequest { RequireStable = requireStable, Groups = [new() { GroupId = cluster.Group }] },
+                        version: 9
+                    )
+                )
+                    .Groups[0]
+                    .ErrorCode;
         });
     }
 }

@@ -8,19 +8,21 @@ using static LogCluster.Broker.Tests.Support.TransactionRequests;
 namespace LogCluster.Broker.Tests.Transactions;
 
 /// <summary>
-/// A transactional id, the topic <c>t</c> and a group on three nodes: the coordinator of the transactions, the leader of the topic, and the coordinator of the group. The last one also has the
-/// other replica of the topic and of the transactions.
+/// A transactional id, the topic <c>t</c> and a group on three nodes: the coordinator of the transactions, the leader of the topic, and the
+/// coordinator of the group. The last one also has the other replica of the topic and of the transactions.
 /// </summary>
 internal sealed class TransactionCluster : IDisposable
 {
     private const int Partitions = 3;
 
-    public TestCluster Nodes { get; } = TestCluster.Combined(
-        3,
-        ("transaction.state.log.num.partitions", $"{Partitions}"),
-        ("transaction.state.log.replication.factor", "2"),
-        ("transaction.state.log.min.isr", "1"),
-        ("offsets.topic.num.partitions", $"{Partitions}"));
+    public TestCluster Nodes { get; } =
+        TestCluster.Combined(
+            3,
+            ("transaction.state.log.num.partitions", $"{Partitions}"),
+            ("transaction.state.log.replication.factor", "2"),
+            ("transaction.state.log.min.isr", "1"),
+            ("offsets.topic.num.partitions", $"{Partitions}")
+        );
 
     public string Id { get; private set; } = "";
 
@@ -33,11 +35,12 @@ internal sealed class TransactionCluster : IDisposable
     public int Leader { get; private set; }
 
     /// <summary>Runs a scenario once everything is in its place.</summary>
-    public void Run(Func<Task> scenario) => Nodes.Run(async () =>
-    {
-        await PlaceAsync();
-        await scenario();
-    });
+    public void Run(Func<Task> scenario) =>
+        Nodes.Run(async () =>
+        {
+            await PlaceAsync();
+            await scenario();
+        });
 
     private async Task PlaceAsync()
     {
@@ -68,23 +71,45 @@ internal sealed class TransactionCluster : IDisposable
     }
 
     /// <summary>Writes a record and an offset in a transaction, which stays open.</summary>
-    public async Task<TransactionalProducer> BeginAsync(TestConnection coordinator, bool isOld, string value, long offset, TransactionalProducer producer, int sequence)
+    public async Task<TransactionalProducer> BeginAsync(
+        TestConnection coordinator,
+        bool isOld,
+        string value,
+        long offset,
+        TransactionalProducer producer,
+        int sequence
+    )
     {
         using var leader = await Nodes.ConnectAsync(Leader);
         using var group = await Nodes.ConnectAsync(GroupNode);
         if (isOld)
         {
             await coordinator.CallAsync(Add(producer, AddVersion, "t", 0), AddVersion);
-            var add = new AddOffsetsToTxnRequest { TransactionalId = Id, ProducerId = producer.ProducerId, ProducerEpoch = producer.ProducerEpoch, GroupId = Group };
+            var add = new AddOffsetsToTxnRequest
+            {
+                TransactionalId = Id,
+                ProducerId = producer.ProducerId,
+                ProducerEpoch = producer.ProducerEpoch,
+                GroupId = Group,
+            };
             Assert.Equal(ErrorCode.None, (await coordinator.CallAsync(add, version: 4)).ErrorCode);
         }
 
         Assert.Equal(ErrorCode.None, await ProduceAsync(leader, isOld, producer, value, sequence));
-        Assert.Equal(ErrorCode.None, (await group.CallAsync(Commit(producer, Group, "t", offset), isOld ? (short)4 : (short)5)).Topics[0].Partitions[0].ErrorCode);
+        Assert.Equal(
+            ErrorCode.None,
+            (await group.CallAsync(Commit(producer, Group, "t", offset), isOld ? (short)4 : (short)5)).Topics[0].Partitions[0].ErrorCode
+        );
         return producer;
     }
 
-    public static async Task<ErrorCode> ProduceAsync(TestConnection leader, bool isOld, TransactionalProducer producer, string value, int sequence)
+    public static async Task<ErrorCode> ProduceAsync(
+        TestConnection leader,
+        bool isOld,
+        TransactionalProducer producer,
+        string value,
+        int sequence
+    )
     {
         var version = isOld ? (short)11 : (short)12;
         return (await leader.CallAsync(Produce(version, producer, "t", Uuid.Zero, value, sequence), version)).Only().ErrorCode;
@@ -98,7 +123,10 @@ internal sealed class TransactionCluster : IDisposable
             var ended = await coordinator.CallAsync(End(producer), EndVersion);
             if (ended.ErrorCode == ErrorCode.None)
                 return producer with { ProducerEpoch = ended.ProducerEpoch };
-            Assert.True(ended.ErrorCode is ErrorCode.CoordinatorNotAvailable or ErrorCode.CoordinatorLoadInProgress or ErrorCode.NotCoordinator, $"{ended.ErrorCode}");
+            Assert.True(
+                ended.ErrorCode is ErrorCode.CoordinatorNotAvailable or ErrorCode.CoordinatorLoadInProgress or ErrorCode.NotCoordinator,
+                $"{ended.ErrorCode}"
+            );
         }
     }
 

@@ -21,14 +21,76 @@ public sealed class ApiVersionsTests
         {
             var answer = await connection.CallAsync(Ask(version), version);
             Assert.Equal(ErrorCode.None, answer.ErrorCode);
-            Assert.Equal([0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 32, 33, 34, 35, 37, 42, 43, 44, 45, 46, 47, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 78, 79, 80, 81], answer.ApiKeys.Select(api => (int)api.ApiKey));
+            Assert.Equal(
+                [
+                    0,
+                    1,
+                    2,
+                    3,
+                    8,
+                    9,
+                    10,
+                    11,
+                    12,
+                    13,
+                    14,
+                    15,
+                    16,
+                    18,
+                    19,
+                    20,
+                    21,
+                    22,
+                    23,
+                    24,
+                    25,
+                    26,
+                    27,
+                    28,
+                    32,
+                    33,
+                    34,
+                    35,
+                    37,
+                    42,
+                    43,
+                    44,
+                    45,
+                    46,
+                    47,
+                    55,
+                    57,
+                    60,
+                    61,
+                    64,
+                    65,
+                    66,
+                    68,
+                    69,
+                    74,
+                    75,
+                    76,
+                    77,
+                    78,
+                    79,
+                    80,
+                    81,
+                ],
+                answer.ApiKeys.Select(api => (int)api.ApiKey)
+            );
             if (version < 3)
                 return;
             // A minimum of 0 is not for clients before version 4: they take it for a mistake.
-            Assert.Equal(version >= 4 ? ["eligible.leader.replicas.version", "kraft.version", "metadata.version", "transaction.version"] : ["metadata.version"], answer.SupportedFeatures.Select(feature => feature.Name));
+            Assert.Equal(
+                version >= 4
+                    ? ["eligible.leader.replicas.version", "kraft.version", "metadata.version", "transaction.version"]
+                    : ["metadata.version"],
+                answer.SupportedFeatures.Select(feature => feature.Name)
+            );
             Assert.Equal(
                 [("eligible.leader.replicas.version", 1), ("kraft.version", 1), ("metadata.version", 30), ("transaction.version", 2)],
-                answer.FinalizedFeatures.Select(feature => (feature.Name, (int)feature.MaxVersionLevel)));
+                answer.FinalizedFeatures.Select(feature => (feature.Name, (int)feature.MaxVersionLevel))
+            );
             Assert.True(answer.FinalizedFeaturesEpoch > 0);
         });
     }
@@ -42,8 +104,14 @@ public sealed class ApiVersionsTests
         {
             foreach (var name in new[] { "", "-a", "a-", "a b", "é", new string(' ', 32_000) })
             {
-                Assert.Equal(version < 3 ? ErrorCode.None : ErrorCode.InvalidRequest, (await connection.CallAsync(Ask(version, name), version)).ErrorCode);
-                Assert.Equal(version < 3 ? ErrorCode.None : ErrorCode.InvalidRequest, (await connection.CallAsync(Ask(version, "a", name), version)).ErrorCode);
+                Assert.Equal(
+                    version < 3 ? ErrorCode.None : ErrorCode.InvalidRequest,
+                    (await connection.CallAsync(Ask(version, name), version)).ErrorCode
+                );
+                Assert.Equal(
+                    version < 3 ? ErrorCode.None : ErrorCode.InvalidRequest,
+                    (await connection.CallAsync(Ask(version, "a", name), version)).ErrorCode
+                );
             }
 
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(Ask(version, "apache-kafka-java", "4.3.1"), version)).ErrorCode);
@@ -60,7 +128,12 @@ public sealed class ApiVersionsTests
         broker.Run(async connection =>
         {
             await connection.SendRawAsync(18, version, new byte[] { 0, 1, 2, 3 });
-            var answer = TestConnection.Decode<ApiVersionsResponse>((await connection.ReceiveRawAsync())!, ApiKey.ApiVersions, 0, correlationId: 1);
+            var answer = TestConnection.Decode<ApiVersionsResponse>(
+                (await connection.ReceiveRawAsync())!,
+                ApiKey.ApiVersions,
+                0,
+                correlationId: 1
+            );
             Assert.Equal(ErrorCode.UnsupportedVersion, answer.ErrorCode);
             var only = Assert.Single(answer.ApiKeys);
             Assert.Equal((18, 0, 4), (only.ApiKey, only.MinVersion, only.MaxVersion));
@@ -72,7 +145,9 @@ public sealed class ApiVersionsTests
     public void The_announced_versions_are_those_of_Kafka()
     {
         using var golden = JsonDocument.Parse(File.ReadAllText(Path.Combine(GoldenFiles.Root, "messages", "headers.json")));
-        var kafka = golden.RootElement.GetProperty("apis").EnumerateArray()
+        var kafka = golden
+            .RootElement.GetProperty("apis")
+            .EnumerateArray()
             .Where(api => api.TryGetProperty("advertised", out var advertised) && advertised.TryGetProperty("broker", out _))
             .ToDictionary(api => api.GetProperty("apiKey").GetInt16(), api => api.GetProperty("advertised").GetProperty("broker"));
         using var broker = new TestBroker();
@@ -82,7 +157,8 @@ public sealed class ApiVersionsTests
             {
                 Assert.Equal(
                     (kafka[api.ApiKey].GetProperty("minVersion").GetInt16(), kafka[api.ApiKey].GetProperty("maxVersion").GetInt16()),
-                    (api.MinVersion, api.MaxVersion));
+                    (api.MinVersion, api.MaxVersion)
+                );
             }
         });
     }
@@ -93,13 +169,24 @@ public sealed class ApiVersionsTests
         using var broker = new TestBroker();
         broker.Run(async other =>
         {
-            foreach (var (key, version, rest) in new (short, short, byte[])[]
-            {
-                (0, 2, []), (0, 14, []), (1, 3, []), (1, 19, []), (22, 6, []), (60, 3, []),
-                (11, 5, []), (999, 0, []), (-1, 0, []),
-                // Offered, but not a request of that version.
-                (3, 12, [0, 9]), (1, 4, [1]), (0, 3, [255, 255, 255, 255, 255, 255]),
-            })
+            foreach (
+                var (key, version, rest) in new (short, short, byte[])[]
+                {
+                    (0, 2, []),
+                    (0, 14, []),
+                    (1, 3, []),
+                    (1, 19, []),
+                    (22, 6, []),
+                    (60, 3, []),
+                    (11, 5, []),
+                    (999, 0, []),
+                    (-1, 0, []),
+                    // Offered, but not a request of that version.
+                    (3, 12, [0, 9]),
+                    (1, 4, [1]),
+                    (0, 3, [255, 255, 255, 255, 255, 255]),
+                }
+            )
             {
                 using var connection = await broker.ConnectAsync();
                 await connection.SendRawAsync(key, version, rest);

@@ -29,9 +29,14 @@ public sealed class ClusterVersionsTests
                 }
                 else
                 {
-                    var several = await connection.CallAsync(new FindCoordinatorRequest { KeyType = type, CoordinatorKeys = ["g", Long] }, version);
+                    var several = await connection.CallAsync(
+                        new FindCoordinatorRequest { KeyType = type, CoordinatorKeys = ["g", Long] },
+                        version
+                    );
                     Assert.Equal(["g", Long], several.Coordinators.Select(coordinator => coordinator.Key));
-                    Assert.All(several.Coordinators, coordinator => Assert.Equal((ErrorCode.InvalidRequest, -1), (coordinator.ErrorCode, coordinator.NodeId)));
+                    Assert.All(several.Coordinators, coordinator =>
+                        Assert.Equal((ErrorCode.InvalidRequest, -1), (coordinator.ErrorCode, coordinator.NodeId))
+                    );
                 }
             }
         });
@@ -56,12 +61,21 @@ public sealed class ClusterVersionsTests
         });
     }
 
-    private static DescribeConfigsRequest Describe(short version, sbyte type, string name, bool all, params string[]? keys) => new()
-    {
-        Resources = [new() { ResourceType = type, ResourceName = name, ConfigurationKeys = keys is { Length: > 0 } ? [.. keys] : null }],
-        IncludeSynonyms = all,
-        IncludeDocumentation = all && version >= 3,
-    };
+    private static DescribeConfigsRequest Describe(short version, sbyte type, string name, bool all, params string[]? keys) =>
+        new()
+        {
+            Resources =
+            [
+                new()
+                {
+                    ResourceType = type,
+                    ResourceName = name,
+                    ConfigurationKeys = keys is { Length: > 0 } ? [.. keys] : null,
+                },
+            ],
+            IncludeSynonyms = all,
+            IncludeDocumentation = all && version >= 3,
+        };
 
     [Theory]
     [ReleasedVersions(ApiKey.DescribeConfigs)]
@@ -77,11 +91,14 @@ public sealed class ClusterVersionsTests
             Assert.Equal(("1000", 1, false), (retention.Value, retention.ConfigSource, retention.ReadOnly));
             Assert.Equal(
                 [("retention.ms", "1000", 1), ("log.retention.ms", "7200000", 4)],
-                retention.Synonyms.Take(2).Select(synonym => (synonym.Name, synonym.Value!, (int)synonym.Source)));
+                retention.Synonyms.Take(2).Select(synonym => (synonym.Name, synonym.Value!, (int)synonym.Source))
+            );
             Assert.Equal(version >= 3 ? 5 : 0, retention.ConfigType);
             Assert.Equal(version >= 3, retention.Documentation is { Length: > 0 });
             Assert.True(result.Configs.Count > 20);
-            var bare = (await connection.CallAsync(Describe(version, 2, "t", all: false, "retention.ms", "none", Long), version)).Results[0];
+            var bare = (await connection.CallAsync(Describe(version, 2, "t", all: false, "retention.ms", "none", Long), version)).Results[
+                0
+            ];
             Assert.Empty(Assert.Single(bare.Configs).Synonyms);
         });
     }
@@ -96,7 +113,9 @@ public sealed class ClusterVersionsTests
             var all = (await connection.CallAsync(Describe(version, 4, "1", all: true), version)).Results[0];
             Assert.Equal(ErrorCode.None, all.ErrorCode);
             Assert.True(all.Configs.Count > 100);
-            var one = (await connection.CallAsync(Describe(version, 4, "1", all: true, "num.partitions"), version)).Results[0].Configs.Single();
+            var one = (await connection.CallAsync(Describe(version, 4, "1", all: true, "num.partitions"), version))
+                .Results[0]
+                .Configs.Single();
             Assert.Equal(("3", 4, true), (one.Value, one.ConfigSource, one.ReadOnly));
             Assert.Equal(["3", "1"], one.Synonyms.Select(synonym => synonym.Value));
             Assert.All(all.Configs.Where(config => config.IsSensitive), config => Assert.Null(config.Value));
@@ -152,7 +171,10 @@ public sealed class ClusterVersionsTests
             var controllers = await connection.CallAsync(new DescribeClusterRequest { EndpointType = 2 }, version);
             Assert.Equal(ErrorCode.MismatchedEndpointType, controllers.ErrorCode);
             Assert.Empty(controllers.Brokers);
-            Assert.NotEqual(ErrorCode.None, (await connection.CallAsync(new DescribeClusterRequest { EndpointType = 9 }, version)).ErrorCode);
+            Assert.NotEqual(
+                ErrorCode.None,
+                (await connection.CallAsync(new DescribeClusterRequest { EndpointType = 9 }, version)).ErrorCode
+            );
         });
     }
 }

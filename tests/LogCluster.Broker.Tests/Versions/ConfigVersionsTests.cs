@@ -13,40 +13,68 @@ public sealed class ConfigVersionsTests
     private const sbyte Group = 32;
     private static readonly string Long = new('x', 32_000);
 
-    private static IncrementalAlterConfigsRequest Alter(sbyte type, string name, params (string Key, sbyte Operation, string? Value)[] changes) => new()
-    {
-        Resources =
-        [
-            new()
-            {
-                ResourceType = type,
-                ResourceName = name,
-                Configs = [.. changes.Select(change => new IncrementalAlterConfigsRequest.AlterableConfig
+    private static IncrementalAlterConfigsRequest Alter(
+        sbyte type,
+        string name,
+        params (string Key, sbyte Operation, string? Value)[] changes
+    ) =>
+        new()
+        {
+            Resources =
+            [
+                new()
                 {
-                    Name = change.Key,
-                    ConfigOperation = change.Operation,
-                    Value = change.Value,
-                })],
-            },
-        ],
-    };
+                    ResourceType = type,
+                    ResourceName = name,
+                    Configs =
+                    [
+                        .. changes.Select(change => new IncrementalAlterConfigsRequest.AlterableConfig
+                        {
+                            Name = change.Key,
+                            ConfigOperation = change.Operation,
+                            Value = change.Value,
+                        }),
+                    ],
+                },
+            ],
+        };
 
-    private static AlterConfigsRequest Replace(sbyte type, string name, params (string Key, string? Value)[] values) => new()
-    {
-        Resources =
-        [
-            new()
-            {
-                ResourceType = type,
-                ResourceName = name,
-                Configs = [.. values.Select(value => new AlterConfigsRequest.AlterableConfig { Name = value.Key, Value = value.Value })],
-            },
-        ],
-    };
+    private static AlterConfigsRequest Replace(sbyte type, string name, params (string Key, string? Value)[] values) =>
+        new()
+        {
+            Resources =
+            [
+                new()
+                {
+                    ResourceType = type,
+                    ResourceName = name,
+                    Configs =
+                    [
+                        .. values.Select(value => new AlterConfigsRequest.AlterableConfig { Name = value.Key, Value = value.Value }),
+                    ],
+                },
+            ],
+        };
 
-    private static async Task<DescribeConfigsResponse.DescribeConfigsResourceResult?> DescribeAsync(TestConnection connection, sbyte type, string name, string key)
+    private static async Task<DescribeConfigsResponse.DescribeConfigsResourceResult?> DescribeAsync(
+        TestConnection connection,
+        sbyte type,
+        string name,
+        string key
+    )
     {
-        var request = new DescribeConfigsRequest { Resources = [new() { ResourceType = type, ResourceName = name, ConfigurationKeys = [key] }] };
+        var request = new DescribeConfigsRequest
+        {
+            Resources =
+            [
+                new()
+                {
+                    ResourceType = type,
+                    ResourceName = name,
+                    ConfigurationKeys = [key],
+                },
+            ],
+        };
         return (await connection.CallAsync(request, version: 4)).Results[0].Configs.SingleOrDefault();
     }
 
@@ -61,7 +89,10 @@ public sealed class ConfigVersionsTests
             async Task<(string, int)> AfterAsync(string key, sbyte operation, string? value)
             {
                 var answer = (await connection.CallAsync(Alter(Topic, "t", (key, operation, value)), version)).Responses[0];
-                Assert.Equal((ErrorCode.None, null, Topic, "t"), (answer.ErrorCode, answer.ErrorMessage, answer.ResourceType, answer.ResourceName));
+                Assert.Equal(
+                    (ErrorCode.None, null, Topic, "t"),
+                    (answer.ErrorCode, answer.ErrorMessage, answer.ResourceType, answer.ResourceName)
+                );
                 var described = (await DescribeAsync(connection, Topic, "t", key))!;
                 return (described.Value!, described.ConfigSource);
             }
@@ -95,7 +126,10 @@ public sealed class ConfigVersionsTests
             Assert.Equal(ErrorCode.InvalidConfig, await ErrorOfAsync(Alter(Topic, "t", ("retention.ms", 2, "1"))));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Topic, "t", ("retention.ms", 0, null))));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Topic, "t", ("retention.ms", 9, "1"))));
-            Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Topic, "t", ("retention.ms", 0, "1"), ("retention.ms", 0, "2"))));
+            Assert.Equal(
+                ErrorCode.InvalidRequest,
+                await ErrorOfAsync(Alter(Topic, "t", ("retention.ms", 0, "1"), ("retention.ms", 0, "2")))
+            );
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Broker, "", ("log.retention.ms", 0, "0"))));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Broker, "2", ("log.retention.ms", 0, "1"))));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(Alter(Broker, Long, ("log.retention.ms", 0, "1"))));
@@ -126,13 +160,28 @@ public sealed class ConfigVersionsTests
             validated.ValidateOnly = true;
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(validated, version)).Responses[0].ErrorCode);
             Assert.Equal("1000", (await DescribeAsync(connection, Topic, "t", "retention.ms"))!.Value);
-            Assert.Equal(ErrorCode.None, (await connection.CallAsync(Replace(Topic, "t", ("flush.ms", "7")), version)).Responses[0].ErrorCode);
+            Assert.Equal(
+                ErrorCode.None,
+                (await connection.CallAsync(Replace(Topic, "t", ("flush.ms", "7")), version)).Responses[0].ErrorCode
+            );
             Assert.Equal("604800000", (await DescribeAsync(connection, Topic, "t", "retention.ms"))!.Value);
             Assert.Equal("7", (await DescribeAsync(connection, Topic, "t", "flush.ms"))!.Value);
-            Assert.Equal(ErrorCode.InvalidConfig, (await connection.CallAsync(Replace(Topic, "t", ("flush.ms", Long)), version)).Responses[0].ErrorCode);
-            Assert.Equal(ErrorCode.InvalidRequest, (await connection.CallAsync(Replace(Topic, "t", ("flush.ms", null)), version)).Responses[0].ErrorCode);
-            Assert.Equal(ErrorCode.UnknownTopicOrPartition, (await connection.CallAsync(Replace(Topic, "none"), version)).Responses[0].ErrorCode);
-            Assert.Equal(ErrorCode.InvalidRequest, (await connection.CallAsync(Replace(8, "1", ("root", "INFO")), version)).Responses[0].ErrorCode);
+            Assert.Equal(
+                ErrorCode.InvalidConfig,
+                (await connection.CallAsync(Replace(Topic, "t", ("flush.ms", Long)), version)).Responses[0].ErrorCode
+            );
+            Assert.Equal(
+                ErrorCode.InvalidRequest,
+                (await connection.CallAsync(Replace(Topic, "t", ("flush.ms", null)), version)).Responses[0].ErrorCode
+            );
+            Assert.Equal(
+                ErrorCode.UnknownTopicOrPartition,
+                (await connection.CallAsync(Replace(Topic, "none"), version)).Responses[0].ErrorCode
+            );
+            Assert.Equal(
+                ErrorCode.InvalidRequest,
+                (await connection.CallAsync(Replace(8, "1", ("root", "INFO")), version)).Responses[0].ErrorCode
+            );
         });
     }
 
@@ -149,12 +198,18 @@ public sealed class ConfigVersionsTests
             var all = await connection.CallAsync(new ListConfigResourcesRequest(), version);
             Assert.Equal(ErrorCode.None, all.ErrorCode);
             var names = all.ConfigResources.Select(resource => (resource.ResourceName, resource.ResourceType));
-            Assert.Equal(version == 0 ? [("m", ClientMetrics)] : [("t", Topic), ("1", Broker), ("1", 8), ("m", ClientMetrics), ("g", Group)], names);
+            Assert.Equal(
+                version == 0 ? [("m", ClientMetrics)] : [("t", Topic), ("1", Broker), ("1", 8), ("m", ClientMetrics), ("g", Group)],
+                names
+            );
             if (version == 0)
                 return;
             var groups = await connection.CallAsync(new ListConfigResourcesRequest { ResourceTypes = [Group, Group] }, version);
             Assert.Equal("g", Assert.Single(groups.ConfigResources).ResourceName);
-            Assert.Equal(ErrorCode.UnsupportedVersion, (await connection.CallAsync(new ListConfigResourcesRequest { ResourceTypes = [7] }, version)).ErrorCode);
+            Assert.Equal(
+                ErrorCode.UnsupportedVersion,
+                (await connection.CallAsync(new ListConfigResourcesRequest { ResourceTypes = [7] }, version)).ErrorCode
+            );
         });
     }
 

@@ -81,13 +81,24 @@ public sealed class FetchVersionsTests
         broker.Run(async connection =>
         {
             var id = await TopicIdAsync(connection, "t");
-            foreach (var (epoch, error) in new[] { (-1, ErrorCode.None), (1, ErrorCode.None), (0, ErrorCode.FencedLeaderEpoch), (2, ErrorCode.UnknownLeaderEpoch) })
+            foreach (
+                var (epoch, error) in new[]
+                {
+                    (-1, ErrorCode.None),
+                    (1, ErrorCode.None),
+                    (0, ErrorCode.FencedLeaderEpoch),
+                    (2, ErrorCode.UnknownLeaderEpoch),
+                }
+            )
             {
                 var request = Fetch(version, "t", id, 0);
                 request.Topics[0].Partitions[0].CurrentLeaderEpoch = epoch;
                 var read = (await connection.CallAsync(request, version)).Only();
                 Assert.Equal(version >= 9 ? error : ErrorCode.None, read.ErrorCode);
-                Assert.Equal(version >= 12 && error == ErrorCode.FencedLeaderEpoch ? (1, 1) : (-1, -1), (read.CurrentLeader?.LeaderId ?? -1, read.CurrentLeader?.LeaderEpoch ?? -1));
+                Assert.Equal(
+                    version >= 12 && error == ErrorCode.FencedLeaderEpoch ? (1, 1) : (-1, -1),
+                    (read.CurrentLeader?.LeaderId ?? -1, read.CurrentLeader?.LeaderEpoch ?? -1)
+                );
             }
         });
     }

@@ -29,10 +29,15 @@ public sealed class GroupAdministrationVersionsTests
             {
                 var several = await connection.CallAsync(new FindCoordinatorRequest { CoordinatorKeys = ["g", "h", ""] }, version);
                 Assert.Equal(["g", "h", ""], several.Coordinators.Select(found => found.Key));
-                Assert.All(several.Coordinators, found => Assert.Equal((ErrorCode.None, 1, "broker", TestBroker.Port), (found.ErrorCode, found.NodeId, found.Host, found.Port)));
+                Assert.All(several.Coordinators, found =>
+                    Assert.Equal((ErrorCode.None, 1, "broker", TestBroker.Port), (found.ErrorCode, found.NodeId, found.Host, found.Port))
+                );
             }
 
-            var metadata = await connection.CallAsync(new MetadataRequest { Topics = [new() { Name = "__consumer_offsets" }] }, version: 12);
+            var metadata = await connection.CallAsync(
+                new MetadataRequest { Topics = [new() { Name = "__consumer_offsets" }] },
+                version: 12
+            );
             var topic = metadata.Topics.Single();
             Assert.Equal((ErrorCode.None, true, 3), (topic.ErrorCode, topic.IsInternal, topic.Partitions.Count));
         });
@@ -85,13 +90,17 @@ public sealed class GroupAdministrationVersionsTests
         using var broker = Start();
         broker.Run(async connection =>
         {
-            DescribeGroupsRequest Request(params string[] groups) => new() { Groups = [.. groups], IncludeAuthorizedOperations = version >= 3 };
+            DescribeGroupsRequest Request(params string[] groups) =>
+                new() { Groups = [.. groups], IncludeAuthorizedOperations = version >= 3 };
             var missing = (await connection.CallAsync(Request("g"), version)).Groups.Single();
             Assert.Equal(ErrorCode.NotCoordinator, missing.ErrorCode);
             var joined = await connection.JoinAloneAsync("g", "instance");
             var response = await connection.CallAsync(Request("g", "none"), version);
             var group = response.Groups[0];
-            Assert.Equal((ErrorCode.None, "g", "Stable", "consumer", "range"), (group.ErrorCode, group.GroupId, group.GroupState, group.ProtocolType, group.ProtocolData));
+            Assert.Equal(
+                (ErrorCode.None, "g", "Stable", "consumer", "range"),
+                (group.ErrorCode, group.GroupId, group.GroupState, group.ProtocolType, group.ProtocolData)
+            );
             Assert.Equal(version >= 3 ? 3_400 : int.MinValue, group.AuthorizedOperations);
             var member = group.Members.Single();
             Assert.Equal((joined.MemberId, "test", "/client"), (member.MemberId, member.ClientId, member.ClientHost));
@@ -99,7 +108,10 @@ public sealed class GroupAdministrationVersionsTests
             Assert.Equal(Subscription("t"), member.MemberMetadata.ToArray());
             Assert.Equal("all", Encoding.UTF8.GetString(member.MemberAssignment.Span));
             var none = response.Groups[1];
-            Assert.Equal((version >= 6 ? ErrorCode.GroupIdNotFound : ErrorCode.None, "none", "Dead", 0), (none.ErrorCode, none.GroupId, none.GroupState, none.Members.Count));
+            Assert.Equal(
+                (version >= 6 ? ErrorCode.GroupIdNotFound : ErrorCode.None, "none", "Dead", 0),
+                (none.ErrorCode, none.GroupId, none.GroupState, none.Members.Count)
+            );
             Assert.Equal(version >= 6, none.ErrorMessage is { Length: > 0 });
         });
     }
@@ -112,16 +124,26 @@ public sealed class GroupAdministrationVersionsTests
         broker.Run(async connection =>
         {
             async Task<string[]> DeleteAsync(params string[] groups) =>
-                [.. (await connection.CallAsync(new DeleteGroupsRequest { GroupsNames = [.. groups] }, version)).Results.Select(result => $"{result.GroupId} {result.ErrorCode}")];
+                [
+                    .. (await connection.CallAsync(new DeleteGroupsRequest { GroupsNames = [.. groups] }, version)).Results.Select(result =>
+                        $"{result.GroupId} {result.ErrorCode}"
+                    ),
+                ];
 
             Assert.Equal(["g NotCoordinator"], await DeleteAsync("g"));
             await connection.CreateTopicAsync("t", 2);
             await connection.JoinAloneAsync("alive");
             await connection.CommitAsync("simple", "t", (0, 5), (1, 6));
-            Assert.Equal(["alive NonEmptyGroup", "simple None", "none GroupIdNotFound", " GroupIdNotFound"], await DeleteAsync("alive", "simple", "none", ""));
+            Assert.Equal(
+                ["alive NonEmptyGroup", "simple None", "none GroupIdNotFound", " GroupIdNotFound"],
+                await DeleteAsync("alive", "simple", "none", "")
+            );
             Assert.Equal(["simple GroupIdNotFound"], await DeleteAsync("simple"));
             Assert.Empty(await connection.CommittedAsync("simple"));
-            Assert.Equal(["alive"], (await connection.CallAsync(new ListGroupsRequest(), version: 5)).Groups.Select(group => group.GroupId));
+            Assert.Equal(
+                ["alive"],
+                (await connection.CallAsync(new ListGroupsRequest(), version: 5)).Groups.Select(group => group.GroupId)
+            );
         });
     }
 }

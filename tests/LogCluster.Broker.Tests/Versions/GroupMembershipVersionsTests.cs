@@ -26,7 +26,10 @@ public sealed class GroupMembershipVersionsTests
             Assert.StartsWith("test-", first.MemberId, StringComparison.Ordinal);
             request.MemberId = first.MemberId;
             var joined = version >= 4 ? await connection.CallAsync(request, version) : first;
-            Assert.Equal((ErrorCode.None, 1, "range", joined.MemberId), (joined.ErrorCode, joined.GenerationId, joined.ProtocolName, joined.Leader));
+            Assert.Equal(
+                (ErrorCode.None, 1, "range", joined.MemberId),
+                (joined.ErrorCode, joined.GenerationId, joined.ProtocolName, joined.Leader)
+            );
             Assert.Equal(version >= 7 ? "consumer" : null, joined.ProtocolType);
             Assert.False(joined.SkipAssignment);
             var member = Assert.Single(joined.Members);
@@ -45,7 +48,10 @@ public sealed class GroupMembershipVersionsTests
             async Task<JoinGroupResponse> Refused(ErrorCode expected, JoinGroupRequest request)
             {
                 var response = await connection.CallAsync(request, version);
-                Assert.Equal((expected, -1, "", version >= 7 ? null : ""), (response.ErrorCode, response.GenerationId, response.Leader, response.ProtocolName));
+                Assert.Equal(
+                    (expected, -1, "", version >= 7 ? null : ""),
+                    (response.ErrorCode, response.GenerationId, response.Leader, response.ProtocolName)
+                );
                 Assert.Empty(response.Members);
                 return response;
             }
@@ -106,7 +112,12 @@ public sealed class GroupMembershipVersionsTests
                 Assert.Equal((expected, 0), (response.ErrorCode, response.Assignment.Length));
             }
 
-            var nobody = new JoinGroupResponse { MemberId = "nobody", GenerationId = 1, ProtocolName = "range" };
+            var nobody = new JoinGroupResponse
+            {
+                MemberId = "nobody",
+                GenerationId = 1,
+                ProtocolName = "range",
+            };
             await Refused(ErrorCode.NotCoordinator, Sync("g", nobody, version));
             await connection.FindCoordinatorAsync("g");
             await Refused(ErrorCode.InvalidGroupId, Sync("", nobody, version));
@@ -140,7 +151,8 @@ public sealed class GroupMembershipVersionsTests
         using var broker = Start();
         broker.Run(async connection =>
         {
-            async Task Expect(ErrorCode expected, HeartbeatRequest request) => Assert.Equal(expected, (await connection.CallAsync(request, version)).ErrorCode);
+            async Task Expect(ErrorCode expected, HeartbeatRequest request) =>
+                Assert.Equal(expected, (await connection.CallAsync(request, version)).ErrorCode);
 
             var nobody = new JoinGroupResponse { MemberId = "nobody", GenerationId = 1 };
             await Expect(ErrorCode.NotCoordinator, Heartbeat("g", nobody));
@@ -168,14 +180,28 @@ public sealed class GroupMembershipVersionsTests
         using var broker = Start();
         broker.Run(async connection =>
         {
-            static LeaveGroupRequest Leave(string group, short version, params (string MemberId, string? InstanceId)[] members) => version < 3
-                ? new() { GroupId = group, MemberId = members[0].MemberId }
-                : new() { GroupId = group, Members = [.. members.Select(member => new LeaveGroupRequest.MemberIdentity { MemberId = member.MemberId, GroupInstanceId = member.InstanceId })] };
+            static LeaveGroupRequest Leave(string group, short version, params (string MemberId, string? InstanceId)[] members) =>
+                version < 3
+                    ? new() { GroupId = group, MemberId = members[0].MemberId }
+                    : new()
+                    {
+                        GroupId = group,
+                        Members =
+                        [
+                            .. members.Select(member => new LeaveGroupRequest.MemberIdentity
+                            {
+                                MemberId = member.MemberId,
+                                GroupInstanceId = member.InstanceId,
+                            }),
+                        ],
+                    };
 
             async Task<ErrorCode[]> ErrorsOf(LeaveGroupRequest request)
             {
                 var response = await connection.CallAsync(request, version);
-                return version < 3 || response.ErrorCode != ErrorCode.None ? [response.ErrorCode] : [.. response.Members.Select(member => member.ErrorCode)];
+                return version < 3 || response.ErrorCode != ErrorCode.None
+                    ? [response.ErrorCode]
+                    : [.. response.Members.Select(member => member.ErrorCode)];
             }
 
             Assert.Equal([ErrorCode.NotCoordinator], await ErrorsOf(Leave("g", version, ("m", null))));
@@ -187,7 +213,10 @@ public sealed class GroupMembershipVersionsTests
             if (version >= 3)
             {
                 var several = Leave("g", version, ("m", "instance"), ("", "other"), ("", "instance"), (joined.MemberId, "instance"));
-                Assert.Equal([ErrorCode.FencedInstanceId, ErrorCode.UnknownMemberId, ErrorCode.None, ErrorCode.UnknownMemberId], await ErrorsOf(several));
+                Assert.Equal(
+                    [ErrorCode.FencedInstanceId, ErrorCode.UnknownMemberId, ErrorCode.None, ErrorCode.UnknownMemberId],
+                    await ErrorsOf(several)
+                );
             }
             else
             {

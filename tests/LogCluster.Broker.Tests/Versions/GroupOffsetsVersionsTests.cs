@@ -13,7 +13,9 @@ public sealed class GroupOffsetsVersionsTests
     private static TestBroker Start() => new(("offsets.topic.num.partitions", "3"));
 
     private static IEnumerable<ErrorCode> ErrorsOf(OffsetCommitResponse response) =>
-        response.Topics.SelectMany(topic => topic.Partitions.OrderBy(partition => partition.PartitionIndex)).Select(partition => partition.ErrorCode);
+        response
+            .Topics.SelectMany(topic => topic.Partitions.OrderBy(partition => partition.PartitionIndex))
+            .Select(partition => partition.ErrorCode);
 
     [Theory]
     [ReleasedVersions(ApiKey.OffsetCommit)]
@@ -46,8 +48,15 @@ public sealed class GroupOffsetsVersionsTests
         {
             var id = await connection.CreateTopicAsync("t");
             OffsetCommitRequest Request(string group, string memberId = "", int generation = -1) =>
-                new() { GroupId = group, MemberId = memberId, GenerationIdOrMemberEpoch = generation, Topics = Commit(group, version, "t", id, (0, 1)).Topics };
-            async Task Expect(ErrorCode expected, OffsetCommitRequest request) => Assert.Equal([expected], ErrorsOf(await connection.CallAsync(request, version)));
+                new()
+                {
+                    GroupId = group,
+                    MemberId = memberId,
+                    GenerationIdOrMemberEpoch = generation,
+                    Topics = Commit(group, version, "t", id, (0, 1)).Topics,
+                };
+            async Task Expect(ErrorCode expected, OffsetCommitRequest request) =>
+                Assert.Equal([expected], ErrorsOf(await connection.CallAsync(request, version)));
 
             await Expect(ErrorCode.NotCoordinator, Request("g"));
             await connection.FindCoordinatorAsync("g");
@@ -86,29 +95,65 @@ public sealed class GroupOffsetsVersionsTests
             await connection.CallAsync(commit, version: 9);
             if (version < 8)
             {
-                var response = await connection.CallAsync(new OffsetFetchRequest { GroupId = "g", Topics = [new() { Name = "t", PartitionIndexes = [0, 1] }], RequireStable = version >= 7 }, version);
+                var response = await connection.CallAsync(
+                    new OffsetFetchRequest
+                    {
+                        GroupId = "g",
+                        Topics = [new() { Name = "t", PartitionIndexes = [0, 1] }],
+                        RequireStable = version >= 7,
+                    },
+                    version
+                );
                 Assert.Equal(ErrorCode.None, response.ErrorCode);
-                Assert.Equal([(0, 7L, version >= 5 ? 4 : -1, "note"), (1, -1L, -1, "")], response.Topics[0].Partitions.Select(found =>
-                    (found.PartitionIndex, found.CommittedOffset, found.CommittedLeaderEpoch, found.Metadata!)));
+                Assert.Equal(
+                    [(0, 7L, version >= 5 ? 4 : -1, "note"), (1, -1L, -1, "")],
+                    response
+                        .Topics[0]
+                        .Partitions.Select(found =>
+                            (found.PartitionIndex, found.CommittedOffset, found.CommittedLeaderEpoch, found.Metadata!)
+                        )
+                );
                 if (version >= 2)
-                    Assert.Equal([0], (await connection.CallAsync(new OffsetFetchRequest { GroupId = "g", Topics = null }, version)).Topics.Single().Partitions.Select(found => found.PartitionIndex));
+                    Assert.Equal(
+                        [0],
+                        (await connection.CallAsync(new OffsetFetchRequest { GroupId = "g", Topics = null }, version))
+                            .Topics.Single()
+                            .Partitions.Select(found => found.PartitionIndex)
+                    );
                 return;
             }
 
             OffsetFetchRequest.OffsetFetchRequestTopics Topic(string name, Uuid topicId) =>
-                new() { Name = version < 10 ? name : "", TopicId = version < 10 ? Uuid.Zero : topicId, PartitionIndexes = [0, 1] };
-            var several = await connection.CallAsync(new OffsetFetchRequest
-            {
-                Groups = [new() { GroupId = "g", Topics = [Topic("t", id), Topic("none", Unknown)] }, new() { GroupId = "other", Topics = [Topic("t", id)] }, new() { GroupId = "g", Topics = null }],
-                RequireStable = true,
-            }, version);
+                new()
+                {
+                    Name = version < 10 ? name : "",
+                    TopicId = version < 10 ? Uuid.Zero : topicId,
+                    PartitionIndexes = [0, 1],
+                };
+            var several = await connection.CallAsync(
+                new OffsetFetchRequest
+                {
+                    Groups =
+                    [
+                        new() { GroupId = "g", Topics = [Topic("t", id), Topic("none", Unknown)] },
+                        new() { GroupId = "other", Topics = [Topic("t", id)] },
+                        new() { GroupId = "g", Topics = null },
+                    ],
+                    RequireStable = true,
+                },
+                version
+            );
             Assert.Equal(["g", "other", "g"], several.Groups.Select(group => group.GroupId));
             Assert.All(several.Groups, group => Assert.Equal(ErrorCode.None, group.ErrorCode));
             var topic = several.Groups[0].Topics[0];
             Assert.Equal(version < 10 ? ("t", Uuid.Zero) : ("", id), (topic.Name, topic.TopicId));
-            Assert.Equal([(0, 7L, 4, "note"), (1, -1L, -1, "")], topic.Partitions.Select(found => (found.PartitionIndex, found.CommittedOffset, found.CommittedLeaderEpoch, found.Metadata!)));
+            Assert.Equal(
+                [(0, 7L, 4, "note"), (1, -1L, -1, "")],
+                topic.Partitions.Select(found => (found.PartitionIndex, found.CommittedOffset, found.CommittedLeaderEpoch, found.Metadata!))
+            );
             Assert.All(several.Groups[0].Topics[1].Partitions, found =>
-                Assert.Equal((version < 10 ? ErrorCode.None : ErrorCode.UnknownTopicId, -1L), (found.ErrorCode, found.CommittedOffset)));
+                Assert.Equal((version < 10 ? ErrorCode.None : ErrorCode.UnknownTopicId, -1L), (found.ErrorCode, found.CommittedOffset))
+            );
             Assert.All(several.Groups[1].Topics[0].Partitions, found => Assert.Equal(-1, found.CommittedOffset));
             Assert.Equal([0], several.Groups[2].Topics.Single().Partitions.Select(found => found.PartitionIndex));
         });
@@ -122,7 +167,11 @@ public sealed class GroupOffsetsVersionsTests
         broker.Run(async connection =>
         {
             var response = await connection.CallAsync(
-                version < 8 ? new OffsetFetchRequest { GroupId = "g", Topics = [new() { Name = "t", PartitionIndexes = [0] }] } : new OffsetFetchRequest { Groups = [new() { GroupId = "g", Topics = null }] }, version);
+                version < 8
+                    ? new OffsetFetchRequest { GroupId = "g", Topics = [new() { Name = "t", PartitionIndexes = [0] }] }
+                    : new OffsetFetchRequest { Groups = [new() { GroupId = "g", Topics = null }] },
+                version
+            );
             var error = version switch
             {
                 < 2 => response.Topics.Single().Partitions.Single().ErrorCode,
@@ -140,11 +189,28 @@ public sealed class GroupOffsetsVersionsTests
         using var broker = Start();
         broker.Run(async connection =>
         {
-            async Task<OffsetDeleteResponse> DeleteAsync(string group, string topic, params int[] partitions) => await connection.CallAsync(new OffsetDeleteRequest
-            {
-                GroupId = group,
-                Topics = [new() { Name = topic, Partitions = [.. partitions.Select(partition => new OffsetDeleteRequest.OffsetDeleteRequestPartition { PartitionIndex = partition })] }],
-            }, version);
+            async Task<OffsetDeleteResponse> DeleteAsync(string group, string topic, params int[] partitions) =>
+                await connection.CallAsync(
+                    new OffsetDeleteRequest
+                    {
+                        GroupId = group,
+                        Topics =
+                        [
+                            new()
+                            {
+                                Name = topic,
+                                Partitions =
+                                [
+                                    .. partitions.Select(partition => new OffsetDeleteRequest.OffsetDeleteRequestPartition
+                                    {
+                                        PartitionIndex = partition,
+                                    }),
+                                ],
+                            },
+                        ],
+                    },
+                    version
+                );
 
             await connection.CreateTopicAsync("t", 2);
             await connection.CreateTopicAsync("other");
@@ -156,9 +222,15 @@ public sealed class GroupOffsetsVersionsTests
             await connection.CommitAsync("g", "t", (0, 5), (1, 6));
             await connection.CommitAsync("g", "other", (0, 7));
             var deleted = await DeleteAsync("g", "t", 0, 2);
-            Assert.Equal([ErrorCode.None, ErrorCode.UnknownTopicOrPartition], deleted.Topics.Single().Partitions.OrderBy(answered => answered.PartitionIndex).Select(answered => answered.ErrorCode));
+            Assert.Equal(
+                [ErrorCode.None, ErrorCode.UnknownTopicOrPartition],
+                deleted.Topics.Single().Partitions.OrderBy(answered => answered.PartitionIndex).Select(answered => answered.ErrorCode)
+            );
             Assert.Equal(["other-0=7", "t-1=6"], await connection.CommittedAsync("g"));
-            Assert.Equal(ErrorCode.UnknownTopicOrPartition, (await DeleteAsync("g", "missing", 0)).Topics.Single().Partitions.Single().ErrorCode);
+            Assert.Equal(
+                ErrorCode.UnknownTopicOrPartition,
+                (await DeleteAsync("g", "missing", 0)).Topics.Single().Partitions.Single().ErrorCode
+            );
             Assert.Empty((await DeleteAsync("g", "t")).Topics.Single().Partitions);
             // Now with a member, which subscribes to t.
             await connection.JoinAloneAsync("g");

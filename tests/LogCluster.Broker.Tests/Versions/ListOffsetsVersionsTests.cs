@@ -10,12 +10,35 @@ public sealed class ListOffsetsVersionsTests
 {
     private const long T0 = 1_700_000_000_000;
 
-    private static ListOffsetsRequest Ask(short version, long timestamp, string topic = "t", int partition = 0, int epoch = -1, sbyte isolation = 0) => new()
-    {
-        ReplicaId = -1,
-        IsolationLevel = version >= 2 ? isolation : (sbyte)0,
-        Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Timestamp = timestamp, CurrentLeaderEpoch = epoch }] }],
-    };
+    private static ListOffsetsRequest Ask(
+        short version,
+        long timestamp,
+        string topic = "t",
+        int partition = 0,
+        int epoch = -1,
+        sbyte isolation = 0
+    ) =>
+        new()
+        {
+            ReplicaId = -1,
+            IsolationLevel = version >= 2 ? isolation : (sbyte)0,
+            Topics =
+            [
+                new()
+                {
+                    Name = topic,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            PartitionIndex = partition,
+                            Timestamp = timestamp,
+                            CurrentLeaderEpoch = epoch,
+                        },
+                    ],
+                },
+            ],
+        };
 
     private static ListOffsetsResponse.ListOffsetsPartitionResponse Only(ListOffsetsResponse response) =>
         Assert.Single(Assert.Single(response.Topics).Partitions);

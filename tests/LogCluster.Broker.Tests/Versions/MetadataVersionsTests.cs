@@ -7,7 +7,8 @@ namespace LogCluster.Broker.Tests.Versions;
 /// <summary>Metadata 0-13: all topics, none, by name, by id; creation on request.</summary>
 public sealed class MetadataVersionsTests
 {
-    private static MetadataRequest Ask(params string[] names) => new() { Topics = [.. names.Select(name => new MetadataRequest.MetadataRequestTopic { Name = name })] };
+    private static MetadataRequest Ask(params string[] names) =>
+        new() { Topics = [.. names.Select(name => new MetadataRequest.MetadataRequestTopic { Name = name })] };
 
     [Theory]
     [ReleasedVersions(ApiKey.Metadata)]
@@ -98,7 +99,10 @@ public sealed class MetadataVersionsTests
             var request = new MetadataRequest { Topics = [new() { TopicId = id }, new() { TopicId = unknown }] };
             var topics = (await connection.CallAsync(request, version)).Topics;
             Assert.Equal(("a", id, ErrorCode.None), (topics[0].Name, topics[0].TopicId, topics[0].ErrorCode));
-            Assert.Equal((version >= 12 ? null : "", unknown, ErrorCode.UnknownTopicId), (topics[1].Name, topics[1].TopicId, topics[1].ErrorCode));
+            Assert.Equal(
+                (version >= 12 ? null : "", unknown, ErrorCode.UnknownTopicId),
+                (topics[1].Name, topics[1].TopicId, topics[1].ErrorCode)
+            );
         });
     }
 }

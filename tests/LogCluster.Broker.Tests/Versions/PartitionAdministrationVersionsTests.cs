@@ -4,23 +4,35 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Versions;
 
-/// <summary>CreatePartitions 0-3, ElectLeaders 0-2, AlterPartitionReassignments 0-1, ListPartitionReassignments 0, DescribeTopicPartitions 0.</summary>
+/// <summary>
+/// CreatePartitions 0-3, ElectLeaders 0-2, AlterPartitionReassignments 0-1, ListPartitionReassignments 0, DescribeTopicPartitions 0.
+/// </summary>
 public sealed class PartitionAdministrationVersionsTests
 {
     private static readonly string Long = new('x', 32_000);
 
-    private static CreatePartitionsRequest Grow(string topic, int count, params int[][] assignments) => new()
-    {
-        Topics =
-        [
-            new()
-            {
-                Name = topic,
-                Count = count,
-                Assignments = assignments.Length == 0 ? null : [.. assignments.Select(brokers => new CreatePartitionsRequest.CreatePartitionsAssignment { BrokerIds = [.. brokers] })],
-            },
-        ],
-    };
+    private static CreatePartitionsRequest Grow(string topic, int count, params int[][] assignments) =>
+        new()
+        {
+            Topics =
+            [
+                new()
+                {
+                    Name = topic,
+                    Count = count,
+                    Assignments =
+                        assignments.Length == 0
+                            ? null
+                            :
+                            [
+                                .. assignments.Select(brokers => new CreatePartitionsRequest.CreatePartitionsAssignment
+                                {
+                                    BrokerIds = [.. brokers],
+                                }),
+                            ],
+                },
+            ],
+        };
 
     [Theory]
     [ReleasedVersions(ApiKey.CreatePartitions)]
@@ -49,7 +61,8 @@ public sealed class PartitionAdministrationVersionsTests
         broker.Run(async connection =>
         {
             await connection.CreateTopicAsync("t", 2);
-            async Task<ErrorCode> ErrorOfAsync(CreatePartitionsRequest request) => (await connection.CallAsync(request, version)).Results[0].ErrorCode;
+            async Task<ErrorCode> ErrorOfAsync(CreatePartitionsRequest request) =>
+                (await connection.CallAsync(request, version)).Results[0].ErrorCode;
 
             foreach (var count in new[] { 2, 1, 0, -1, int.MinValue })
                 Assert.Equal(ErrorCode.InvalidPartitions, await ErrorOfAsync(Grow("t", count)));
@@ -80,7 +93,8 @@ public sealed class PartitionAdministrationVersionsTests
             var answer = await connection.CallAsync(request, version);
             Assert.Equal(
                 [ErrorCode.ElectionNotNeeded, ErrorCode.UnknownTopicOrPartition, ErrorCode.UnknownTopicOrPartition],
-                answer.ReplicaElectionResults.SelectMany(topic => topic.PartitionResult).Select(partition => partition.ErrorCode));
+                answer.ReplicaElectionResults.SelectMany(topic => topic.PartitionResult).Select(partition => partition.ErrorCode)
+            );
             var all = await connection.CallAsync(new ElectLeadersRequest { TopicPartitions = null }, version);
             Assert.Empty(Assert.Single(all.ReplicaElectionResults).PartitionResult);
             if (version == 0)
@@ -102,7 +116,14 @@ public sealed class PartitionAdministrationVersionsTests
             {
                 var request = new AlterPartitionReassignmentsRequest
                 {
-                    Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Replicas = replicas is null ? null : [.. replicas] }] }],
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = topic,
+                            Partitions = [new() { PartitionIndex = partition, Replicas = replicas is null ? null : [.. replicas] }],
+                        },
+                    ],
                 };
                 var answer = await connection.CallAsync(request, version);
                 Assert.Equal(ErrorCode.None, answer.ErrorCode);
@@ -152,15 +173,28 @@ public sealed class PartitionAdministrationVersionsTests
             do
             {
                 var page = await connection.CallAsync(request, version);
-                told.AddRange(page.Topics.SelectMany(topic => topic.Partitions.Select(partition => (topic.Name!, partition.PartitionIndex))));
+                told.AddRange(
+                    page.Topics.SelectMany(topic => topic.Partitions.Select(partition => (topic.Name!, partition.PartitionIndex)))
+                );
                 Assert.InRange(page.Topics.Sum(topic => topic.Partitions.Count), 1, 2);
-                request.Cursor = page.NextCursor is { } next ? new() { TopicName = next.TopicName, PartitionIndex = next.PartitionIndex } : null;
-            }
-            while (request.Cursor is not null);
+                request.Cursor = page.NextCursor is { } next
+                    ? new() { TopicName = next.TopicName, PartitionIndex = next.PartitionIndex }
+                    : null;
+            } while (request.Cursor is not null);
             Assert.Equal([("a", 0), ("a", 1), ("a", 2), ("b", 0), ("b", 1)], told);
-            var unknown = await connection.CallAsync(new DescribeTopicPartitionsRequest { Topics = [new() { Name = "none" }, new() { Name = Long }] }, version);
-            Assert.Equal([ErrorCode.UnknownTopicOrPartition, ErrorCode.InvalidTopicException], unknown.Topics.Select(topic => topic.ErrorCode));
-            var lost = new DescribeTopicPartitionsRequest { Topics = [new() { Name = "a" }], Cursor = new() { TopicName = "b", PartitionIndex = 0 } };
+            var unknown = await connection.CallAsync(
+                new DescribeTopicPartitionsRequest { Topics = [new() { Name = "none" }, new() { Name = Long }] },
+                version
+            );
+            Assert.Equal(
+                [ErrorCode.UnknownTopicOrPartition, ErrorCode.InvalidTopicException],
+                unknown.Topics.Select(topic => topic.ErrorCode)
+            );
+            var lost = new DescribeTopicPartitionsRequest
+            {
+                Topics = [new() { Name = "a" }],
+                Cursor = new() { TopicName = "b", PartitionIndex = 0 },
+            };
             Assert.Equal(ErrorCode.InvalidRequest, (await connection.CallAsync(lost, version)).Topics[0].ErrorCode);
         });
     }

@@ -17,7 +17,10 @@ public sealed class QuorumVersionsTests
         using var broker = new TestBroker();
         broker.Run(async connection =>
         {
-            var request = new DescribeQuorumRequest { Topics = [new() { TopicName = "__cluster_metadata", Partitions = [new() { PartitionIndex = 0 }] }] };
+            var request = new DescribeQuorumRequest
+            {
+                Topics = [new() { TopicName = "__cluster_metadata", Partitions = [new() { PartitionIndex = 0 }] }],
+            };
             var answer = await connection.CallAsync(request, version);
             Assert.Equal(ErrorCode.None, answer.ErrorCode);
             var partition = Assert.Single(Assert.Single(answer.Topics).Partitions);
@@ -29,7 +32,10 @@ public sealed class QuorumVersionsTests
             Assert.Equal(version >= 1, voter.LastFetchTimestamp > 0);
             Assert.Equal(version >= 2 ? 1 : 0, answer.Nodes.Count);
             request.Topics[0].TopicName = Long;
-            Assert.Equal(ErrorCode.UnknownTopicOrPartition, (await connection.CallAsync(request, version)).Topics[0].Partitions[0].ErrorCode);
+            Assert.Equal(
+                ErrorCode.UnknownTopicOrPartition,
+                (await connection.CallAsync(request, version)).Topics[0].Partitions[0].ErrorCode
+            );
         });
     }
 
@@ -52,7 +58,17 @@ public sealed class QuorumVersionsTests
 
             var confirmed = await UpdateAsync("metadata.version", 30);
             Assert.Equal((ErrorCode.None, version < 2 ? 1 : 0), (confirmed.ErrorCode, confirmed.Results.Count));
-            foreach (var (feature, level, down) in new[] { ("metadata.version", 31, false), ("metadata.version", 29, false), ("metadata.version", 29, true), ("metadata.version", -1, false), ("none", 1, false), (Long, 1, false) })
+            foreach (
+                var (feature, level, down) in new[]
+                {
+                    ("metadata.version", 31, false),
+                    ("metadata.version", 29, false),
+                    ("metadata.version", 29, true),
+                    ("metadata.version", -1, false),
+                    ("none", 1, false),
+                    (Long, 1, false),
+                }
+            )
             {
                 var refused = await UpdateAsync(feature, (short)level, down);
                 Assert.Equal((ErrorCode.InvalidUpdateVersion, 0), (refused.ErrorCode, refused.Results.Count));
@@ -70,7 +86,8 @@ public sealed class QuorumVersionsTests
         using var broker = new TestBroker();
         broker.Run(async connection =>
         {
-            async Task<ErrorCode> ErrorOfAsync(int id) => (await connection.CallAsync(new UnregisterBrokerRequest { BrokerId = id }, version)).ErrorCode;
+            async Task<ErrorCode> ErrorOfAsync(int id) =>
+                (await connection.CallAsync(new UnregisterBrokerRequest { BrokerId = id }, version)).ErrorCode;
             Assert.Equal(ErrorCode.BrokerIdNotRegistered, await ErrorOfAsync(77));
             Assert.Equal(ErrorCode.InvalidRequest, await ErrorOfAsync(1));
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(CreateTopic("t"), version: 7)).Topics[0].ErrorCode);

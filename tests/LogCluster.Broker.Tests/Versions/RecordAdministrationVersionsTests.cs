@@ -30,7 +30,10 @@ public sealed class RecordAdministrationVersionsTests
 
             Assert.Equal((ErrorCode.None, 2), await DeleteAsync("t", 0, 2));
             Assert.Equal((ErrorCode.None, 2), await DeleteAsync("t", 0, 1));
-            Assert.Equal(ErrorCode.OffsetOutOfRange, (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 1), version: 12)).Only().ErrorCode);
+            Assert.Equal(
+                ErrorCode.OffsetOutOfRange,
+                (await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 1), version: 12)).Only().ErrorCode
+            );
             Assert.Equal((ErrorCode.OffsetOutOfRange, -1), await DeleteAsync("t", 0, 4));
             Assert.Equal((ErrorCode.OffsetOutOfRange, -1), await DeleteAsync("t", 0, -2));
             Assert.Equal((ErrorCode.None, 3), await DeleteAsync("t", 0, -1));
@@ -61,7 +64,22 @@ public sealed class RecordAdministrationVersionsTests
             {
                 var request = new OffsetForLeaderEpochRequest
                 {
-                    Topics = [new() { Topic = topic, Partitions = [new() { Partition = partition, LeaderEpoch = epoch, CurrentLeaderEpoch = current }] }],
+                    Topics =
+                    [
+                        new()
+                        {
+                            Topic = topic,
+                            Partitions =
+                            [
+                                new()
+                                {
+                                    Partition = partition,
+                                    LeaderEpoch = epoch,
+                                    CurrentLeaderEpoch = current,
+                                },
+                            ],
+                        },
+                    ],
                 };
                 var answer = (await connection.CallAsync(request, version)).Topics[0].Partitions[0];
                 return (answer.ErrorCode, answer.LeaderEpoch, answer.EndOffset);
@@ -88,14 +106,23 @@ public sealed class RecordAdministrationVersionsTests
             await connection.ProduceAsync("t", Batches.Idempotent(4_000, 2, 0, "a", "b"));
             var request = new DescribeProducersRequest
             {
-                Topics = [new() { Name = "t", PartitionIndexes = [0, 9, 0] }, new() { Name = "none", PartitionIndexes = [0] }, new() { Name = Long, PartitionIndexes = [0] }],
+                Topics =
+                [
+                    new() { Name = "t", PartitionIndexes = [0, 9, 0] },
+                    new() { Name = "none", PartitionIndexes = [0] },
+                    new() { Name = Long, PartitionIndexes = [0] },
+                ],
             };
             var answer = await connection.CallAsync(request, version);
             Assert.Equal(
                 [ErrorCode.None, ErrorCode.UnknownTopicOrPartition, ErrorCode.UnknownTopicOrPartition, ErrorCode.InvalidTopicException],
-                answer.Topics.SelectMany(topic => topic.Partitions).Select(partition => partition.ErrorCode));
+                answer.Topics.SelectMany(topic => topic.Partitions).Select(partition => partition.ErrorCode)
+            );
             var producer = Assert.Single(answer.Topics[0].Partitions[0].ActiveProducers);
-            Assert.Equal((4_000, 2, 1, -1), (producer.ProducerId, producer.ProducerEpoch, producer.LastSequence, producer.CurrentTxnStartOffset));
+            Assert.Equal(
+                (4_000, 2, 1, -1),
+                (producer.ProducerId, producer.ProducerEpoch, producer.LastSequence, producer.CurrentTxnStartOffset)
+            );
             Assert.Equal(Batches.FirstTimestampMs + 1, producer.LastTimestamp);
         });
     }
@@ -112,9 +139,15 @@ public sealed class RecordAdministrationVersionsTests
             await connection.ProduceAsync("t", batch);
             var all = Assert.Single((await connection.CallAsync(new DescribeLogDirsRequest { Topics = null }, version)).Results);
             Assert.Equal((ErrorCode.None, broker.Node.DataDirectory), (all.ErrorCode, all.LogDir));
-            Assert.Equal([(0, batch.Length), (1, 0)], Assert.Single(all.Topics).Partitions.Select(partition => (partition.PartitionIndex, (int)partition.PartitionSize)));
+            Assert.Equal(
+                [(0, batch.Length), (1, 0)],
+                Assert.Single(all.Topics).Partitions.Select(partition => (partition.PartitionIndex, (int)partition.PartitionSize))
+            );
             Assert.Equal(version >= 4, all.TotalBytes > 0 && all.UsableBytes > 0);
-            var some = new DescribeLogDirsRequest { Topics = [new() { Topic = "t", Partitions = [1, 9] }, new() { Topic = Long, Partitions = [0] }] };
+            var some = new DescribeLogDirsRequest
+            {
+                Topics = [new() { Topic = "t", Partitions = [1, 9] }, new() { Topic = Long, Partitions = [0] }],
+            };
             var one = Assert.Single((await connection.CallAsync(some, version)).Results);
             Assert.Equal(1, Assert.Single(Assert.Single(one.Topics).Partitions).PartitionIndex);
         });

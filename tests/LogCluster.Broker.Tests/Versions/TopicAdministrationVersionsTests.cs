@@ -59,19 +59,26 @@ public sealed class TopicAdministrationVersionsTests
                 return topic.ErrorCode;
             }
 
-            CreateTopicsRequest Manual(params int[][] replicas) => new()
-            {
-                Topics =
-                [
-                    new()
-                    {
-                        Name = "t",
-                        NumPartitions = -1,
-                        ReplicationFactor = -1,
-                        Assignments = [.. replicas.Select((ids, index) => new CreateTopicsRequest.CreatableReplicaAssignment { PartitionIndex = index, BrokerIds = [.. ids] })],
-                    },
-                ],
-            };
+            CreateTopicsRequest Manual(params int[][] replicas) =>
+                new()
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = "t",
+                            NumPartitions = -1,
+                            ReplicationFactor = -1,
+                            Assignments =
+                            [
+                                .. replicas.Select(
+                                    (ids, index) =>
+                                        new CreateTopicsRequest.CreatableReplicaAssignment { PartitionIndex = index, BrokerIds = [.. ids] }
+                                ),
+                            ],
+                        },
+                    ],
+                };
 
             Assert.Equal(ErrorCode.InvalidTopicException, await ErrorOfAsync(CreateTopic("a b")));
             Assert.Equal(ErrorCode.InvalidTopicException, await ErrorOfAsync(CreateTopic(Long)));
@@ -81,7 +88,14 @@ public sealed class TopicAdministrationVersionsTests
             Assert.Equal(ErrorCode.InvalidConfig, await ErrorOfAsync(CreateTopic("t", 1, ("retention.ms", null))));
             Assert.Equal(ErrorCode.InvalidPartitions, await ErrorOfAsync(CreateTopic("t", 0)));
             Assert.Equal(ErrorCode.InvalidReplicaAssignment, await ErrorOfAsync(Manual([2])));
-            Assert.Equal(ErrorCode.InvalidReplicaAssignment, await ErrorOfAsync(Manual([[]])));
+            Assert.Equal(
+                ErrorCode.InvalidReplicaAssignment,
+                await ErrorOfAsync(
+                    Manual([
+                        [],
+                    ])
+                )
+            );
             var factor = CreateTopic("t");
             factor.Topics[0].ReplicationFactor = 3;
             Assert.Equal(ErrorCode.InvalidReplicationFactor, await ErrorOfAsync(factor));
@@ -114,7 +128,9 @@ public sealed class TopicAdministrationVersionsTests
         using var broker = new TestBroker();
         broker.Run(async connection =>
         {
-            var topic = (await connection.CallAsync(CreateTopic("t", 1, ("leader.replication.throttled.replicas", Throttled(3_000))), version)).Topics[0];
+            var topic = (
+                await connection.CallAsync(CreateTopic("t", 1, ("leader.replication.throttled.replicas", Throttled(3_000))), version)
+            ).Topics[0];
             Assert.Equal(ErrorCode.None, topic.ErrorCode);
         });
     }
@@ -131,7 +147,10 @@ public sealed class TopicAdministrationVersionsTests
             await connection.CreateTopicAsync("a");
             var answers = (await connection.CallAsync(ByName(version, "a", "none", Long), version)).Responses;
             Assert.Equal(["a", "none", Long], answers.Select(answer => answer.Name));
-            Assert.Equal([ErrorCode.None, ErrorCode.UnknownTopicOrPartition, ErrorCode.UnknownTopicOrPartition], answers.Select(answer => answer.ErrorCode));
+            Assert.Equal(
+                [ErrorCode.None, ErrorCode.UnknownTopicOrPartition, ErrorCode.UnknownTopicOrPartition],
+                answers.Select(answer => answer.ErrorCode)
+            );
             Assert.Equal(version >= 5, answers[1].ErrorMessage is not null);
             var again = (await connection.CallAsync(ByName(version, "a"), version)).Responses;
             Assert.Equal(ErrorCode.UnknownTopicOrPartition, again[0].ErrorCode);
@@ -173,7 +192,10 @@ public sealed class TopicAdministrationVersionsTests
         {
             var a = await connection.CreateTopicAsync("a");
             var b = await connection.CreateTopicAsync("b");
-            var request = new DeleteTopicsRequest { Topics = [new() { TopicId = a }, new() { TopicId = new Uuid(7) }, new() { Name = "b", TopicId = b }] };
+            var request = new DeleteTopicsRequest
+            {
+                Topics = [new() { TopicId = a }, new() { TopicId = new Uuid(7) }, new() { Name = "b", TopicId = b }],
+            };
             var answers = (await connection.CallAsync(request, version: 6)).Responses;
             Assert.Equal([ErrorCode.None, ErrorCode.UnknownTopicId, ErrorCode.InvalidRequest], answers.Select(answer => answer.ErrorCode));
             Assert.Equal(("a", a), (answers[0].Name, answers[0].TopicId));
@@ -182,7 +204,8 @@ public sealed class TopicAdministrationVersionsTests
         });
     }
 
-    private static DeleteTopicsRequest ByName(short version, params string[] names) => version < 6
-        ? new() { TopicNames = [.. names] }
-        : new() { Topics = [.. names.Select(name => new DeleteTopicsRequest.DeleteTopicState { Name = name })] };
+    private static DeleteTopicsRequest ByName(short version, params string[] names) =>
+        version < 6
+            ? new() { TopicNames = [.. names] }
+            : new() { Topics = [.. names.Select(name => new DeleteTopicsRequest.DeleteTopicState { Name = name })] };
 }

@@ -18,8 +18,22 @@ public sealed class TransactionOffsetsVersionsTests
         using var broker = Start();
         broker.Run(async connection =>
         {
-            async Task Expect(ErrorCode expected, TransactionalProducer producer) => Assert.Equal(expected, (await connection.CallAsync(
-                new AddOffsetsToTxnRequest { TransactionalId = producer.TransactionalId, ProducerId = producer.ProducerId, ProducerEpoch = producer.ProducerEpoch, GroupId = "g" }, version)).ErrorCode);
+            async Task Expect(ErrorCode expected, TransactionalProducer producer) =>
+                Assert.Equal(
+                    expected,
+                    (
+                        await connection.CallAsync(
+                            new AddOffsetsToTxnRequest
+                            {
+                                TransactionalId = producer.TransactionalId,
+                                ProducerId = producer.ProducerId,
+                                ProducerEpoch = producer.ProducerEpoch,
+                                GroupId = "g",
+                            },
+                            version
+                        )
+                    ).ErrorCode
+                );
 
             var producer = await connection.InitAsync("tx");
             // No client has looked for the coordinator of a group yet.
@@ -52,7 +66,15 @@ public sealed class TransactionOffsetsVersionsTests
             if (version < 5)
             {
                 Assert.Equal(version < 4 ? ErrorCode.InvalidTxnState : ErrorCode.TransactionAbortable, await CommitAsync(producer));
-                await connection.CallAsync(new AddOffsetsToTxnRequest { TransactionalId = "tx", ProducerId = producer.ProducerId, GroupId = "g" }, version: 4);
+                await connection.CallAsync(
+                    new AddOffsetsToTxnRequest
+                    {
+                        TransactionalId = "tx",
+                        ProducerId = producer.ProducerId,
+                        GroupId = "g",
+                    },
+                    version: 4
+                );
             }
 
             // From version 5 on, the commit adds the group.
@@ -72,39 +94,71 @@ public sealed class TransactionOffsetsVersionsTests
         using var broker = Start();
         broker.Run(async connection =>
         {
-            async Task<ErrorCode[]> MarkAsync(TransactionalProducer producer, short epoch, int coordinatorEpoch, params (string Topic, int[] Partitions)[] topics) =>
-            [
-                .. from topic in Assert.Single((await connection.CallAsync(new WriteTxnMarkersRequest
-                {
-                    Markers =
-                    [
-                        new()
-                        {
-                            ProducerId = producer.ProducerId,
-                            ProducerEpoch = epoch,
-                            TransactionResult = true,
-                            CoordinatorEpoch = coordinatorEpoch,
-                            TransactionVersion = version < 2 ? (sbyte)0 : (sbyte)2,
-                            Topics = [.. topics.Select(topic => new WriteTxnMarkersRequest.WritableTxnMarkerTopic { Name = topic.Topic, PartitionIndexes = [.. topic.Partitions] })],
-                        },
-                    ],
-                }, version)).Markers).Topics
-                from partition in topic.Partitions
-                select partition.ErrorCode,
-            ];
+            async Task<ErrorCode[]> MarkAsync(
+                TransactionalProducer producer,
+                short epoch,
+                int coordinatorEpoch,
+                params (string Topic, int[] Partitions)[] topics
+            ) =>
+                [
+                    .. from topic in Assert
+                        .Single(
+                            (
+                                await connection.CallAsync(
+                                    new WriteTxnMarkersRequest
+                                    {
+                                        Markers =
+                                        [
+                                            new()
+                                            {
+                                                ProducerId = producer.ProducerId,
+                                                ProducerEpoch = epoch,
+                                                TransactionResult = true,
+                                                CoordinatorEpoch = coordinatorEpoch,
+                                                TransactionVersion = version < 2 ? (sbyte)0 : (sbyte)2,
+                                                Topics =
+                                                [
+                                                    .. topics.Select(topic => new WriteTxnMarkersRequest.WritableTxnMarkerTopic
+                                                    {
+                                                        Name = topic.Topic,
+                                                        PartitionIndexes = [.. topic.Partitions],
+                                                    }),
+                                                ],
+                                            },
+                                        ],
+                                    },
+                                    version
+                                )
+                            ).Markers
+                        )
+                        .Topics
+                    from partition in topic.Partitions
+                    select partition.ErrorCode,
+                ];
 
             var id = await connection.CreateTopicAsync("t");
             await connection.FindCoordinatorAsync("g");
             var producer = await connection.InitAsync("tx");
             await connection.CallAsync(Produce(12, producer, "t", id, "a"), version: 12);
             Assert.Empty(await connection.ReadCommittedAsync("t"));
-            Assert.Equal([ErrorCode.None, ErrorCode.UnknownTopicOrPartition, ErrorCode.UnknownTopicOrPartition, ErrorCode.None],
-                await MarkAsync(producer, 1, coordinatorEpoch: 3, ("t", [0, 7]), ("none", [0]), ("__consumer_offsets", [0])));
+            Assert.Equal(
+                [ErrorCode.None, ErrorCode.UnknownTopicOrPartition, ErrorCode.UnknownTopicOrPartition, ErrorCode.None],
+                await MarkAsync(producer, 1, coordinatorEpoch: 3, ("t", [0, 7]), ("none", [0]), ("__consumer_offsets", [0]))
+            );
             Assert.Equal(["a"], await connection.ReadCommittedAsync("t"));
             // Repeated, late, and of a former coordinator.
-            Assert.Equal([ErrorCode.None, ErrorCode.None], await MarkAsync(producer, 1, coordinatorEpoch: 3, ("t", [0]), ("__consumer_offsets", [0])));
-            Assert.Equal([ErrorCode.InvalidProducerEpoch, ErrorCode.InvalidProducerEpoch], await MarkAsync(producer, 0, coordinatorEpoch: 3, ("t", [0]), ("__consumer_offsets", [0])));
-            Assert.Equal([ErrorCode.TransactionCoordinatorFenced, ErrorCode.TransactionCoordinatorFenced], await MarkAsync(producer, 2, coordinatorEpoch: 2, ("t", [0]), ("__consumer_offsets", [0])));
+            Assert.Equal(
+                [ErrorCode.None, ErrorCode.None],
+                await MarkAsync(producer, 1, coordinatorEpoch: 3, ("t", [0]), ("__consumer_offsets", [0]))
+            );
+            Assert.Equal(
+                [ErrorCode.InvalidProducerEpoch, ErrorCode.InvalidProducerEpoch],
+                await MarkAsync(producer, 0, coordinatorEpoch: 3, ("t", [0]), ("__consumer_offsets", [0]))
+            );
+            Assert.Equal(
+                [ErrorCode.TransactionCoordinatorFenced, ErrorCode.TransactionCoordinatorFenced],
+                await MarkAsync(producer, 2, coordinatorEpoch: 2, ("t", [0]), ("__consumer_offsets", [0]))
+            );
         });
     }
 
@@ -116,19 +170,28 @@ public sealed class TransactionOffsetsVersionsTests
         broker.Run(async connection =>
         {
             async Task<string[]> ListAsync(ListTransactionsRequest request) =>
-                [.. (await connection.CallAsync(request, version)).TransactionStates.Select(listed => $"{listed.TransactionalId} {listed.TransactionState}")];
+                [
+                    .. (await connection.CallAsync(request, version)).TransactionStates.Select(listed =>
+                        $"{listed.TransactionalId} {listed.TransactionState}"
+                    ),
+                ];
 
             var id = await connection.CreateTopicAsync("t");
             await connection.InitAsync("idle");
             var producer = await connection.InitAsync("open");
             await connection.CallAsync(Produce(12, producer, "t", id, "a"), version: 12);
             Assert.Equal(["idle Empty", "open Ongoing"], await ListAsync(new()));
-            Assert.Equal(["open Ongoing"], await ListAsync(new() { StateFilters = ["Ongoing"], ProducerIdFilters = [producer.ProducerId] }));
+            Assert.Equal(
+                ["open Ongoing"],
+                await ListAsync(new() { StateFilters = ["Ongoing"], ProducerIdFilters = [producer.ProducerId] })
+            );
             if (version >= 1)
                 Assert.Empty(await ListAsync(new() { DurationFilter = 600_000 }));
             if (version >= 2)
                 Assert.Equal(["idle Empty"], await ListAsync(new() { TransactionalIdPattern = "i.*" }));
-            var described = (await connection.CallAsync(new DescribeTransactionsRequest { TransactionalIds = ["open", "none"] }, version: 0)).TransactionStates;
+            var described = (
+                await connection.CallAsync(new DescribeTransactionsRequest { TransactionalIds = ["open", "none"] }, version: 0)
+            ).TransactionStates;
             Assert.Equal([ErrorCode.None, ErrorCode.TransactionalIdNotFound], described.Select(one => one.ErrorCode));
             Assert.Equal(("t", 0), (described[0].Topics.Single().Topic, described[0].Topics.Single().Partitions.Single()));
         });

@@ -6,13 +6,16 @@ using static LogCluster.Broker.Tests.Support.TransactionRequests;
 
 namespace LogCluster.Broker.Tests.Versions;
 
-/// <summary>InitProducerId 0-5, AddPartitionsToTxn 0-5, EndTxn 0-5, FindCoordinator 1-6 with transactional ids, and Produce 3-13 in transactions.</summary>
+/// <summary>
+/// InitProducerId 0-5, AddPartitionsToTxn 0-5, EndTxn 0-5, FindCoordinator 1-6 with transactional ids, and Produce 3-13 in transactions.
+/// </summary>
 public sealed class TransactionVersionsTests
 {
     private static TestBroker Start() => new(("transaction.state.log.num.partitions", "3"));
 
     /// <summary>Clients of old versions do not know PRODUCER_FENCED.</summary>
-    private static ErrorCode Fenced(short version, short firstVersion) => version < firstVersion ? ErrorCode.InvalidProducerEpoch : ErrorCode.ProducerFenced;
+    private static ErrorCode Fenced(short version, short firstVersion) =>
+        version < firstVersion ? ErrorCode.InvalidProducerEpoch : ErrorCode.ProducerFenced;
 
     [Theory]
     [ReleasedVersions(ApiKey.FindCoordinator)]
@@ -31,7 +34,10 @@ public sealed class TransactionVersionsTests
             }
 
             var found = await connection.CallAsync(new FindCoordinatorRequest { KeyType = 1, CoordinatorKeys = ["tx", "other"] }, version);
-            Assert.Equal([("tx", ErrorCode.None, 1), ("other", ErrorCode.None, 1)], found.Coordinators.Select(one => (one.Key, one.ErrorCode, one.NodeId)));
+            Assert.Equal(
+                [("tx", ErrorCode.None, 1), ("other", ErrorCode.None, 1)],
+                found.Coordinators.Select(one => (one.Key, one.ErrorCode, one.NodeId))
+            );
         });
     }
 
@@ -46,7 +52,10 @@ public sealed class TransactionVersionsTests
             var first = await connection.InitAsync("tx");
             var second = await connection.CallAsync(Init("tx"), version);
             Assert.Equal((ErrorCode.None, first.ProducerId, 1), (second.ErrorCode, second.ProducerId, second.ProducerEpoch));
-            Assert.Equal(ErrorCode.InvalidTransactionTimeout, (await connection.CallAsync(new InitProducerIdRequest { TransactionalId = "tx" }, version)).ErrorCode);
+            Assert.Equal(
+                ErrorCode.InvalidTransactionTimeout,
+                (await connection.CallAsync(new InitProducerIdRequest { TransactionalId = "tx" }, version)).ErrorCode
+            );
             if (version < 3)
                 return;
             var known = Init("tx");
@@ -87,7 +96,10 @@ public sealed class TransactionVersionsTests
             verify.Transactions.AddRange(Add(await connection.InitAsync("new"), version, "t", 0).Transactions);
             verify.Transactions[1].VerifyOnly = true;
             var verified = (await connection.CallAsync(verify, version)).ResultsByTransaction;
-            Assert.Equal([("tx", ErrorCode.None), ("new", ErrorCode.TransactionAbortable)], verified.Select(result => (result.TransactionalId, result.TopicResults[0].ResultsByPartition[0].PartitionErrorCode)));
+            Assert.Equal(
+                [("tx", ErrorCode.None), ("new", ErrorCode.TransactionAbortable)],
+                verified.Select(result => (result.TransactionalId, result.TopicResults[0].ResultsByPartition[0].PartitionErrorCode))
+            );
         });
     }
 
@@ -103,7 +115,10 @@ public sealed class TransactionVersionsTests
             foreach (var isCommit in new[] { true, false })
             {
                 await connection.CallAsync(Add(producer, AddVersion, "t", 0), AddVersion);
-                Assert.Equal(ErrorCode.None, (await connection.CallAsync(Produce(11, producer, "t", id, $"{isCommit}", sequence), version: 11)).Only().ErrorCode);
+                Assert.Equal(
+                    ErrorCode.None,
+                    (await connection.CallAsync(Produce(11, producer, "t", id, $"{isCommit}", sequence), version: 11)).Only().ErrorCode
+                );
                 var ended = await connection.CallAsync(End(producer, isCommit), version);
                 Assert.Equal((ErrorCode.None, version < 5 ? -1 : producer.ProducerEpoch + 1), (ended.ErrorCode, ended.ProducerEpoch));
                 if (version >= 5)
@@ -113,7 +128,13 @@ public sealed class TransactionVersionsTests
             }
 
             // The first request of the next transaction waits until the last one has ended.
-            Assert.Equal(ErrorCode.None, (await connection.CallAsync(Add(producer, AddVersion, "t", 0), AddVersion)).ResultsByTopicV3AndBelow[0].ResultsByPartition[0].PartitionErrorCode);
+            Assert.Equal(
+                ErrorCode.None,
+                (await connection.CallAsync(Add(producer, AddVersion, "t", 0), AddVersion))
+                    .ResultsByTopicV3AndBelow[0]
+                    .ResultsByPartition[0]
+                    .PartitionErrorCode
+            );
             Assert.Equal(["True"], await connection.ReadCommittedAsync("t"));
             Assert.Equal(Fenced(version, 2), (await connection.CallAsync(End(producer with { ProducerEpoch = 9 }), version)).ErrorCode);
         });
@@ -161,7 +182,10 @@ public sealed class TransactionVersionsTests
             for (var sequence = 0; sequence < 2; sequence++)
             {
                 await connection.CallAsync(Add(producer, AddVersion, "t", 0), AddVersion);
-                Assert.Equal(ErrorCode.None, (await connection.CallAsync(Produce(12, producer, "t", id, "a", sequence), version: 12)).Only().ErrorCode);
+                Assert.Equal(
+                    ErrorCode.None,
+                    (await connection.CallAsync(Produce(12, producer, "t", id, "a", sequence), version: 12)).Only().ErrorCode
+                );
                 Assert.Equal(ErrorCode.None, (await connection.CallAsync(End(producer), version: 2)).ErrorCode);
             }
         });
@@ -170,7 +194,11 @@ public sealed class TransactionVersionsTests
     [Theory]
     [InlineData(-2, 0, ErrorCode.InvalidProducerEpoch)]
     [InlineData(0, -2, ErrorCode.TransactionCoordinatorFenced)]
-    public void A_marker_with_an_impossible_epoch_does_not_disturb_the_coordinator_of_groups(short producerEpoch, int coordinatorEpoch, ErrorCode error)
+    public void A_marker_with_an_impossible_epoch_does_not_disturb_the_coordinator_of_groups(
+        short producerEpoch,
+        int coordinatorEpoch,
+        ErrorCode error
+    )
     {
         using var broker = new TestBroker(("offsets.topic.num.partitions", "1"));
         broker.Run(async connection =>
@@ -179,7 +207,16 @@ public sealed class TransactionVersionsTests
             await broker.Delay(TimeSpan.FromSeconds(1));
             var request = new WriteTxnMarkersRequest
             {
-                Markers = [new() { ProducerId = 7, ProducerEpoch = producerEpoch, CoordinatorEpoch = coordinatorEpoch, Topics = [new() { Name = "__consumer_offsets", PartitionIndexes = [0] }] }],
+                Markers =
+                [
+                    new()
+                    {
+                        ProducerId = 7,
+                        ProducerEpoch = producerEpoch,
+                        CoordinatorEpoch = coordinatorEpoch,
+                        Topics = [new() { Name = "__consumer_offsets", PartitionIndexes = [0] }],
+                    },
+                ],
             };
             Assert.Equal(error, (await connection.CallAsync(request, version: 1)).Markers[0].Topics[0].Partitions[0].ErrorCode);
         });
@@ -197,7 +234,12 @@ public sealed class TransactionVersionsTests
             await connection.CallAsync(Add(producer, AddVersion, "t", 0, 1), AddVersion);
             var request = Produce(version, producer, "t", id, "a");
             request.TopicData[0].PartitionData.AddRange(Produce(version, other, "t", id, "b", partition: 1).TopicData[0].PartitionData);
-            async Task<ErrorCode[]> SendAsync() => [.. (await connection.CallAsync(request, version)).Responses[0].PartitionResponses.Select(partition => partition.ErrorCode)];
+            async Task<ErrorCode[]> SendAsync() =>
+                [
+                    .. (await connection.CallAsync(request, version))
+                        .Responses[0]
+                        .PartitionResponses.Select(partition => partition.ErrorCode),
+                ];
 
             Assert.Equal([ErrorCode.InvalidProducerIdMapping, ErrorCode.InvalidProducerIdMapping], await SendAsync());
             request.TransactionalId = null;

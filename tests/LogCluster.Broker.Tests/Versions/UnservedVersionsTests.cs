@@ -16,10 +16,21 @@ public sealed class UnservedVersionsTests
         using var broker = new TestBroker();
         broker.Run(async connection =>
         {
-            var heartbeat = await connection.CallAsync(new ConsumerGroupHeartbeatRequest { GroupId = "g", MemberId = "m", SubscribedTopicNames = ["t"] }, version);
+            var heartbeat = await connection.CallAsync(
+                new ConsumerGroupHeartbeatRequest
+                {
+                    GroupId = "g",
+                    MemberId = "m",
+                    SubscribedTopicNames = ["t"],
+                },
+                version
+            );
             Assert.Equal(ErrorCode.UnsupportedVersion, heartbeat.ErrorCode);
             var described = await connection.CallAsync(new ConsumerGroupDescribeRequest { GroupIds = ["a", "b"] }, version);
-            Assert.Equal([("a", ErrorCode.UnsupportedVersion), ("b", ErrorCode.UnsupportedVersion)], described.Groups.Select(group => (group.GroupId, group.ErrorCode)));
+            Assert.Equal(
+                [("a", ErrorCode.UnsupportedVersion), ("b", ErrorCode.UnsupportedVersion)],
+                described.Groups.Select(group => (group.GroupId, group.ErrorCode))
+            );
         });
     }
 
@@ -29,12 +40,24 @@ public sealed class UnservedVersionsTests
         using var broker = new TestBroker();
         broker.Run(async connection =>
         {
-            Assert.Equal(ErrorCode.UnsupportedVersion, (await connection.CallAsync(new ShareGroupHeartbeatRequest { GroupId = "g", MemberId = "m" }, version: 1)).ErrorCode);
-            Assert.Equal(ErrorCode.UnsupportedVersion, (await connection.CallAsync(new ShareGroupDescribeRequest { GroupIds = ["g"] }, version: 1)).Groups.Single().ErrorCode);
+            Assert.Equal(
+                ErrorCode.UnsupportedVersion,
+                (await connection.CallAsync(new ShareGroupHeartbeatRequest { GroupId = "g", MemberId = "m" }, version: 1)).ErrorCode
+            );
+            Assert.Equal(
+                ErrorCode.UnsupportedVersion,
+                (await connection.CallAsync(new ShareGroupDescribeRequest { GroupIds = ["g"] }, version: 1)).Groups.Single().ErrorCode
+            );
             for (short version = 1; version <= 2; version++)
             {
-                Assert.Equal(ErrorCode.UnsupportedVersion, (await connection.CallAsync(new ShareFetchRequest { GroupId = "g", MemberId = "m" }, version)).ErrorCode);
-                Assert.Equal(ErrorCode.UnsupportedVersion, (await connection.CallAsync(new ShareAcknowledgeRequest { GroupId = "g", MemberId = "m" }, version)).ErrorCode);
+                Assert.Equal(
+                    ErrorCode.UnsupportedVersion,
+                    (await connection.CallAsync(new ShareFetchRequest { GroupId = "g", MemberId = "m" }, version)).ErrorCode
+                );
+                Assert.Equal(
+                    ErrorCode.UnsupportedVersion,
+                    (await connection.CallAsync(new ShareAcknowledgeRequest { GroupId = "g", MemberId = "m" }, version)).ErrorCode
+                );
             }
         });
     }
@@ -50,6 +73,10 @@ public sealed class UnservedVersionsTests
     {
         var refused = Assert.Throws<BrokerConfigurationException>(() => new TestBroker((key, value)));
         Assert.Contains(value.Replace("PLAINTEXT:", "", StringComparison.Ordinal), refused.Message, StringComparison.Ordinal);
-        Assert.Contains("not supported", refused.Message.Replace("only PLAINTEXT is supported", "not supported", StringComparison.Ordinal), StringComparison.Ordinal);
+        Assert.Contains(
+            "not supported",
+            refused.Message.Replace("only PLAINTEXT is supported", "not supported", StringComparison.Ordinal),
+            StringComparison.Ordinal
+        );
     }
 }

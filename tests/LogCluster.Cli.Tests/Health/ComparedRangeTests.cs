@@ -17,5 +17,6 @@ public sealed class ComparedRangeTests
     }
 
     [Fact]
-    public void An_empty_partition_is_identical() => Assert.Null(new ComparedRange([(new NodeId(1), 7)], StartOffset: 7, EndOffset: 7).Fault);
+    public void An_empty_partition_is_identical() =>
+        Assert.Null(new ComparedRange([(new NodeId(1), 7)], StartOffset: 7, EndOffset: 7).Fault);
 }

@@ -15,8 +15,14 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
         Assert.Equal(1, broker.GetProperty("broker").GetInt32());
         Assert.Equal(live.Broker.Port, broker.GetProperty("port").GetInt32());
         Assert.True(broker.GetProperty("leads").GetInt32() >= 3, topic);
-        Assert.Contains("metadata.version", (await Logctl.RunAsync("cluster describe --features -o csv")).Succeeded().Output, StringComparison.Ordinal);
-        Assert.Contains((await Logctl.RunAsync("cluster describe --apis -o jsonl")).Succeeded().Objects, api => api.GetProperty("api").GetString() == "Produce");
+        Assert.Contains(
+            "metadata.version",
+            (await Logctl.RunAsync("cluster describe --features -o csv")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
+        Assert.Contains((await Logctl.RunAsync("cluster describe --apis -o jsonl")).Succeeded().Objects, api =>
+            api.GetProperty("api").GetString() == "Produce"
+        );
         (await Logctl.RunAsync("cluster describe --apis --features")).Failed(2, "not both");
     }
 
@@ -26,10 +32,20 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
         var topic = live.NewName("configured");
         (await Logctl.RunAsync($"topics create {topic} --config retention.ms=12345")).Succeeded();
         var changed = (await Logctl.RunAsync($"config describe topic/{topic} -o jsonl")).Succeeded().Objects;
-        Assert.Contains(changed, key => key.GetProperty("name").GetString() == "retention.ms" && key.GetProperty("value").GetString() == "12345");
+        Assert.Contains(changed, key =>
+            key.GetProperty("name").GetString() == "retention.ms" && key.GetProperty("value").GetString() == "12345"
+        );
         Assert.DoesNotContain(changed, key => key.GetProperty("name").GetString() == "segment.ms");
-        Assert.Contains("segment.ms", (await Logctl.RunAsync($"config describe topic/{topic} --all --documentation")).Succeeded().Output, StringComparison.Ordinal);
-        Assert.Contains("log.dirs", (await Logctl.RunAsync("config describe broker/1 --key log.dirs -o csv")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "segment.ms",
+            (await Logctl.RunAsync($"config describe topic/{topic} --all --documentation")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "log.dirs",
+            (await Logctl.RunAsync("config describe broker/1 --key log.dirs -o csv")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -48,13 +64,16 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
     [InlineData("offsets import g /nonexistent", 1, "/nonexistent")]
     [InlineData("consume x --group g --partition 1", 2, "assigns the partitions")]
     [InlineData("bench produce x --records 0", 2, "at least 1")]
-    public async Task Mistakes_are_reported_in_one_sentence(string typed, int exitCode, string because) => (await Logctl.RunAsync(typed)).Failed(exitCode, because);
+    public async Task Mistakes_are_reported_in_one_sentence(string typed, int exitCode, string because) =>
+        (await Logctl.RunAsync(typed)).Failed(exitCode, because);
 
     [Fact]
     public async Task Bench_writes_and_reads_the_given_records()
     {
         var topic = await live.NewTopicAsync(2);
-        var written = (await Logctl.RunAsync($"bench produce {topic} --records 5000 --size 100 --codec lz4 -o jsonl")).Succeeded().Objects.Single();
+        var written = (await Logctl.RunAsync($"bench produce {topic} --records 5000 --size 100 --codec lz4 -o jsonl"))
+            .Succeeded()
+            .Objects.Single();
         Assert.Equal(500_000, written.GetProperty("bytes").GetInt64());
         var read = (await Logctl.RunAsync($"bench consume {topic} -o jsonl")).Succeeded().Objects.Single();
         Assert.Equal(5000, read.GetProperty("records").GetInt64());
@@ -82,7 +101,9 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
         Assert.Equal(live.Broker.DataDirectory, directory.GetProperty("directory").GetString());
         Assert.True(directory.GetProperty("freeBytes").GetInt64() < directory.GetProperty("totalBytes").GetInt64());
         var largest = (await Logctl.RunAsync("cluster logdirs --partitions -o jsonl")).Succeeded().Objects;
-        Assert.Contains(largest, log => log.GetProperty("partition").GetString() == $"{topic}-0" && log.GetProperty("bytes").GetInt64() > 100_000);
+        Assert.Contains(largest, log =>
+            log.GetProperty("partition").GetString() == $"{topic}-0" && log.GetProperty("bytes").GetInt64() > 100_000
+        );
         Assert.Contains(topic, (await Logctl.RunAsync("cluster logdirs --topics")).Succeeded().Output, StringComparison.Ordinal);
         (await Logctl.RunAsync("cluster logdirs --topics --partitions")).Failed(2, "not both");
     }
@@ -94,11 +115,22 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
         var logctl = new Logctl(broker.Bootstrap);
         (await logctl.RunAsync("topics create orders")).Succeeded();
         async Task<string> DirectoryAsync(string row) =>
-            (await logctl.RunAsync("cluster logdirs --partitions -o jsonl")).Succeeded().Objects.Single(log => log.GetProperty("partition").GetString() == row).GetProperty("directory").GetString()!;
-        var target = Path.Combine(broker.DataDirectory, (await DirectoryAsync("orders-0")).EndsWith("one", StringComparison.Ordinal) ? "two" : "one");
+            (await logctl.RunAsync("cluster logdirs --partitions -o jsonl"))
+                .Succeeded()
+                .Objects.Single(log => log.GetProperty("partition").GetString() == row)
+                .GetProperty("directory")
+                .GetString()!;
+        var target = Path.Combine(
+            broker.DataDirectory,
+            (await DirectoryAsync("orders-0")).EndsWith("one", StringComparison.Ordinal) ? "two" : "one"
+        );
         (await logctl.RunAsync("partitions move orders --log-dir 1:/elsewhere --execute")).Failed(1, "has no log directory /elsewhere");
         (await logctl.RunAsync("partitions move orders --log-dir elsewhere")).Failed(2, "such as 2:/disk2/logcluster");
-        Assert.Contains("would move", (await logctl.RunAsync($"partitions move orders --log-dir 1:{target}")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "would move",
+            (await logctl.RunAsync($"partitions move orders --log-dir 1:{target}")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         (await logctl.RunAsync($"partitions move orders --log-dir 1:{target} --execute")).Succeeded();
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         while (!Directory.Exists(Path.Combine(target, "orders-0")))
@@ -114,7 +146,11 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
         const string Green = "\u001b[32m";
         Assert.Contains(Green, (await Logctl.RunOnTerminalAsync("health --disk-full 100", "true")).Output, StringComparison.Ordinal);
         Assert.DoesNotContain(Green, (await Logctl.RunAsync("health --disk-full 100")).Output, StringComparison.Ordinal);
-        Assert.DoesNotContain(Green, (await new Logctl(live.Broker.Bootstrap).With("NO_COLOR", "1").RunOnTerminalAsync("health --disk-full 100", "true")).Output, StringComparison.Ordinal);
+        Assert.DoesNotContain(
+            Green,
+            (await new Logctl(live.Broker.Bootstrap).With("NO_COLOR", "1").RunOnTerminalAsync("health --disk-full 100", "true")).Output,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -129,7 +165,11 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
         using var watching = Logctl.Start($"offsets lag {topic} --watch 1 -o jsonl");
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         Assert.Contains("\"trend\":null", await watching.StandardOutput.ReadLineAsync(limit.Token), StringComparison.Ordinal);
-        Assert.Contains("\"readPerSecond\":0,\"writtenPerSecond\":0,\"trend\":\"standing still\"", await watching.StandardOutput.ReadLineAsync(limit.Token), StringComparison.Ordinal);
+        Assert.Contains(
+            "\"readPerSecond\":0,\"writtenPerSecond\":0,\"trend\":\"standing still\"",
+            await watching.StandardOutput.ReadLineAsync(limit.Token),
+            StringComparison.Ordinal
+        );
         Interop.Processes.Signals.Send(watching.Id, 2);
         await watching.WaitForExitAsync(limit.Token);
     }

@@ -22,7 +22,10 @@ public sealed class DamagedLogTests
         await node.StartAgainAsync();
 
         var name = $"pay-0 is damaged at offset 2 on broker 1, in {log}";
-        var read = (await logctl.RunAsync("consume pay")).Failed(1, "pay-0: the batch at offset 2 is damaged: its checksum or its header is wrong. To read what follows: --partition 0 --from 4");
+        var read = (await logctl.RunAsync("consume pay")).Failed(
+            1,
+            "pay-0: the batch at offset 2 is damaged: its checksum or its header is wrong. To read what follows: --partition 0 --from 4"
+        );
         Assert.Equal(["a", "b"], read.Lines);
         Assert.Equal(["c"], (await logctl.RunAsync("consume pay --partition 0 --from 4")).Succeeded().Lines);
         Assert.Contains(name, (await logctl.RunAsync("health")).Output, StringComparison.Ordinal);
@@ -35,11 +38,17 @@ public sealed class DamagedLogTests
         var logctl = new Logctl(node.Bootstrap);
         (await logctl.RunAsync("topics create pay")).Succeeded();
         (await logctl.RunAsync("produce pay", "a")).Succeeded();
-        Assert.Contains($"A running node uses {node.DataDirectory}", (await logctl.RunAsync($"log verify {node.DataDirectory}/pay-0")).Errors, StringComparison.Ordinal);
+        Assert.Contains(
+            $"A running node uses {node.DataDirectory}",
+            (await logctl.RunAsync($"log verify {node.DataDirectory}/pay-0")).Errors,
+            StringComparison.Ordinal
+        );
         await node.KillAsync();
         var verified = (await logctl.RunAsync($"log verify {node.DataDirectory} -o jsonl")).Succeeded();
         Assert.DoesNotContain("running", verified.Errors, StringComparison.Ordinal);
         Assert.All(verified.Objects, found => Assert.Equal("remark", found.GetProperty("kind").GetString()));
-        Assert.Contains(verified.Objects, found => found.GetProperty("file").GetString()!.EndsWith("pay-0/00000000000000000000.index", StringComparison.Ordinal));
+        Assert.Contains(verified.Objects, found =>
+            found.GetProperty("file").GetString()!.EndsWith("pay-0/00000000000000000000.index", StringComparison.Ordinal)
+        );
     }
 }

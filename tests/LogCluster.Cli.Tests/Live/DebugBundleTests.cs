@@ -13,7 +13,10 @@ public sealed class DebugBundleTests
     [Fact]
     public async Task A_bundle_has_what_the_nodes_say_and_a_list_of_what_is_missing()
     {
-        await using var node = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{BrokerProcess.FreePort()}", "ssl.key.password=do-not-tell");
+        await using var node = await BrokerProcess.StartAsync(
+            $"logcluster.http.listener=127.0.0.1:{BrokerProcess.FreePort()}",
+            "ssl.key.password=do-not-tell"
+        );
         var logctl = new Logctl(node.Bootstrap);
         (await logctl.RunAsync("topics create orders --config retention.ms=12345")).Succeeded();
         using var directory = new TemporaryDirectory();
@@ -48,28 +51,56 @@ public sealed class DebugBundleTests
     public async Task A_controller_without_a_broker_is_in_the_bundle_and_a_node_without_HTTP_is_missing()
     {
         var port = BrokerProcess.FreePort();
-        string[] shared = ["logcluster.cluster.id=bG9nY2x1c3Rlci10ZXN0cw", "controller.listener.names=CONTROLLER", $"controller.quorum.voters=9@127.0.0.1:{port}"];
-        await using var controller = BrokerProcess.Create(
-            [.. shared, "node.id=9", "process.roles=controller", $"listeners=CONTROLLER://127.0.0.1:{port}", $"logcluster.http.listener=127.0.0.1:{BrokerProcess.FreePort()}"]);
+        string[] shared =
+        [
+            "logcluster.cluster.id=bG9nY2x1c3Rlci10ZXN0cw",
+            "controller.listener.names=CONTROLLER",
+            $"controller.quorum.voters=9@127.0.0.1:{port}",
+        ];
+        await using var controller = BrokerProcess.Create([
+            .. shared,
+            "node.id=9",
+            "process.roles=controller",
+            $"listeners=CONTROLLER://127.0.0.1:{port}",
+            $"logcluster.http.listener=127.0.0.1:{BrokerProcess.FreePort()}",
+        ]);
         _ = controller.Launch();
         await using var broker = await BrokerProcess.StartAsync([.. shared, "node.id=1", "process.roles=broker"]);
         var files = await CollectAsync(broker);
         Assert.Contains("Node 9 started", files["nodes/9/log.txt"], StringComparison.Ordinal);
         Assert.Contains("process.roles=controller\n", files["nodes/9/configuration.txt"], StringComparison.Ordinal);
-        Assert.Equal("nodes/1/log.txt and metrics.txt, with memory and threads: the node has no logcluster.http.listener. Set it, for example to 127.0.0.1:9464, and restart the node.\n", files["missing.txt"]);
+        Assert.Equal(
+            "nodes/1/log.txt and metrics.txt, with memory and threads: the node has no logcluster.http.listener. "
+                + "Set it, for example to 127.0.0.1:9464, and restart the node.\n",
+            files["missing.txt"]
+        );
     }
 
-    /// <summary>On three machines each node may have the same loopback address. The proxy makes node 1 name that of another node, as if it ran elsewhere.</summary>
+    /// <summary>
+    /// On three machines each node may have the same loopback address. The proxy makes node 1 name that of another node, as if it ran
+    /// elsewhere.
+    /// </summary>
     [Fact]
     public async Task What_another_node_responds_on_a_loopback_address_is_not_taken_for_this_one()
     {
-        var (own, others, proxy) = ($"127.0.0.1:{BrokerProcess.FreePort()}", $"127.0.0.1:{BrokerProcess.FreePort()}", BrokerProcess.FreePort());
+        var (own, others, proxy) = (
+            $"127.0.0.1:{BrokerProcess.FreePort()}",
+            $"127.0.0.1:{BrokerProcess.FreePort()}",
+            BrokerProcess.FreePort()
+        );
         await using var local = await BrokerProcess.StartAsync("node.id=2", $"logcluster.http.listener={others}");
-        await using var remote = await BrokerProcess.StartAsync($"logcluster.http.listener={own}", $"advertised.listeners=PLAINTEXT://127.0.0.1:{proxy}");
+        await using var remote = await BrokerProcess.StartAsync(
+            $"logcluster.http.listener={own}",
+            $"advertised.listeners=PLAINTEXT://127.0.0.1:{proxy}"
+        );
         using var replacing = new ReplacingProxy(proxy, remote.Port, own, others);
         var files = await CollectAsync(remote);
         Assert.DoesNotContain("nodes/1/log.txt", files.Keys);
-        Assert.Equal($"nodes/1/log.txt and metrics.txt, with memory and threads: its logcluster.http.listener, {others}, responds on its own machine only. Run this command there, too.\n", files["missing.txt"]);
+        Assert.Equal(
+            "nodes/1/log.txt and metrics.txt, with memory and threads: "
+                + $"its logcluster.http.listener, {others}, responds on its own machine only. Run this command there, too.\n",
+            files["missing.txt"]
+        );
     }
 
     private static async Task<SortedDictionary<string, string>> CollectAsync(BrokerProcess node)
@@ -80,7 +111,9 @@ public sealed class DebugBundleTests
         return Read(path);
     }
 
-    /// <summary>Passes on connections to a port of this machine, and replaces a text in the responses by another of the same length.</summary>
+    /// <summary>
+    /// Passes on connections to a port of this machine, and replaces a text in the responses by another of the same length.
+    /// </summary>
     private sealed class ReplacingProxy : IDisposable
     {
         private readonly TcpListener _listener;

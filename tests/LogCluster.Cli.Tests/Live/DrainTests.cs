@@ -14,7 +14,11 @@ public sealed class DrainTests
     [Fact]
     public async Task A_drained_node_leaves_without_a_loss()
     {
-        await using var cluster = await BrokerCluster.StartAsync("default.replication.factor=2", "offsets.topic.replication.factor=2", "min.insync.replicas=2");
+        await using var cluster = await BrokerCluster.StartAsync(
+            "default.replication.factor=2",
+            "offsets.topic.replication.factor=2",
+            "min.insync.replicas=2"
+        );
         var logctl = new Logctl(cluster.Bootstrap);
         (await logctl.RunAsync($"topics create orders --partitions {Partitions}")).Succeeded();
         (await logctl.RunAsync("topics create wide --replicas 3")).Succeeded();
@@ -48,7 +52,9 @@ public sealed class DrainTests
         await writing;
         producer.StandardInput.Close();
         await producer.WaitForExitAsync();
-        var errors = (await producer.StandardError.ReadToEndAsync()).Split('\n').Where(line => !line.StartsWith("Waiting for ", StringComparison.Ordinal));
+        var errors = (await producer.StandardError.ReadToEndAsync())
+            .Split('\n')
+            .Where(line => !line.StartsWith("Waiting for ", StringComparison.Ordinal));
         Assert.Equal((0, ""), (producer.ExitCode, string.Concat(errors)));
         // The producer retries, so only the metadata log shows that no ISR was too small for a moment.
         var sizes = await IsrSizesAsync(cluster.Nodes[0], "orders");
@@ -56,11 +62,29 @@ public sealed class DrainTests
         Assert.Equal(2, sizes.Min());
 
         Assert.Equal(written, (await logctl.RunAsync("consume orders")).Succeeded().Lines.Distinct(StringComparer.Ordinal).Count());
-        Assert.Equal([1, 2], (await logctl.RunAsync("quorum describe -o jsonl")).Succeeded().Objects
-            .Where(replica => replica.GetProperty("role").GetString() != "observer").Select(voter => voter.GetProperty("node").GetInt32()));
-        Assert.Equal([1, 2], (await logctl.RunAsync("cluster describe -o jsonl")).Succeeded().Objects.Select(broker => broker.GetProperty("broker").GetInt32()));
-        Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output, StringComparison.Ordinal);
-        Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe broker/1")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Equal(
+            [1, 2],
+            (await logctl.RunAsync("quorum describe -o jsonl"))
+                .Succeeded()
+                .Objects.Where(replica => replica.GetProperty("role").GetString() != "observer")
+                .Select(voter => voter.GetProperty("node").GetInt32())
+        );
+        Assert.Equal(
+            [1, 2],
+            (await logctl.RunAsync("cluster describe -o jsonl"))
+                .Succeeded()
+                .Objects.Select(broker => broker.GetProperty("broker").GetInt32())
+        );
+        Assert.DoesNotContain(
+            "throttled",
+            (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
+        Assert.DoesNotContain(
+            "throttled",
+            (await logctl.RunAsync("config describe broker/1")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         Assert.Contains("was not in the cluster", (await logctl.RunAsync("cluster forget 3")).Succeeded().Output, StringComparison.Ordinal);
 
         // In an outage, health must not count the controller that has left.
@@ -83,9 +107,17 @@ public sealed class DrainTests
         var (shown, processId) = (files.Write("shown", ""), files.Write("pid", ""));
         // A terminal shows the progress. When it does, the command gets a Ctrl-C.
         var drain = $"echo $$ >{processId}; exec env --default-signal=INT {Logctl.Executable} cluster drain 3 --execute --throttle 20KB";
-        (await logctl.RunInShellAsync(
-            $"script --quiet --return --flush --command '{drain}' {shown} >/dev/null & until grep -q '0 of 1 (0 %) partitions moved' {shown}; do sleep 0.1; done; kill -INT $(cat {processId}); wait $!")).EndedWith(1);
-        Assert.Contains("0 of 1 partitions have moved, and 1 are moving. To go on, run the same command again.", await File.ReadAllTextAsync(shown), StringComparison.Ordinal);
+        (
+            await logctl.RunInShellAsync(
+                $"script --quiet --return --flush --command '{drain}' {shown} >/dev/null & until grep -q '0 of 1 (0 %) partitions "
+                    + $"moved' {shown}; do sleep 0.1; done; kill -INT $(cat {processId}); wait $!"
+            )
+        ).EndedWith(1);
+        Assert.Contains(
+            "0 of 1 partitions have moved, and 1 are moving. To go on, run the same command again.",
+            await File.ReadAllTextAsync(shown),
+            StringComparison.Ordinal
+        );
 
         (await logctl.RunAsync("cluster drain 3 --execute --throttle 50MB")).Succeeded();
         Assert.Equal(0, (await logctl.RunAsync("cluster drain 3 -o jsonl")).Succeeded().Objects[2].GetProperty("replicas").GetInt32());
@@ -100,15 +132,36 @@ public sealed class DrainTests
         (await logctl.RunAsync("topics create orders --assignment 3,2")).Succeeded();
         // With the throttle, each partition needs half an hour.
         for (var partition = 0; partition < 2; partition++)
-            (await logctl.RunAsync($"produce orders --partition {partition}", string.Concat(Enumerable.Repeat(new string('x', 300_000) + "\n", 6)))).Succeeded();
+            (
+                await logctl.RunAsync(
+                    $"produce orders --partition {partition}",
+                    string.Concat(Enumerable.Repeat(new string('x', 300_000) + "\n", 6))
+                )
+            ).Succeeded();
         foreach (var node in new[] { 3, 2 })
-            Assert.Contains("1 are moving", (await logctl.RunAsync($"cluster drain {node} --execute --throttle 1KB --wait 3s")).EndedWith(1).Errors, StringComparison.Ordinal);
+            Assert.Contains(
+                "1 are moving",
+                (await logctl.RunAsync($"cluster drain {node} --execute --throttle 1KB --wait 3s")).EndedWith(1).Errors,
+                StringComparison.Ordinal
+            );
 
-        Assert.Contains("at full speed", (await logctl.RunAsync("cluster drain 2 --execute --wait 20s")).Succeeded().Errors, StringComparison.Ordinal);
+        Assert.Contains(
+            "at full speed",
+            (await logctl.RunAsync("cluster drain 2 --execute --wait 20s")).Succeeded().Errors,
+            StringComparison.Ordinal
+        );
         Assert.Contains("0:3", (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output, StringComparison.Ordinal);
         (await logctl.RunAsync("cluster drain 3 --execute --wait 20s")).Succeeded();
-        Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output, StringComparison.Ordinal);
-        Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe broker/1")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.DoesNotContain(
+            "throttled",
+            (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
+        Assert.DoesNotContain(
+            "throttled",
+            (await logctl.RunAsync("config describe broker/1")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -117,11 +170,21 @@ public sealed class DrainTests
         await using var cluster = await BrokerCluster.StartAsync("replica.fetch.max.bytes=20000");
         var logctl = new Logctl(cluster.Bootstrap);
         (await logctl.RunAsync("topics create orders --assignment 3,2")).Succeeded();
-        (await logctl.RunAsync("produce orders --partition 0", string.Concat(Enumerable.Repeat(new string('x', 300_000) + "\n", 6)))).Succeeded();
-        Assert.Contains("--cancel stops them", (await logctl.RunAsync("cluster drain 3 --execute --throttle 1KB --wait 3s")).EndedWith(1).Errors, StringComparison.Ordinal);
+        (
+            await logctl.RunAsync("produce orders --partition 0", string.Concat(Enumerable.Repeat(new string('x', 300_000) + "\n", 6)))
+        ).Succeeded();
+        Assert.Contains(
+            "--cancel stops them",
+            (await logctl.RunAsync("cluster drain 3 --execute --throttle 1KB --wait 3s")).EndedWith(1).Errors,
+            StringComparison.Ordinal
+        );
 
         Assert.Single((await logctl.RunAsync("partitions move orders --cancel --execute -o jsonl")).Succeeded().Objects);
-        Assert.DoesNotContain("throttled", (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.DoesNotContain(
+            "throttled",
+            (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         (await logctl.RunAsync("partitions move orders --cancel --execute")).Failed(1, "None of these partitions is moving.");
     }
 
@@ -140,7 +203,10 @@ public sealed class DrainTests
     {
         using var silent = new TcpListener(IPAddress.Loopback, 0);
         silent.Start();
-        (await new Logctl($"127.0.0.1:1,{silent.LocalEndpoint}").RunAsync("cluster drain 3- --execute --if-running --timeout 1")).Failed(1, "No broker responds");
+        (await new Logctl($"127.0.0.1:1,{silent.LocalEndpoint}").RunAsync("cluster drain 3- --execute --if-running --timeout 1")).Failed(
+            1,
+            "No broker responds"
+        );
 
         await using var late = BrokerProcess.Create();
         var waiting = new Logctl(late.Bootstrap).RunAsync("cluster drain 3- --execute --if-running");
@@ -161,7 +227,12 @@ public sealed class DrainTests
         (await logctl.RunAsync("rebalance --execute")).Succeeded();
         Assert.Equal([9, 9, 9, 9], await ReplicasAsync());
         Assert.Contains("Nothing has to move", (await logctl.RunAsync("rebalance")).Succeeded().Errors, StringComparison.Ordinal);
-        Assert.Equal([3, 3, 3, 3], (await logctl.RunAsync("cluster describe -o jsonl")).Succeeded().Objects.Select(broker => broker.GetProperty("leads").GetInt32()));
+        Assert.Equal(
+            [3, 3, 3, 3],
+            (await logctl.RunAsync("cluster describe -o jsonl"))
+                .Succeeded()
+                .Objects.Select(broker => broker.GetProperty("leads").GetInt32())
+        );
         Assert.Equal(100, (await logctl.RunAsync("consume orders")).Succeeded().Lines.Length);
 
         async Task<IEnumerable<int>> ReplicasAsync() =>
@@ -171,12 +242,23 @@ public sealed class DrainTests
     /// <summary>The size of every ISR that a partition of the topic ever had.</summary>
     private static async Task<List<int>> IsrSizesAsync(BrokerProcess node, string topic)
     {
-        var records = (await new Logctl().RunAsync($"log dump {node.DataDirectory}/__cluster_metadata-0 --decode -o jsonl")).Succeeded().Objects
-            .Select(record => record.GetProperty("decoded").GetProperty("value")).Where(record => record.TryGetProperty("topicId", out _)).ToList();
-        var topicId = records.First(record => record.TryGetProperty("name", out var name) && name.ValueEquals(topic)).GetProperty("topicId").GetString();
+        var records = (await new Logctl().RunAsync($"log dump {node.DataDirectory}/__cluster_metadata-0 --decode -o jsonl"))
+            .Succeeded()
+            .Objects.Select(record => record.GetProperty("decoded").GetProperty("value"))
+            .Where(record => record.TryGetProperty("topicId", out _))
+            .ToList();
+        var topicId = records
+            .First(record => record.TryGetProperty("name", out var name) && name.ValueEquals(topic))
+            .GetProperty("topicId")
+            .GetString();
         return
         [
-            .. records.Where(record => record.GetProperty("topicId").ValueEquals(topicId) && record.TryGetProperty("isr", out var isr) && isr.ValueKind == JsonValueKind.Array)
+            .. records
+                .Where(record =>
+                    record.GetProperty("topicId").ValueEquals(topicId)
+                    && record.TryGetProperty("isr", out var isr)
+                    && isr.ValueKind == JsonValueKind.Array
+                )
                 .Select(record => record.GetProperty("isr").GetArrayLength()),
         ];
     }

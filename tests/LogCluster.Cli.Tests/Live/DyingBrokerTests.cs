@@ -30,7 +30,10 @@ public sealed class DyingBrokerTests(LiveBroker live) : IClassFixture<LiveBroker
     public async Task A_dead_broker_is_not_taken_for_a_lost_majority()
     {
         using var dying = new DyingProxy(live.Broker.Port, DescribeQuorum);
-        Assert.Equal("leader", (await Through(dying).RunAsync("quorum describe -o jsonl")).Succeeded().Objects.Single().GetProperty("role").GetString());
+        Assert.Equal(
+            "leader",
+            (await Through(dying).RunAsync("quorum describe -o jsonl")).Succeeded().Objects.Single().GetProperty("role").GetString()
+        );
         Assert.True(dying.HasDied);
     }
 

@@ -11,11 +11,18 @@ public sealed class EmptyClusterTests
     {
         await using var node = await BrokerProcess.StartAsync();
         var logctl = new Logctl(node.Bootstrap);
-        foreach (var (typed, sentence) in new[]
-        {
-            ("topics list", "No topics."), ("topics describe", "No topics."), ("topics analyze", "No topics."), ("groups list", "No groups."), ("offsets list", "No committed offsets."),
-            ("offsets lag", "No groups."), ("partitions moves", "No moves are under way."),
-        })
+        foreach (
+            var (typed, sentence) in new[]
+            {
+                ("topics list", "No topics."),
+                ("topics describe", "No topics."),
+                ("topics analyze", "No topics."),
+                ("groups list", "No groups."),
+                ("offsets list", "No committed offsets."),
+                ("offsets lag", "No groups."),
+                ("partitions moves", "No moves are under way."),
+            }
+        )
         {
             var shown = (await logctl.RunAsync(typed)).Succeeded();
             Assert.Empty(shown.Output);

@@ -17,7 +17,11 @@ public sealed class HealthTests
         await using var node = await BrokerProcess.StartAsync();
         var logctl = new Logctl(node.Bootstrap);
         (await logctl.RunAsync("topics create orders")).Succeeded();
-        Assert.Contains("Clients can read and write", (await logctl.RunAsync("health --wait 60s --disk-full 100")).Succeeded().Lines[1], StringComparison.Ordinal);
+        Assert.Contains(
+            "Clients can read and write",
+            (await logctl.RunAsync("health --wait 60s --disk-full 100")).Succeeded().Lines[1],
+            StringComparison.Ordinal
+        );
         (await logctl.RunAsync("health --disk-full 0")).Failed(1, "");
         Assert.Contains("% full", (await logctl.RunAsync("health --disk-full 0")).Output, StringComparison.Ordinal);
         (await logctl.RunAsync("health --wait soon")).Failed(2, "--wait soon");
@@ -25,14 +29,21 @@ public sealed class HealthTests
 
         // Old records, though too young for retention, and a member that does not get on.
         var hourAgo = DateTimeOffset.UtcNow.AddHours(-1).ToUnixTimeMilliseconds();
-        (await logctl.RunAsync($"produce orders --timestamp {hourAgo}", string.Concat(Enumerable.Range(0, Records).Select(i => $"a line that fills the pipe {i}\n")))).Succeeded();
+        (
+            await logctl.RunAsync(
+                $"produce orders --timestamp {hourAgo}",
+                string.Concat(Enumerable.Range(0, Records).Select(i => $"a line that fills the pipe {i}\n"))
+            )
+        ).Succeeded();
         using var member = logctl.Start("consume orders --group billing --follow");
         try
         {
             var stuck = "";
-            for (var clock = Stopwatch.StartNew(); clock.Elapsed < TimeSpan.FromSeconds(90) && stuck.Length == 0;)
+            for (var clock = Stopwatch.StartNew(); clock.Elapsed < TimeSpan.FromSeconds(90) && stuck.Length == 0; )
             {
-                var groups = (await logctl.RunAsync("health --disk-full 100 -o jsonl")).Objects.Single(check => check.GetProperty("area").GetString() == "groups");
+                var groups = (await logctl.RunAsync("health --disk-full 100 -o jsonl")).Objects.Single(check =>
+                    check.GetProperty("area").GetString() == "groups"
+                );
                 stuck = groups.GetProperty("healthy").GetBoolean() ? "" : groups.GetProperty("details").ToString();
             }
 
@@ -48,8 +59,13 @@ public sealed class HealthTests
     private static async Task WatchTwiceAsync(Logctl logctl)
     {
         using var watching = logctl.Start("health --watch 1 --disk-full 100 -o jsonl");
-        for (var seen = 0; seen < 2;)
-            seen += (await watching.StandardOutput.ReadLineAsync().WaitAsync(TimeSpan.FromSeconds(60)))!.Contains("Clients can read and write", StringComparison.Ordinal) ? 1 : 0;
+        for (var seen = 0; seen < 2; )
+            seen += (await watching.StandardOutput.ReadLineAsync().WaitAsync(TimeSpan.FromSeconds(60)))!.Contains(
+                "Clients can read and write",
+                StringComparison.Ordinal
+            )
+                ? 1
+                : 0;
         Signals.Send(watching.Id, 2);
         await watching.WaitForExitAsync();
         Assert.Equal(0, watching.ExitCode);
@@ -60,10 +76,18 @@ public sealed class HealthTests
     {
         await using var node = await BrokerProcess.StartAsync("advertised.listeners=PLAINTEXT://broker.invalid:9092");
         var logctl = new Logctl(node.Bootstrap);
-        Assert.Contains("Clients cannot reach 1 of 1 brokers at the advertised address", (await logctl.RunAsync("health --disk-full 100")).EndedWith(1).Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "Clients cannot reach 1 of 1 brokers at the advertised address",
+            (await logctl.RunAsync("health --disk-full 100")).EndedWith(1).Output,
+            StringComparison.Ordinal
+        );
         (await logctl.RunAsync("topics create orders")).Succeeded();
-        var wrong = $"Broker 1 responds at {node.Bootstrap}, but sends clients to broker.invalid:9092, which does not resolve. Check advertised.listeners.";
-        var health = (await logctl.RunAsync("health --disk-full 100 -o jsonl")).EndedWith(1).Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
+        var wrong =
+            $"Broker 1 responds at {node.Bootstrap}, but sends clients to broker.invalid:9092, which does not resolve. "
+            + "Check advertised.listeners.";
+        var health = (await logctl.RunAsync("health --disk-full 100 -o jsonl"))
+            .EndedWith(1)
+            .Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
         Assert.Contains("Clients cannot write to 1 of 1 partitions", health["clients"], StringComparison.Ordinal);
         Assert.Contains(wrong.TrimEnd('.'), health["brokers"], StringComparison.Ordinal);
         Assert.Contains("1 partitions have one", health["leaders"], StringComparison.Ordinal);

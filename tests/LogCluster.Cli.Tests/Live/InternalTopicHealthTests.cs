@@ -16,8 +16,9 @@ public sealed class InternalTopicHealthTests
 
     private static async Task CureAsync(Logctl logctl, string problem)
     {
-        var check = (await logctl.RunAsync("health --disk-full 100 -o jsonl")).EndedWith(1).Objects
-            .Single(check => check.GetProperty("area").GetString() == "internal");
+        var check = (await logctl.RunAsync("health --disk-full 100 -o jsonl"))
+            .EndedWith(1)
+            .Objects.Single(check => check.GetProperty("area").GetString() == "internal");
         var said = Assert.Single(check.GetProperty("details").EnumerateArray()).GetString()!;
         Assert.StartsWith(problem, said, StringComparison.Ordinal);
         (await logctl.RunAsync(said.Split("Run: logctl ")[1])).Succeeded();

@@ -20,9 +20,16 @@ public sealed class LostMajorityTests
 
         var (last, kept) = (cluster.Nodes[0], cluster.Nodes[2]);
         Assert.Contains("Nothing was changed.", await last.RunOfflineAsync("recover-quorum"), StringComparison.Ordinal);
-        Assert.Contains("Node 1 is the only controller now.", await last.RunOfflineAsync("recover-quorum", "--execute"), StringComparison.Ordinal);
+        Assert.Contains(
+            "Node 1 is the only controller now.",
+            await last.RunOfflineAsync("recover-quorum", "--execute"),
+            StringComparison.Ordinal
+        );
         await last.StartAgainAsync();
-        Assert.Equal(1, (await new Logctl(last.Bootstrap).RunAsync("quorum describe -o jsonl")).Objects.Single().GetProperty("node").GetInt32());
+        Assert.Equal(
+            1,
+            (await new Logctl(last.Bootstrap).RunAsync("quorum describe -o jsonl")).Objects.Single().GetProperty("node").GetInt32()
+        );
 
         // Node 2 has a new disk, and node 3 the old one without its metadata.
         await cluster.StartWipedAsync(2);
@@ -34,7 +41,9 @@ public sealed class LostMajorityTests
         // They become voters one after the other, when they have the metadata.
         var voters = 0;
         for (var clock = Stopwatch.StartNew(); voters < 3 && clock.Elapsed < Patience; await Task.Delay(TimeSpan.FromMilliseconds(500)))
-            voters = (await logctl.RunAsync("quorum describe -o jsonl")).Succeeded().Objects.Count(replica => replica.GetProperty("role").GetString() is "leader" or "voter");
+            voters = (await logctl.RunAsync("quorum describe -o jsonl"))
+                .Succeeded()
+                .Objects.Count(replica => replica.GetProperty("role").GetString() is "leader" or "voter");
         Assert.Equal(3, voters);
     }
 
@@ -56,8 +65,9 @@ public sealed class LostMajorityTests
         await last.RunOfflineAsync("recover-quorum", "--execute");
         await last.StartAgainAsync();
         logctl = new Logctl(last.Bootstrap);
-        var health = (await logctl.RunAsync("health --disk-full 100 -o jsonl")).EndedWith(1).Objects
-            .ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
+        var health = (await logctl.RunAsync("health --disk-full 100 -o jsonl"))
+            .EndedWith(1)
+            .Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
         const string GoOn = "partitions elect-leader --all --unclean --execute";
         Assert.Contains("3 of them wait for brokers 2, 3", health["leaders"], StringComparison.Ordinal);
         Assert.Contains($"logctl {GoOn}", health["leaders"], StringComparison.Ordinal);

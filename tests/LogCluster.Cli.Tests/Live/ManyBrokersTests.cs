@@ -37,11 +37,22 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         var (plain, compacted) = (await live.NewTopicAsync("compared"), live.NewName("compacted"));
         (await Logctl.RunAsync($"topics create {compacted} --partitions 1 --replicas 3 --config cleanup.policy=compact")).Succeeded();
         foreach (var topic in (string[])[plain, compacted])
-            (await Logctl.RunAsync($"produce {topic} --key-separator :", string.Concat(Enumerable.Range(0, Records).Select(i => $"{i}:value\n")))).Succeeded();
+            (
+                await Logctl.RunAsync(
+                    $"produce {topic} --key-separator :",
+                    string.Concat(Enumerable.Range(0, Records).Select(i => $"{i}:value\n"))
+                )
+            ).Succeeded();
         var compared = (await Logctl.RunAsync($"log verify --cluster --topic {plain} --topic {compacted} -o jsonl")).Succeeded().Objects;
         Assert.Equal(4, compared.Length);
         Assert.All(compared, partition => Assert.Equal("identical", partition.GetProperty("result").GetString()));
-        Assert.Equal($"{Records} records", compared.Single(partition => partition.GetProperty("partition").GetString() == $"{compacted}-0").GetProperty("compared").GetString());
+        Assert.Equal(
+            $"{Records} records",
+            compared
+                .Single(partition => partition.GetProperty("partition").GetString() == $"{compacted}-0")
+                .GetProperty("compared")
+                .GetString()
+        );
     }
 
     [Fact]
@@ -69,11 +80,17 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         var lines = Enumerable.Range(0, Records).Select(i => $"{i}:value {i}").ToList();
         (await Logctl.RunAsync($"produce {topic} --key-separator :", string.Concat(lines.Select(line => $"{line}\n")))).Succeeded();
 
-        var ends = (await Logctl.RunAsync($"topics describe {topic} -o jsonl")).Succeeded().Objects.Select(partition => partition.GetProperty("logEndOffset").GetInt64()).ToList();
+        var ends = (await Logctl.RunAsync($"topics describe {topic} -o jsonl"))
+            .Succeeded()
+            .Objects.Select(partition => partition.GetProperty("logEndOffset").GetInt64())
+            .ToList();
         Assert.All(ends, end => Assert.True(end > 0));
         Assert.Equal(Records, ends.Sum());
         var read = (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines;
-        Assert.Equal(lines.Select(line => line[(line.IndexOf(':') + 1)..]).Order(StringComparer.Ordinal), read.Order(StringComparer.Ordinal));
+        Assert.Equal(
+            lines.Select(line => line[(line.IndexOf(':') + 1)..]).Order(StringComparer.Ordinal),
+            read.Order(StringComparer.Ordinal)
+        );
     }
 
     [Fact]
@@ -83,12 +100,19 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         (await Logctl.RunAsync($"produce {topic}", string.Concat(Enumerable.Range(0, Records).Select(i => $"{i}\n")))).Succeeded();
         var names = Enumerable.Range(0, Groups).Select(_ => live.NewName("group")).ToList();
         foreach (var name in names)
-            (await Logctl.RunAsync($"offsets commit {name} --offset {topic}:0=0 --offset {topic}:1=0 --offset {topic}:2=0 --execute")).Succeeded();
+            (
+                await Logctl.RunAsync($"offsets commit {name} --offset {topic}:0=0 --offset {topic}:1=0 --offset {topic}:2=0 --execute")
+            ).Succeeded();
 
-        var listed = (await Logctl.RunAsync("groups list -o jsonl")).Succeeded().Objects.Where(group => names.Contains(group.GetProperty("group").GetString()!)).ToList();
+        var listed = (await Logctl.RunAsync("groups list -o jsonl"))
+            .Succeeded()
+            .Objects.Where(group => names.Contains(group.GetProperty("group").GetString()!))
+            .ToList();
         Assert.Equal(Groups, listed.Count);
         Assert.True(listed.Select(group => group.GetProperty("coordinator").GetInt32()).Distinct().Count() > 1);
-        Assert.All((await Logctl.RunAsync($"groups describe {string.Join(' ', names)} -o jsonl")).Succeeded().Objects, group => Assert.Equal("Empty", group.GetProperty("state").GetString()));
+        Assert.All((await Logctl.RunAsync($"groups describe {string.Join(' ', names)} -o jsonl")).Succeeded().Objects, group =>
+            Assert.Equal("Empty", group.GetProperty("state").GetString())
+        );
         foreach (var name in names)
         {
             Assert.Equal(Records, await LagAsync(name));
@@ -107,16 +131,26 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         Assert.Equal(live.Cluster.Nodes.Select(node => node.Port), brokers.Select(broker => broker.GetProperty("port").GetInt32()));
         var voters = (await Logctl.RunAsync("quorum describe -o jsonl")).Succeeded().Objects;
         var active = voters.Single(voter => voter.GetProperty("role").GetString() == "leader").GetProperty("node").GetInt32();
-        Assert.Equal([active], brokers.Where(broker => broker.GetProperty("controller").GetBoolean()).Select(broker => broker.GetProperty("broker").GetInt32()));
+        Assert.Equal(
+            [active],
+            brokers.Where(broker => broker.GetProperty("controller").GetBoolean()).Select(broker => broker.GetProperty("broker").GetInt32())
+        );
         Assert.Equal([1, 2, 3], voters.Select(voter => voter.GetProperty("node").GetInt32()).Order());
-        Assert.Equal(["leader", "voter", "voter"], voters.Select(voter => voter.GetProperty("role").GetString()).Order(StringComparer.Ordinal));
+        Assert.Equal(
+            ["leader", "voter", "voter"],
+            voters.Select(voter => voter.GetProperty("role").GetString()).Order(StringComparer.Ordinal)
+        );
     }
 
     [Fact]
     public async Task Partitions_are_moved_and_get_their_preferred_leader()
     {
         var topic = await live.NewTopicAsync("moving");
-        Assert.Contains("would move", (await Logctl.RunAsync($"partitions move {topic}:0 --to 3,2")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "would move",
+            (await Logctl.RunAsync($"partitions move {topic}:0 --to 3,2")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         (await Logctl.RunAsync($"partitions move {topic}:0 --to 3,2 --execute")).Succeeded();
         for (var i = 0; (await Logctl.RunAsync("partitions moves -o jsonl")).Succeeded().Objects.Length > 0; i++)
             Assert.True(i < 60, "the move does not end");
@@ -145,7 +179,9 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
 
         // Every command connects to the first node of the list first.
         await cluster.Nodes[0].KillAsync();
-        (await logctl.RunAsync("produce orders --key-separator :", string.Concat(Enumerable.Range(0, Records).Select(i => $"{i}:{i}\n")))).Succeeded();
+        (
+            await logctl.RunAsync("produce orders --key-separator :", string.Concat(Enumerable.Range(0, Records).Select(i => $"{i}:{i}\n")))
+        ).Succeeded();
         Assert.Equal(Records, (await logctl.RunAsync("consume orders")).Succeeded().Lines.Length);
 
         var described = (await logctl.RunAsync("topics describe orders -o jsonl")).Succeeded().Objects;
@@ -155,7 +191,10 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         var lag = (await logctl.RunAsync("offsets lag readers --total -o jsonl")).Succeeded().Objects.Single();
         Assert.Equal(Records, lag.GetProperty("lag").GetInt64());
         var brokers = (await logctl.RunAsync("cluster describe -o jsonl")).Succeeded().Objects;
-        Assert.Equal([2, 3], brokers.Where(broker => !broker.GetProperty("fenced").GetBoolean()).Select(broker => broker.GetProperty("broker").GetInt32()));
+        Assert.Equal(
+            [2, 3],
+            brokers.Where(broker => !broker.GetProperty("fenced").GetBoolean()).Select(broker => broker.GetProperty("broker").GetInt32())
+        );
         (await new Logctl(cluster.Nodes[0].Bootstrap).RunAsync("topics list --timeout 2")).Failed(1, cluster.Nodes[0].Bootstrap);
 
         // A producer goes on with the next leader.
@@ -186,7 +225,8 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         return new CommandResult("the producer", typing.ExitCode, "", await typing.StandardError.ReadToEndAsync());
     }
 
-    private static string Ids(JsonElement row, string column) => string.Join(' ', row.GetProperty(column).EnumerateArray().Select(id => id.GetInt32()));
+    private static string Ids(JsonElement row, string column) =>
+        string.Join(' ', row.GetProperty(column).EnumerateArray().Select(id => id.GetInt32()));
 
     private async Task<long> LagAsync(string group) =>
         (await Logctl.RunAsync($"offsets lag {group} --total -o jsonl")).Succeeded().Objects.Single().GetProperty("lag").GetInt64();

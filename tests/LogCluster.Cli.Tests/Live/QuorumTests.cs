@@ -24,7 +24,11 @@ public sealed class QuorumTests(LiveBroker live) : IClassFixture<LiveBroker>
     {
         var voter = (await Logctl.RunAsync("quorum describe -o jsonl")).Succeeded().Objects.Single();
         var (id, directory) = (voter.GetProperty("node").GetInt32(), voter.GetProperty("directory").GetString());
-        Assert.Contains("would remove", (await Logctl.RunAsync($"quorum remove {id} {directory}")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "would remove",
+            (await Logctl.RunAsync($"quorum remove {id} {directory}")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         Assert.NotEqual(0, (await Logctl.RunAsync($"quorum remove {id} {directory} --execute")).ExitCode);
         (await Logctl.RunAsync("quorum remove 77 3Db5QLSqSZieL3rJBUUegA --execute")).Failed(1, "is not a voter");
         Assert.NotEqual(0, (await Logctl.RunAsync("quorum add 77 3Db5QLSqSZieL3rJBUUegA CONTROLLER://h:1")).ExitCode);

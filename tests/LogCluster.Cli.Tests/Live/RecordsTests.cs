@@ -21,7 +21,9 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
     {
         var topic = await live.NewTopicAsync();
         // The pause begins when the producer has started.
-        var input = $"(echo one; for i in $(seq 20); do {Logctl.Executable} consume {topic} | grep -q one && break; sleep 0.5; done; sleep 3; echo two)";
+        var input =
+            $"(echo one; for i in $(seq 20); do {Logctl.Executable} consume {topic} | grep -q one && break; sleep 0.5; done; "
+            + "sleep 3; echo two)";
         var shown = (await Logctl.RunOnTerminalAsync($"produce {topic}", input)).Succeeded();
         Assert.Contains("records written, ", shown.Output, StringComparison.Ordinal);
         Assert.Equal(["one", "two"], (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines);
@@ -31,7 +33,12 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
     public async Task Keys_headers_and_tombstones_are_written()
     {
         var topic = await live.NewTopicAsync();
-        (await Logctl.RunAsync($"produce {topic} --key-separator \\t --key-optional --null - --header a=1 --header b= --timestamp 2024-01-02T03:04:05Z", "k\tv\nk\t-\nnone")).Succeeded();
+        (
+            await Logctl.RunAsync(
+                $"produce {topic} --key-separator \\t --key-optional --null - --header a=1 --header b= --timestamp 2024-01-02T03:04:05Z",
+                "k\tv\nk\t-\nnone"
+            )
+        ).Succeeded();
         var records = (await Logctl.RunAsync($"consume {topic} -o jsonl")).Succeeded().Objects;
         Assert.Equal("k", records[0].GetProperty("key").GetString());
         Assert.Equal("v", records[0].GetProperty("value").GetString());
@@ -47,8 +54,10 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
     public async Task A_line_without_the_key_separator_ends_the_command_and_all_before_it_is_written()
     {
         var topic = await live.NewTopicAsync();
-        (await Logctl.RunAsync($"produce {topic} --key-separator :", "a:1\nb:2\nnone\nc:3"))
-            .Failed(1, "Line 3 has no key separator \":\". The 2 records before it were written. Add --key-optional");
+        (await Logctl.RunAsync($"produce {topic} --key-separator :", "a:1\nb:2\nnone\nc:3")).Failed(
+            1,
+            "Line 3 has no key separator \":\". The 2 records before it were written. Add --key-optional"
+        );
         Assert.Equal(["a\t1", "b\t2"], (await Logctl.RunAsync($"consume {topic} --keys")).Succeeded().Lines);
         (await Logctl.RunAsync($"produce {topic} --property parse.key=true --property ignore.error=true", "none")).Succeeded();
         Assert.Equal(3, (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines.Length);
@@ -60,13 +69,24 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
         var topic = await live.NewTopicAsync();
         (await Logctl.RunAsync($"produce {topic}", [.. "grün\n"u8, 0, 1, 255, (byte)'\n'])).Succeeded();
         async Task<string> ValuesAsync(string option) =>
-            string.Join(' ', (await Logctl.RunAsync($"consume {topic} -o jsonl {option}")).Succeeded().Objects.Select(record => record.GetProperty("value").GetRawText()));
-        Assert.Equal("""
+            string.Join(
+                ' ',
+                (await Logctl.RunAsync($"consume {topic} -o jsonl {option}"))
+                    .Succeeded()
+                    .Objects.Select(record => record.GetProperty("value").GetRawText())
+            );
+        Assert.Equal(
+            """
             "grün" {"base64":"AAH/"}
-            """, await ValuesAsync(""));
-        Assert.Equal("""
+            """,
+            await ValuesAsync("")
+        );
+        Assert.Equal(
+            """
             "Z3LDvG4=" "AAH/"
-            """, await ValuesAsync("--base64"));
+            """,
+            await ValuesAsync("--base64")
+        );
         Assert.StartsWith("\"grün\" \"", await ValuesAsync("--strings"), StringComparison.Ordinal);
         (await Logctl.RunAsync($"consume {topic} --base64 --strings")).Failed(2, "not both");
     }
@@ -75,9 +95,17 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
     public async Task A_template_formats_records()
     {
         var topic = await live.NewTopicAsync();
-        (await Logctl.RunAsync($"produce {topic} --key-separator : --key-optional --header a=1 --timestamp 2024-01-02T03:04:05Z", "k:value\nnone")).Succeeded();
+        (
+            await Logctl.RunAsync(
+                $"produce {topic} --key-separator : --key-optional --header a=1 --timestamp 2024-01-02T03:04:05Z",
+                "k:value\nnone"
+            )
+        ).Succeeded();
         Assert.Equal($"k value\n none\n", (await Logctl.RunAsync($"consume {topic} -f '%k %v\\n'")).Succeeded().Output);
-        Assert.Equal($"{topic}|0|0|1|5|a=1|1704164645000|2024-01-02T03:04:05.000Z|100%\t", (await Logctl.RunAsync($"consume {topic} -n 1 -f '%t|%p|%o|%K|%V|%h|%T|%D|100%%\\t'")).Succeeded().Output);
+        Assert.Equal(
+            $"{topic}|0|0|1|5|a=1|1704164645000|2024-01-02T03:04:05.000Z|100%\t",
+            (await Logctl.RunAsync($"consume {topic} -n 1 -f '%t|%p|%o|%K|%V|%h|%T|%D|100%%\\t'")).Succeeded().Output
+        );
         (await Logctl.RunAsync($"consume {topic} -f %y")).Failed(2, "after % use one of");
     }
 
@@ -85,8 +113,16 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
     public async Task A_terminal_shows_where_a_record_was_written()
     {
         var topic = await live.NewTopicAsync();
-        Assert.Contains($"Wrote 1 record to {topic}-0 at offset 0.", (await Logctl.RunOnTerminalAsync($"produce {topic}", "echo one")).Succeeded().Output, StringComparison.Ordinal);
-        Assert.Contains($"Wrote 2 records to {topic}-0 at offsets 1 to 2.", (await Logctl.RunOnTerminalAsync($"produce {topic}", "printf 'a\\nb'")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            $"Wrote 1 record to {topic}-0 at offset 0.",
+            (await Logctl.RunOnTerminalAsync($"produce {topic}", "echo one")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            $"Wrote 2 records to {topic}-0 at offsets 1 to 2.",
+            (await Logctl.RunOnTerminalAsync($"produce {topic}", "printf 'a\\nb'")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         Assert.Empty((await Logctl.RunAsync($"produce {topic}", "piped")).Succeeded().Errors);
     }
 
@@ -103,7 +139,10 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
         var report = (await Logctl.RunAsync($"produce {topic} --codec {codec} --report -o jsonl", lines)).Succeeded().Objects;
         Assert.Equal(20_000, report.Sum(row => row.GetProperty("records").GetInt64()));
         var read = (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines;
-        Assert.Equal(lines.Split('\n', StringSplitOptions.RemoveEmptyEntries).Order(StringComparer.Ordinal), read.Order(StringComparer.Ordinal));
+        Assert.Equal(
+            lines.Split('\n', StringSplitOptions.RemoveEmptyEntries).Order(StringComparer.Ordinal),
+            read.Order(StringComparer.Ordinal)
+        );
     }
 
     [Fact]
@@ -173,7 +212,8 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
     [InlineData("consume x --follow --to 3", 2, "--follow has no end")]
     [InlineData("consume x --count 0", 2, "at least 1")]
     [InlineData("consume x --format xml", 2, "text, raw, json")]
-    public async Task Mistakes_are_reported_in_one_sentence(string typed, int exitCode, string because) => (await Logctl.RunAsync(typed, "a")).Failed(exitCode, because);
+    public async Task Mistakes_are_reported_in_one_sentence(string typed, int exitCode, string because) =>
+        (await Logctl.RunAsync(typed, "a")).Failed(exitCode, because);
 
     [Fact]
     public async Task Unknown_partitions_and_offsets_are_reported()

@@ -7,7 +7,9 @@ using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests.Live;
 
-/// <summary>One fault after another on three real nodes. The logs, the metrics and <c>logctl health</c> must each name what happened.</summary>
+/// <summary>
+/// One fault after another on three real nodes. The logs, the metrics and <c>logctl health</c> must each name what happened.
+/// </summary>
 public sealed class ScriptedIncidentTests
 {
     private const int Partitions = 6;
@@ -27,8 +29,14 @@ public sealed class ScriptedIncidentTests
         await using var disk = await SmallDisk.CreateAsync();
         await using var cluster = await BrokerCluster.StartAsync(
             3,
-            id => [$"logcluster.http.listener=127.0.0.1:{_ports[id - 1]}", .. id == Small ? [$"log.dirs={{data}},{disk.Path}"] : Array.Empty<string>()],
-            "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0");
+            id =>
+                [
+                    $"logcluster.http.listener=127.0.0.1:{_ports[id - 1]}",
+                    .. id == Small ? [$"log.dirs={{data}},{disk.Path}"] : Array.Empty<string>(),
+                ],
+            "offsets.topic.num.partitions=1",
+            "group.initial.rebalance.delay.ms=0"
+        );
         var logctl = new Logctl(cluster.Bootstrap);
         (await logctl.RunAsync($"topics create orders --partitions {Partitions}")).Succeeded();
         await ProduceAsync(cluster.Bootstrap, DateTime.UtcNow.AddHours(-1));
@@ -82,7 +90,9 @@ public sealed class ScriptedIncidentTests
         await cluster.Nodes[controller - 1].KillAsync();
         int[] alive = [.. new[] { 1, 2, 3 }.Where(id => id != controller)];
         await UntilLoggedAsync(cluster, $"Broker {controller} is fenced: its connection broke");
-        Assert.Contains(cluster.Nodes.SelectMany(node => node.Lines), line => alive.Any(id => line.Contains($"Controller {id} was elected", StringComparison.Ordinal)));
+        Assert.Contains(cluster.Nodes.SelectMany(node => node.Lines), line =>
+            alive.Any(id => line.Contains($"Controller {id} was elected", StringComparison.Ordinal))
+        );
         await UntilSumAsync("logcluster_controller_active", sum => sum == 1, alive);
         await UntilSumAsync("logcluster_brokers{state=\"fenced\"}", sum => sum == 2, alive);
         Assert.Contains($"broker {controller} ", await ProblemsAsync(logctl, "brokers"), StringComparison.Ordinal);
@@ -101,22 +111,36 @@ public sealed class ScriptedIncidentTests
     /// <summary>Writes a record to each partition, twice.</summary>
     private static async Task ProduceAsync(string bootstrap, DateTime time)
     {
-        using var producer = new ProducerBuilder<Null, string>(new ProducerConfig { BootstrapServers = bootstrap }).SetLogHandler((_, _) => { }).Build();
+        using var producer = new ProducerBuilder<Null, string>(new ProducerConfig { BootstrapServers = bootstrap })
+            .SetLogHandler((_, _) => { })
+            .Build();
         for (var i = 0; i < Partitions * 2; i++)
-            await producer.ProduceAsync(new Confluent.Kafka.TopicPartition("orders", i % Partitions), new() { Value = new string('x', 1_000), Timestamp = new Timestamp(time) });
+            await producer.ProduceAsync(
+                new Confluent.Kafka.TopicPartition("orders", i % Partitions),
+                new() { Value = new string('x', 1_000), Timestamp = new Timestamp(time) }
+            );
     }
 
     private static async Task<string> ProblemsAsync(Logctl logctl, string area)
     {
-        var check = (await logctl.RunAsync("health --disk-full 99.9 -o jsonl")).EndedWith(1).Objects.Single(check => check.GetProperty("area").GetString() == area);
+        var check = (await logctl.RunAsync("health --disk-full 99.9 -o jsonl"))
+            .EndedWith(1)
+            .Objects.Single(check => check.GetProperty("area").GetString() == area);
         return check.GetProperty("details").ToString();
     }
 
     private static async Task UntilLoggedAsync(BrokerCluster cluster, params string[] parts)
     {
-        for (var clock = Stopwatch.StartNew(); !cluster.Nodes.SelectMany(node => node.Lines).Any(line => parts.All(part => line.Contains(part, StringComparison.Ordinal)));)
+        for (
+            var clock = Stopwatch.StartNew();
+            !cluster.Nodes.SelectMany(node => node.Lines).Any(line => parts.All(part => line.Contains(part, StringComparison.Ordinal)));
+
+        )
         {
-            Assert.True(clock.Elapsed < Patience, $"no line has: {string.Join(" … ", parts)}\n{string.Join('\n', cluster.Nodes.SelectMany(node => node.Lines))}");
+            Assert.True(
+                clock.Elapsed < Patience,
+                $"no line has: {string.Join(" … ", parts)}\n{string.Join('\n', cluster.Nodes.SelectMany(node => node.Lines))}"
+            );
             await Task.Delay(100);
         }
     }
@@ -135,7 +159,9 @@ public sealed class ScriptedIncidentTests
         foreach (var id in nodes)
         {
             var lines = (await Http.GetStringAsync($"http://127.0.0.1:{_ports[id - 1]}/metrics")).Split('\n');
-            sum += lines.Where(line => line.StartsWith($"{series} ", StringComparison.Ordinal)).Sum(line => double.Parse(line[(series.Length + 1)..], CultureInfo.InvariantCulture));
+            sum += lines
+                .Where(line => line.StartsWith($"{series} ", StringComparison.Ordinal))
+                .Sum(line => double.Parse(line[(series.Length + 1)..], CultureInfo.InvariantCulture));
         }
 
         return sum;

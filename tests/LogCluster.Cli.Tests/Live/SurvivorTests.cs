@@ -19,7 +19,12 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
         var listed = (await Logctl.RunAsync("topics list -o jsonl")).Failed(1, Missing).Objects.Single();
         Assert.Equal(2, listed.GetProperty("offline").GetInt32());
         var described = (await Logctl.RunAsync("topics describe -o jsonl")).Failed(1, Missing).Objects;
-        Assert.Equal([3, null, null], described.Select(partition => partition.GetProperty("logEndOffset") is { ValueKind: JsonValueKind.Number } end ? end.GetInt32() : (int?)null));
+        Assert.Equal(
+            [3, null, null],
+            described.Select(partition =>
+                partition.GetProperty("logEndOffset") is { ValueKind: JsonValueKind.Number } end ? end.GetInt32() : (int?)null
+            )
+        );
         Assert.All(described, partition => Assert.Equal(2, partition.GetProperty("offline").GetArrayLength()));
     }
 
@@ -29,20 +34,29 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
         var brokers = (await Logctl.RunAsync("cluster describe -o jsonl")).Failed(1, "the controllers have no majority").Objects;
         Assert.Equal([true, false, false], brokers.Select(broker => broker.GetProperty("responds").GetBoolean()));
         var controllers = (await Logctl.RunAsync("quorum describe -o jsonl")).Failed(1, "the controllers have no majority").Objects;
-        Assert.Equal(["1 no leader", "2 does not respond", "3 does not respond"], controllers.Select(controller => $"{controller.GetProperty("node")} {controller.GetProperty("role")}"));
+        Assert.Equal(
+            ["1 no leader", "2 does not respond", "3 does not respond"],
+            controllers.Select(controller => $"{controller.GetProperty("node")} {controller.GetProperty("role")}")
+        );
     }
 
     [Fact]
     public async Task Health_names_every_part_that_is_missing()
     {
-        var health = (await Logctl.RunAsync("health --disk-full 100 -o jsonl")).EndedWith(1).Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
+        var health = (await Logctl.RunAsync("health --disk-full 100 -o jsonl"))
+            .EndedWith(1)
+            .Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
         Assert.Matches(@"Clients cannot write to 6 of 6 partitions, nor read \d of them", health["clients"]);
         Assert.Contains("no controller leads: 1 of 3 respond", health["controllers"], StringComparison.Ordinal);
         Assert.Contains("the last resort is logcluster recover-quorum", health["controllers"], StringComparison.Ordinal);
         Assert.Contains("could not be checked: no leader for ", health["groups"], StringComparison.Ordinal);
         Assert.Contains("broker 2", health["brokers"], StringComparison.Ordinal);
         Assert.Contains("without a leader: orders-1, orders-2", health["leaders"], StringComparison.Ordinal);
-        Assert.Contains("below min.insync.replicas, so acks=all fails: orders-0, orders-1, orders-2", health["replicas"], StringComparison.Ordinal);
+        Assert.Contains(
+            "below min.insync.replicas, so acks=all fails: orders-0, orders-1, orders-2",
+            health["replicas"],
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -83,25 +97,52 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
     [Fact]
     public async Task A_group_without_a_coordinator_is_shown_as_a_replica_knows_it()
     {
-        var described = (await Logctl.RunAsync($"groups describe {survivor.LostGroup} -o jsonl")).Failed(1, $"Group {survivor.LostGroup} has no coordinator: __consumer_offsets-");
-        Assert.Contains($"has no leader, because {Missing}, and the controllers have no majority to elect another.", described.Errors, StringComparison.Ordinal);
-        Assert.Equal(("NoCoordinator", 2), (described.Objects[0].GetProperty("state").GetString(), described.Objects[0].GetProperty("committed").GetInt32()));
+        var described = (await Logctl.RunAsync($"groups describe {survivor.LostGroup} -o jsonl")).Failed(
+            1,
+            $"Group {survivor.LostGroup} has no coordinator: __consumer_offsets-"
+        );
+        Assert.Contains(
+            $"has no leader, because {Missing}, and the controllers have no majority to elect another.",
+            described.Errors,
+            StringComparison.Ordinal
+        );
+        Assert.Equal(
+            ("NoCoordinator", 2),
+            (described.Objects[0].GetProperty("state").GetString(), described.Objects[0].GetProperty("committed").GetInt32())
+        );
         foreach (var typed in new[] { "offsets list", "offsets describe" })
-            Assert.Equal(2, (await Logctl.RunAsync($"{typed} {survivor.LostGroup} -o jsonl")).Failed(1, "has no coordinator").Objects[0].GetProperty("offset").GetInt32());
+            Assert.Equal(
+                2,
+                (await Logctl.RunAsync($"{typed} {survivor.LostGroup} -o jsonl"))
+                    .Failed(1, "has no coordinator")
+                    .Objects[0]
+                    .GetProperty("offset")
+                    .GetInt32()
+            );
         (await Logctl.RunAsync($"offsets reset {survivor.LostGroup} --all-topics --to latest --execute")).Failed(1, "has no coordinator");
     }
 
     [Fact]
     public async Task A_member_says_what_it_waits_for()
     {
-        var errors = (await Logctl.RunAsync($"consume orders --group {survivor.LostGroup}")).Failed(1, "has no coordinator").Errors.Split('\n');
-        Assert.StartsWith($"Waiting for the coordinator of group {survivor.LostGroup}: __consumer_offsets-", errors[0], StringComparison.Ordinal);
+        var errors = (await Logctl.RunAsync($"consume orders --group {survivor.LostGroup}"))
+            .Failed(1, "has no coordinator")
+            .Errors.Split('\n');
+        Assert.StartsWith(
+            $"Waiting for the coordinator of group {survivor.LostGroup}: __consumer_offsets-",
+            errors[0],
+            StringComparison.Ordinal
+        );
         // It has a coordinator, but no assignment can be committed.
-        (await Logctl.RunAsync($"consume orders --group {survivor.KeptGroup}")).Failed(1, $"The coordinator of group {survivor.KeptGroup} cannot store anything: __consumer_offsets-");
+        (await Logctl.RunAsync($"consume orders --group {survivor.KeptGroup}")).Failed(
+            1,
+            $"The coordinator of group {survivor.KeptGroup} cannot store anything: __consumer_offsets-"
+        );
     }
 
     [Fact]
-    public async Task Records_of_the_survivor_can_be_read() => Assert.Equal(["a", "b", "c"], (await Logctl.RunAsync("consume orders")).Failed(1, Missing).Lines);
+    public async Task Records_of_the_survivor_can_be_read() =>
+        Assert.Equal(["a", "b", "c"], (await Logctl.RunAsync("consume orders")).Failed(1, Missing).Lines);
 
     [Theory]
     [InlineData("cluster logdirs", "orders")]
@@ -122,7 +163,9 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
     public async Task One_sentence_says_what_is_missing(string typed, string because)
     {
         var errors = (await Logctl.RunAsync(typed, "x")).Failed(1, because).Errors;
-        Assert.Single(errors.Split('\n', StringSplitOptions.RemoveEmptyEntries), line => !line.StartsWith("Waiting for ", StringComparison.Ordinal));
+        Assert.Single(errors.Split('\n', StringSplitOptions.RemoveEmptyEntries), line =>
+            !line.StartsWith("Waiting for ", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -132,7 +175,10 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
         await survivor.Typing.StandardInput.WriteAsync("d\n");
         survivor.Typing.StandardInput.Close();
         // Another node may lead the partition if node 1 was slow for a moment.
-        Assert.Matches("orders-0: (an in-sync replica|its leader) does not respond, and the controllers have no majority", await survivor.Typing.StandardError.ReadToEndAsync());
+        Assert.Matches(
+            "orders-0: (an in-sync replica|its leader) does not respond, and the controllers have no majority",
+            await survivor.Typing.StandardError.ReadToEndAsync()
+        );
         await survivor.Typing.WaitForExitAsync();
         Assert.Equal(1, survivor.Typing.ExitCode);
         // Not after the timeout of a request.
@@ -168,12 +214,16 @@ public sealed class SurvivingNode : IAsyncLifetime
         foreach (var group in Enumerable.Range(0, 12))
             (await Logctl.RunAsync($"offsets commit readers-{group} --offset orders:0=0 --execute")).Succeeded();
         // Through another node, so that the survivor has no producer ids in reserve.
-        Typing = new Logctl($"{_cluster.Nodes[1].Bootstrap},{_cluster.Nodes[0].Bootstrap}").Start("produce orders --partition 0 --timeout 60");
+        Typing = new Logctl($"{_cluster.Nodes[1].Bootstrap},{_cluster.Nodes[0].Bootstrap}").Start(
+            "produce orders --partition 0 --timeout 60"
+        );
         await Typing.StandardInput.WriteAsync("a\nb\nc\n");
         await Typing.StandardInput.FlushAsync();
         for (var i = 0; (await Logctl.RunAsync("consume orders")).Succeeded().Lines.Length < 3; i++)
             Assert.True(i < 60, "the records do not arrive");
-        var groups = (await Logctl.RunAsync("groups list -o jsonl")).Succeeded().Objects.ToLookup(group => group.GetProperty("coordinator").GetInt32() == 1, group => group.GetProperty("group").GetString()!);
+        var groups = (await Logctl.RunAsync("groups list -o jsonl"))
+            .Succeeded()
+            .Objects.ToLookup(group => group.GetProperty("coordinator").GetInt32() == 1, group => group.GetProperty("group").GetString()!);
         (KeptGroup, LostGroup) = (groups[true].First(), groups[false].First());
         (await Logctl.RunAsync($"offsets reset {LostGroup} --all-topics --to 2 --execute")).Succeeded();
         // The followers learn with their next fetch that the offset is committed.

@@ -11,11 +11,17 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
     {
         var name = live.NewName("coming");
         (await Logctl.RunAsync($"topics create {name} --partitions 3 --config retention.ms=1000")).Succeeded();
-        var listed = (await Logctl.RunAsync("topics list -o jsonl")).Succeeded().Objects.Single(topic => topic.GetProperty("topic").GetString() == name);
+        var listed = (await Logctl.RunAsync("topics list -o jsonl"))
+            .Succeeded()
+            .Objects.Single(topic => topic.GetProperty("topic").GetString() == name);
         Assert.Equal(3, listed.GetProperty("partitions").GetInt32());
         var described = (await Logctl.RunAsync($"topics describe {name} -o jsonl")).Succeeded().Objects;
         Assert.Equal([0, 1, 2], described.Select(partition => partition.GetProperty("partition").GetInt32()));
-        Assert.Contains("nothing was deleted", (await Logctl.RunAsync($"topics delete {name}")).Succeeded().Errors, StringComparison.OrdinalIgnoreCase);
+        Assert.Contains(
+            "nothing was deleted",
+            (await Logctl.RunAsync($"topics delete {name}")).Succeeded().Errors,
+            StringComparison.OrdinalIgnoreCase
+        );
         (await Logctl.RunAsync($"topics delete {name} --execute")).Succeeded();
         (await Logctl.RunAsync($"topics describe {name}")).Failed(1, "UNKNOWN_TOPIC_OR_PARTITION");
     }
@@ -55,11 +61,24 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
         var name = live.NewName("wanted");
         var file = Path.GetTempFileName();
         await File.WriteAllTextAsync(file, $$$"""[{"name": "{{{name}}}", "partitions": 2, "config": {"retention.ms": 86400000}}]""");
-        Assert.Equal(["created"], (await Logctl.RunAsync($"topics apply {file} -o jsonl")).Succeeded().Objects.Select(topic => topic.GetProperty("action").GetString()));
-        Assert.Equal(["unchanged"], (await Logctl.RunAsync($"topics apply {file} -o jsonl")).Succeeded().Objects.Select(topic => topic.GetProperty("action").GetString()));
+        Assert.Equal(
+            ["created"],
+            (await Logctl.RunAsync($"topics apply {file} -o jsonl"))
+                .Succeeded()
+                .Objects.Select(topic => topic.GetProperty("action").GetString())
+        );
+        Assert.Equal(
+            ["unchanged"],
+            (await Logctl.RunAsync($"topics apply {file} -o jsonl"))
+                .Succeeded()
+                .Objects.Select(topic => topic.GetProperty("action").GetString())
+        );
         await File.WriteAllTextAsync(file, $$$"""[{"name": "{{{name}}}", "partitions": 3, "config": {"retention.ms": "1000"}}]""");
         var changed = (await Logctl.RunAsync($"topics apply {file} -o jsonl")).Succeeded().Objects.Single();
-        Assert.Equal(["partitions=3", "retention.ms=1000"], changed.GetProperty("changes").EnumerateArray().Select(change => change.GetString()));
+        Assert.Equal(
+            ["partitions=3", "retention.ms=1000"],
+            changed.GetProperty("changes").EnumerateArray().Select(change => change.GetString())
+        );
         Assert.Equal(3, (await Logctl.RunAsync($"topics describe {name} -o jsonl")).Succeeded().Objects.Length);
         await File.WriteAllTextAsync(file, $$$"""[{"name": "{{{name}}}", "partitions": 1}]""");
         (await Logctl.RunAsync($"topics apply {file}")).Failed(1, "cannot have fewer");
@@ -97,7 +116,12 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
     public async Task Topics_are_analyzed()
     {
         var name = await live.NewTopicAsync(2);
-        (await Logctl.RunAsync($"produce {name} --partition 0 --codec lz4", string.Concat(Enumerable.Range(0, 3600).Select(i => $"{i}\n")))).Succeeded();
+        (
+            await Logctl.RunAsync(
+                $"produce {name} --partition 0 --codec lz4",
+                string.Concat(Enumerable.Range(0, 3600).Select(i => $"{i}\n"))
+            )
+        ).Succeeded();
         var topic = (await Logctl.RunAsync($"topics analyze {name} -o jsonl")).Succeeded().Objects.Single();
         Assert.Equal(3600, topic.GetProperty("records").GetInt64());
         Assert.Equal(1, topic.GetProperty("recordsPerSecond").GetDouble());
@@ -112,7 +136,8 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
     [InlineData("topics create 'not a name'", "INVALID_TOPIC_EXCEPTION")]
     [InlineData("topics create many --replicas 3", "INVALID_REPLICATION_FACTOR")]
     [InlineData("topics create odd --config no.such.key=1", "INVALID_CONFIG")]
-    public async Task Errors_of_the_broker_are_shown_with_their_code(string typed, string error) => (await Logctl.RunAsync(typed)).Failed(1, error);
+    public async Task Errors_of_the_broker_are_shown_with_their_code(string typed, string error) =>
+        (await Logctl.RunAsync(typed)).Failed(1, error);
 
     [Theory]
     [InlineData("topics", "logctl topics: add one of list, create, ")]

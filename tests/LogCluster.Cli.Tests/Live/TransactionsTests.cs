@@ -9,7 +9,11 @@ public sealed class TransactionsTests(LiveBroker live) : IClassFixture<LiveBroke
 {
     [Fact]
     public Task A_transaction_is_described_with_what_waits_for_it_and_aborted() =>
-        TransactionScenarios.A_transaction_is_described_with_what_waits_for_it_and_aborted(live.Logctl, live.Broker.Bootstrap, live.NewName("copier"));
+        TransactionScenarios.A_transaction_is_described_with_what_waits_for_it_and_aborted(
+            live.Logctl,
+            live.Broker.Bootstrap,
+            live.NewName("copier")
+        );
 
     [Fact]
     public async Task A_transaction_without_a_coordinator_is_found_and_aborted()
@@ -22,7 +26,9 @@ public sealed class TransactionsTests(LiveBroker live) : IClassFixture<LiveBroke
         Assert.Empty((await logctl.RunAsync("txn find-hanging -o jsonl")).Succeeded().Objects);
 
         (await logctl.RunAsync("topics delete __transaction_state --execute")).Succeeded();
-        var hanging = (await logctl.RunAsync("txn find-hanging -o jsonl")).Succeeded().Objects.First(row => row.GetProperty("topic").GetString() == "orders");
+        var hanging = (await logctl.RunAsync("txn find-hanging -o jsonl"))
+            .Succeeded()
+            .Objects.First(row => row.GetProperty("topic").GetString() == "orders");
         Assert.Equal(2, hanging.GetProperty("waitingRecords").GetInt64());
         var abort = $"txn abort --topic orders --partition 0 --start-offset {hanging.GetProperty("startOffset").GetInt64()}";
         Assert.Contains("would abort", (await logctl.RunAsync(abort)).Succeeded().Output, StringComparison.Ordinal);
@@ -38,22 +44,32 @@ public sealed class TransactionsTests(LiveBroker live) : IClassFixture<LiveBroke
         (await live.Logctl.RunAsync($"topics create {name} --partitions 1")).Succeeded();
         using var transaction = new OpenTransaction(live.Broker.Bootstrap, name, name, name, recordAge: TimeSpan.FromHours(1));
         Assert.Empty((await live.Logctl.RunAsync($"txn find-hanging --topic {name} -o jsonl")).Succeeded().Objects);
-        Assert.Single((await live.Logctl.RunAsync($"txn find-hanging --topic {name} --max-transaction-timeout 0 -o jsonl")).Succeeded().Objects);
+        Assert.Single(
+            (await live.Logctl.RunAsync($"txn find-hanging --topic {name} --max-transaction-timeout 0 -o jsonl")).Succeeded().Objects
+        );
     }
 
     [Fact]
-    public async Task A_search_on_an_unknown_broker_fails() => (await live.Logctl.RunAsync("txn find-hanging --broker-id 9")).Failed(1, "no active broker 9");
+    public async Task A_search_on_an_unknown_broker_fails() =>
+        (await live.Logctl.RunAsync("txn find-hanging --broker-id 9")).Failed(1, "no active broker 9");
 
     [Fact]
     public async Task Transactions_on_dead_nodes_do_not_look_absent_or_harmless()
     {
-        await using var cluster = await BrokerCluster.StartAsync("transaction.state.log.num.partitions=3", "offsets.topic.num.partitions=1");
+        await using var cluster = await BrokerCluster.StartAsync(
+            "transaction.state.log.num.partitions=3",
+            "offsets.topic.num.partitions=1"
+        );
         var logctl = new Logctl(cluster.Bootstrap);
         (await logctl.RunAsync("topics create orders --assignment 2:3")).Succeeded();
         // The hash codes of these ids follow each other, so each node coordinates one.
         for (var i = 0; i < 3; i++)
             new OpenTransaction(cluster.Bootstrap, $"copier-{i}", "orders", "copiers").Dispose();
-        var lost = (await logctl.RunAsync("txn list -o jsonl")).Succeeded().Objects.First(row => row.GetProperty("coordinator").GetInt32() != 1).GetProperty("transactionalId").GetString();
+        var lost = (await logctl.RunAsync("txn list -o jsonl"))
+            .Succeeded()
+            .Objects.First(row => row.GetProperty("coordinator").GetInt32() != 1)
+            .GetProperty("transactionalId")
+            .GetString();
         await Task.WhenAll(cluster.Nodes[1].KillAsync(), cluster.Nodes[2].KillAsync());
 
         (await logctl.RunAsync($"txn describe {lost}")).Failed(1, $"Transaction {lost} has no coordinator");
@@ -69,8 +85,12 @@ public sealed class TransactionsTests(LiveBroker live) : IClassFixture<LiveBroke
         (await logctl.RunAsync("topics create orders")).Succeeded();
         using var transaction = new OpenTransaction(node.Bootstrap, "copier", "orders", "copiers", timeoutMs: 1_000);
         (await logctl.RunAsync("health --disk-full 100")).Succeeded();
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < TimeSpan.FromSeconds(61);)
+        for (var clock = Stopwatch.StartNew(); clock.Elapsed < TimeSpan.FromSeconds(61); )
             await Task.Delay(TimeSpan.FromSeconds(1));
-        Assert.Contains("copier has been open for", (await logctl.RunAsync("health --disk-full 100")).EndedWith(1).Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "copier has been open for",
+            (await logctl.RunAsync("health --disk-full 100")).EndedWith(1).Output,
+            StringComparison.Ordinal
+        );
     }
 }

@@ -15,15 +15,25 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         Assert.Equal(2, (await Logctl.RunAsync($"topics --describe --topic {name} -o jsonl")).Succeeded().Objects.Length);
         (await Logctl.RunAsync($"--bootstrap-server {live.Broker.Bootstrap} topics --create --topic {name}-b --if-not-exists")).Succeeded();
         (await Logctl.RunAsync($"topics create --bootstrap-server={live.Broker.Bootstrap} --topic={name}-c")).Succeeded();
-        Assert.Equal([name, $"{name}-b", $"{name}-c"], (await TopicsAsync()).Where(topic => topic!.StartsWith(name, StringComparison.Ordinal)));
+        Assert.Equal(
+            [name, $"{name}-b", $"{name}-c"],
+            (await TopicsAsync()).Where(topic => topic!.StartsWith(name, StringComparison.Ordinal))
+        );
 
         (await Logctl.RunAsync($"produce --topic {name} --key k --request-required-acks 1", "a\nb")).Succeeded();
-        Assert.Equal(["a"], (await Logctl.RunAsync($"consume --topic {name} --from-beginning --max-messages 1 --group {name}")).Succeeded().Lines);
+        Assert.Equal(
+            ["a"],
+            (await Logctl.RunAsync($"consume --topic {name} --from-beginning --max-messages 1 --group {name}")).Succeeded().Lines
+        );
         Assert.Contains(name, (await Logctl.RunAsync("groups --list")).Succeeded().Output, StringComparison.Ordinal);
         (await Logctl.RunAsync($"groups --describe --group {name}")).Succeeded();
         (await Logctl.RunAsync($"offsets reset --group {name} --topic {name} --to-earliest --execute")).Succeeded();
 
-        (await Logctl.RunAsync($"config --alter --entity-type topics --entity-name {name} --add-config retention.ms=1234,cleanup.policy=[delete,compact]")).Succeeded();
+        (
+            await Logctl.RunAsync(
+                $"config --alter --entity-type topics --entity-name {name} --add-config retention.ms=1234,cleanup.policy=[delete,compact]"
+            )
+        ).Succeeded();
         var changed = (await Logctl.RunAsync($"config describe --topic {name} -o csv")).Succeeded().Output;
         Assert.Contains("1234", changed, StringComparison.Ordinal);
         Assert.Contains("delete,compact", changed, StringComparison.Ordinal);
@@ -34,7 +44,15 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
     public async Task Topics_that_do_not_exist_are_passed_over_as_in_kafka_topics()
     {
         var name = await live.NewTopicAsync();
-        foreach (var typed in new[] { "topics --delete --topic no-such", "topics delete no-such --execute", "topics describe no-such", "topics alter no-such --partitions 3" })
+        foreach (
+            var typed in new[]
+            {
+                "topics --delete --topic no-such",
+                "topics delete no-such --execute",
+                "topics describe no-such",
+                "topics alter no-such --partitions 3",
+            }
+        )
         {
             (await Logctl.RunAsync(typed)).Failed(1, "UNKNOWN_TOPIC_OR_PARTITION");
             (await Logctl.RunAsync($"{typed} --if-exists")).Succeeded();
@@ -50,20 +68,51 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         var name = await live.NewTopicAsync(2);
         (await Logctl.RunAsync($"produce {name} --producer-property acks=all --compression-codec --sync", "a\nb")).Succeeded();
         foreach (var filter in new[] { "under-replicated", "under-min-isr", "unavailable" })
-            Assert.Contains("No such partitions.", (await Logctl.RunAsync($"topics --describe --topic {name} --{filter}-partitions")).Succeeded().Errors, StringComparison.Ordinal);
-        Assert.Equal(2, (await Logctl.RunAsync($"topics --describe --topic {name} --at-min-isr-partitions --exclude-internal -o jsonl")).Succeeded().Objects.Length);
-        Assert.Equal(2, (await Logctl.RunAsync($"consume --topic {name} --consumer-property group.id={name} --isolation-level read_committed --timeout-ms 1000")).Succeeded().Lines.Length);
-        Assert.Contains(name, (await Logctl.RunAsync("groups --describe --all-groups --verbose")).Succeeded().Output, StringComparison.Ordinal);
+            Assert.Contains(
+                "No such partitions.",
+                (await Logctl.RunAsync($"topics --describe --topic {name} --{filter}-partitions")).Succeeded().Errors,
+                StringComparison.Ordinal
+            );
+        Assert.Equal(
+            2,
+            (await Logctl.RunAsync($"topics --describe --topic {name} --at-min-isr-partitions --exclude-internal -o jsonl"))
+                .Succeeded()
+                .Objects.Length
+        );
+        Assert.Equal(
+            2,
+            (
+                await Logctl.RunAsync(
+                    $"consume --topic {name} --consumer-property group.id={name} --isolation-level read_committed --timeout-ms 1000"
+                )
+            )
+                .Succeeded()
+                .Lines.Length
+        );
+        Assert.Contains(
+            name,
+            (await Logctl.RunAsync("groups --describe --all-groups --verbose")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         Assert.Contains(name, (await Logctl.RunAsync("groups --list --state empty,stable")).Succeeded().Output, StringComparison.Ordinal);
         foreach (var (where, offsets) in new[] { ("--by-duration PT1H", 0), ("--to latest", 2), ("--to-current", 2), ("--to -1h", 0) })
         {
             (await Logctl.RunAsync($"groups --reset-offsets --group {name} --topic {name} {where} --execute")).Succeeded();
-            Assert.Equal(offsets, (await Logctl.RunAsync($"offsets list {name} -o jsonl")).Succeeded().Objects.Sum(row => row.GetProperty("offset").GetInt32()));
+            Assert.Equal(
+                offsets,
+                (await Logctl.RunAsync($"offsets list {name} -o jsonl"))
+                    .Succeeded()
+                    .Objects.Sum(row => row.GetProperty("offset").GetInt32())
+            );
         }
 
         using var directory = new TemporaryDirectory();
         var partitions = directory.Write("partitions.json", $$"""{"partitions": [{"topic": "{{name}}", "partition": 1}]}""");
-        Assert.Contains("led already", (await Logctl.RunAsync($"partitions elect-leader --election-type unclean --path-to-json-file {partitions}")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "led already",
+            (await Logctl.RunAsync($"partitions elect-leader --election-type unclean --path-to-json-file {partitions}")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         var settings = directory.Write("settings.properties", "# hours\nretention.ms=7200000\n");
         (await Logctl.RunAsync($"config --alter --entity-name {name} --entity-type topics --add-config-file {settings}")).Succeeded();
         Assert.Contains("7200000", (await Logctl.RunAsync($"config describe topic/{name}")).Succeeded().Output, StringComparison.Ordinal);
@@ -76,7 +125,12 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         var name = live.NewName("pattern");
         foreach (var topic in new[] { "a", "b", "c" })
             (await Logctl.RunAsync($"topics create {name}-{topic}")).Succeeded();
-        Assert.Equal([$"{name}-a", $"{name}-b"], (await Logctl.RunAsync($"topics --list --topic '{name}-[ab]' -o jsonl")).Succeeded().Objects.Select(row => row.GetProperty("topic").GetString()));
+        Assert.Equal(
+            [$"{name}-a", $"{name}-b"],
+            (await Logctl.RunAsync($"topics --list --topic '{name}-[ab]' -o jsonl"))
+                .Succeeded()
+                .Objects.Select(row => row.GetProperty("topic").GetString())
+        );
         Assert.Equal(3, (await Logctl.RunAsync($"topics --describe --topic '{name}.*' -o jsonl")).Succeeded().Objects.Length);
         (await Logctl.RunAsync($"topics --alter --topic {name}-a,{name}-b --partitions 2")).Succeeded();
         Assert.Equal(5, (await Logctl.RunAsync($"topics describe '{name}.*' -o jsonl")).Succeeded().Objects.Length);
@@ -91,9 +145,23 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
     public async Task Offsets_at_a_time_are_shown_as_in_kafka_get_offsets()
     {
         var name = await live.TimedTopicAsync();
-        foreach (var (time, offset) in new (string, int?)[] { ("-1", 10), ("latest", 10), ("-2", 0), ("max-timestamp", 9), ("1700000003000", 3), ("2023-11-14T22:13:25Z", 5), ("1h", null) })
+        foreach (
+            var (time, offset) in new (string, int?)[]
+            {
+                ("-1", 10),
+                ("latest", 10),
+                ("-2", 0),
+                ("max-timestamp", 9),
+                ("1700000003000", 3),
+                ("2023-11-14T22:13:25Z", 5),
+                ("1h", null),
+            }
+        )
         {
-            var shown = (await Logctl.RunAsync($"topics describe {name} --time {time} -o jsonl")).Succeeded().Objects.Single().GetProperty("offset");
+            var shown = (await Logctl.RunAsync($"topics describe {name} --time {time} -o jsonl"))
+                .Succeeded()
+                .Objects.Single()
+                .GetProperty("offset");
             Assert.Equal(offset, shown.ValueKind == System.Text.Json.JsonValueKind.Null ? null : shown.GetInt32());
         }
 
@@ -108,7 +176,10 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         (await Logctl.RunAsync($"topics --bootstrap-server {live.Broker.Bootstrap} --command-config {plain} --list")).Succeeded();
         (await Logctl.RunAsync($"--command-config={plain} groups list")).Succeeded();
         var secret = directory.Write("secret.properties", "# our cluster\nsecurity.protocol = SASL_SSL\nsasl.mechanism=PLAIN\n");
-        (await Logctl.RunAsync($"topics --list --command-config {secret}")).Failed(2, "asks for SASL_SSL, but logctl connects without TLS and authentication.");
+        (await Logctl.RunAsync($"topics --list --command-config {secret}")).Failed(
+            2,
+            "asks for SASL_SSL, but logctl connects without TLS and authentication."
+        );
         (await Logctl.RunAsync("topics --list --command-config /nonexistent/file")).Failed(2, "--command-config /nonexistent/file");
     }
 
@@ -118,7 +189,11 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         var name = await live.NewTopicAsync(2);
         (await Logctl.RunAsync($"produce {name} --partition 0", "a\nb")).Succeeded();
         (await Logctl.RunAsync($"consume {name} --group {name}")).Succeeded();
-        (await Logctl.RunAsync($"groups --bootstrap-server {live.Broker.Bootstrap} --reset-offsets --group {name} --topic {name} --to-earliest --dry-run")).Succeeded();
+        (
+            await Logctl.RunAsync(
+                $"groups --bootstrap-server {live.Broker.Bootstrap} --reset-offsets --group {name} --topic {name} --to-earliest --dry-run"
+            )
+        ).Succeeded();
         (await Logctl.RunAsync($"groups --reset-offsets --group {name} --topic {name}:0 --to-offset 1 --execute")).Succeeded();
         Assert.Equal(1, (await Logctl.RunAsync($"offsets list {name} -o jsonl")).Succeeded().Objects[0].GetProperty("offset").GetInt64());
         (await Logctl.RunAsync($"groups --delete --group {name}")).Succeeded();
@@ -135,9 +210,25 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
     {
         var name = await live.NewTopicAsync();
         (await Logctl.RunAsync($"produce --topic {name} --property parse.key=true --property key.separator=:", "k:v")).Succeeded();
-        Assert.Equal("k\tv\n", (await Logctl.RunAsync($"consume --topic {name} --from-beginning --property print.key=true")).Succeeded().Output);
-        Assert.Equal("Offset:0|k|v\n", (await Logctl.RunAsync($"consume --topic {name} --formatter-property print.key=true --formatter-property print.offset=true --property key.separator=|")).Succeeded().Output);
-        (await Logctl.RunAsync($"consume --topic {name} --property print.colour=true")).Failed(2, "no counterpart for the property print.colour");
+        Assert.Equal(
+            "k\tv\n",
+            (await Logctl.RunAsync($"consume --topic {name} --from-beginning --property print.key=true")).Succeeded().Output
+        );
+        Assert.Equal(
+            "Offset:0|k|v\n",
+            (
+                await Logctl.RunAsync(
+                    $"consume --topic {name} --formatter-property print.key=true --formatter-property print.offset=true --property "
+                        + "key.separator=|"
+                )
+            )
+                .Succeeded()
+                .Output
+        );
+        (await Logctl.RunAsync($"consume --topic {name} --property print.colour=true")).Failed(
+            2,
+            "no counterpart for the property print.colour"
+        );
         (await Logctl.RunAsync($"partitions elect-leader --election-type PREFERRED --topic {name} --partition 0")).Succeeded();
         (await Logctl.RunAsync("partitions elect-leader --election-type preferred --all-topic-partitions")).Succeeded();
     }
@@ -147,13 +238,24 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
     {
         var name = await live.NewTopicAsync(2);
         (await Logctl.RunAsync($"produce {name} --partition 1", "a\nb")).Succeeded();
-        Assert.Equal(1, (await Logctl.RunAsync($"topics describe {name}-1 -o jsonl")).Succeeded().Objects.Single().GetProperty("partition").GetInt32());
+        Assert.Equal(
+            1,
+            (await Logctl.RunAsync($"topics describe {name}-1 -o jsonl")).Succeeded().Objects.Single().GetProperty("partition").GetInt32()
+        );
         Assert.Empty((await Logctl.RunAsync($"consume {name}-0")).Succeeded().Lines);
         Assert.Equal(["a", "b"], (await Logctl.RunAsync($"consume {name}-1")).Succeeded().Lines);
-        Assert.Contains("led already", (await Logctl.RunAsync($"partitions elect-leader {name}-1")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "led already",
+            (await Logctl.RunAsync($"partitions elect-leader {name}-1")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         (await Logctl.RunAsync($"offsets commit {name} --offset {name}-1=1 --execute")).Succeeded();
         Assert.Single((await Logctl.RunAsync($"offsets list {name} --topic {name}-1 -o jsonl")).Succeeded().Objects);
-        Assert.Contains("deleted within", (await Logctl.RunAsync($"topics trim {name}-1 --to 1 --execute")).Succeeded().Errors, StringComparison.Ordinal);
+        Assert.Contains(
+            "deleted within",
+            (await Logctl.RunAsync($"topics trim {name}-1 --to 1 --execute")).Succeeded().Errors,
+            StringComparison.Ordinal
+        );
         (await Logctl.RunAsync($"topics describe {name}-2")).Failed(1, "has no partition 2");
         (await Logctl.RunAsync($"partitions move {name}-1 --to 1,9")).Failed(1, "Broker 9 is not part of the cluster");
     }
@@ -205,7 +307,8 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
     [InlineData("offsets list no-such-group")]
     [InlineData("offsets describe no-such-group")]
     [InlineData("groups describe no-such-group")]
-    public async Task A_group_that_does_not_exist_is_an_error(string typed) => (await Logctl.RunAsync(typed)).Failed(1, "GROUP_ID_NOT_FOUND");
+    public async Task A_group_that_does_not_exist_is_an_error(string typed) =>
+        (await Logctl.RunAsync(typed)).Failed(1, "GROUP_ID_NOT_FOUND");
 
     [Fact]
     public async Task Partitions_without_a_commit_count_with_all_their_records()
@@ -217,7 +320,10 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         var lag = (await Logctl.RunAsync($"offsets lag {topic} -o jsonl")).Succeeded().Objects;
         Assert.Equal([2, 3], lag.Select(row => row.GetProperty("lag").GetInt64()));
         Assert.Equal(System.Text.Json.JsonValueKind.Null, lag[1].GetProperty("committed").ValueKind);
-        Assert.Equal(5, (await Logctl.RunAsync($"offsets lag {topic} --total -o jsonl")).Succeeded().Objects.Single().GetProperty("lag").GetInt64());
+        Assert.Equal(
+            5,
+            (await Logctl.RunAsync($"offsets lag {topic} --total -o jsonl")).Succeeded().Objects.Single().GetProperty("lag").GetInt64()
+        );
     }
 
     private async Task<List<string?>> TopicsAsync() =>

@@ -22,7 +22,15 @@ public sealed class MovePlannerTests
     [InlineData(9, 300)]
     public void A_new_empty_broker_takes_its_share_and_no_other_replica_moves(int brokers, int partitions)
     {
-        var layout = Layout(brokers + 1, 1, [.. Enumerable.Range(0, partitions).Select(i => Enumerable.Range(0, 3).Select(replica => ((i + replica) % brokers) + 1).ToArray())]);
+        var layout = Layout(
+            brokers + 1,
+            1,
+            [
+                .. Enumerable
+                    .Range(0, partitions)
+                    .Select(i => Enumerable.Range(0, 3).Select(replica => ((i + replica) % brokers) + 1).ToArray()),
+            ]
+        );
         var moves = MovePlanner.Rebalance(layout);
         Assert.Equal(partitions * 3 / (brokers + 1), moves.Sum(move => move.Adding.Count()));
         Assert.All(moves.SelectMany(move => move.Adding), id => Assert.Equal(brokers + 1, id));
@@ -43,7 +51,8 @@ public sealed class MovePlannerTests
     {
         var layout = new ClusterLayout(
             [new(1, "", true), new(2, "", true)],
-            [.. Enumerable.Range(0, 4).Select(i => new PartitionReplicas(new TopicPartition("t", i), [1], i < 2 ? 100 : 10_000))]);
+            [.. Enumerable.Range(0, 4).Select(i => new PartitionReplicas(new TopicPartition("t", i), [1], i < 2 ? 100 : 10_000))]
+        );
         Assert.Equal([10_100, 10_100], layout.TotalsAfter(MovePlanner.Rebalance(layout)).Select(broker => broker.Bytes));
     }
 
@@ -52,7 +61,16 @@ public sealed class MovePlannerTests
     {
         var layout = new ClusterLayout(
             [new(1, "", true), new(2, "", true), new(3, "", true)],
-            [.. Enumerable.Range(0, 30).Select(i => new PartitionReplicas(new TopicPartition("t", i), [(i % 3) + 1], i % 3 == 0 ? 9_000_000_000 : 1_000_000_000))]);
+            [
+                .. Enumerable
+                    .Range(0, 30)
+                    .Select(i => new PartitionReplicas(
+                        new TopicPartition("t", i),
+                        [(i % 3) + 1],
+                        i % 3 == 0 ? 9_000_000_000 : 1_000_000_000
+                    )),
+            ]
+        );
         var moves = MovePlanner.Rebalance(layout);
         Assert.InRange(moves.Count, 1, 14);
         Assert.Equal([10, 10, 10], layout.TotalsAfter(moves).Select(broker => broker.ReplicaCount));
@@ -64,7 +82,10 @@ public sealed class MovePlannerTests
     public void A_drain_that_would_lose_replicas_is_refused_with_the_topics()
     {
         var layout = Layout(3, 1, [1, 2, 3], [1, 2]);
-        Assert.Equal("2 brokers would remain, too few for the 3 replicas of topic-0.", MovePlanner.FaultOfDrain(layout, new HashSet<int> { 3 }));
+        Assert.Equal(
+            "2 brokers would remain, too few for the 3 replicas of topic-0.",
+            MovePlanner.FaultOfDrain(layout, new HashSet<int> { 3 })
+        );
         Assert.Null(MovePlanner.FaultOfDrain(Layout(3, 1, [1, 2], [3, 1]), new HashSet<int> { 3 }));
         var offline = new ClusterLayout(layout.Brokers, [layout.Partitions[1] with { HasLeader = false }]);
         Assert.Contains("without a leader", MovePlanner.FaultOfDrain(offline, new HashSet<int> { 1 }), StringComparison.Ordinal);
@@ -81,7 +102,9 @@ public sealed class MovePlannerTests
             return;
         var moves = MovePlanner.Drain(layout, leaving);
         AssertValid(layout, moves, leaving);
-        Assert.All(layout.TotalsAfter(moves).Where(broker => leaving.Contains(broker.Broker.Id)), broker => Assert.Equal(0, broker.ReplicaCount));
+        Assert.All(layout.TotalsAfter(moves).Where(broker => leaving.Contains(broker.Broker.Id)), broker =>
+            Assert.Equal(0, broker.ReplicaCount)
+        );
         Assert.All(moves, move => Assert.Subset(leaving, move.Removing.ToHashSet()));
         Assert.Empty(MovePlanner.Drain(After(layout, moves), leaving));
     }
@@ -93,7 +116,10 @@ public sealed class MovePlannerTests
         var layout = RandomLayout(new Random(seed));
         var moves = MovePlanner.Rebalance(layout);
         AssertValid(layout, moves, Nobody);
-        Assert.True(Spread(layout.TotalsAfter(moves), broker => broker.ReplicaCount) <= Spread(layout.TotalsAfter([]), broker => broker.ReplicaCount));
+        Assert.True(
+            Spread(layout.TotalsAfter(moves), broker => broker.ReplicaCount)
+                <= Spread(layout.TotalsAfter([]), broker => broker.ReplicaCount)
+        );
         if (layout.Brokers.All(broker => broker.Rack.Length == 0))
             Assert.True(Spread(layout.TotalsAfter(moves), broker => broker.ReplicaCount) <= 1);
         Assert.Empty(MovePlanner.Rebalance(After(layout, moves)));
@@ -115,24 +141,48 @@ public sealed class MovePlannerTests
     private static ClusterLayout After(ClusterLayout layout, IReadOnlyList<ReplicaMove> moves)
     {
         var targets = moves.ToDictionary(move => move.Partition.Id, move => move.Target);
-        return layout with { Partitions = [.. layout.Partitions.Select(partition => partition with { Replicas = targets.GetValueOrDefault(partition.Id, partition.Replicas) })] };
+        return layout with
+        {
+            Partitions =
+            [
+                .. layout.Partitions.Select(partition =>
+                    partition with
+                    {
+                        Replicas = targets.GetValueOrDefault(partition.Id, partition.Replicas),
+                    }
+                ),
+            ],
+        };
     }
 
     private static ClusterLayout RandomLayout(Random random)
     {
         var (brokers, racks) = (random.Next(3, 10), random.Next(0, 4));
         var busy = random.Next(3, brokers + 1);
-        var layout = Layout(brokers, racks, [.. Enumerable.Range(0, random.Next(1, 80)).Select(_ =>
+        var layout = Layout(
+            brokers,
+            racks,
+            [
+                .. Enumerable
+                    .Range(0, random.Next(1, 80))
+                    .Select(_ =>
+                    {
+                        var ids = Enumerable.Range(1, busy).ToArray();
+                        random.Shuffle(ids);
+                        return ids[..random.Next(1, 4)];
+                    }),
+            ]
+        );
+        return layout with
         {
-            var ids = Enumerable.Range(1, busy).ToArray();
-            random.Shuffle(ids);
-            return ids[..random.Next(1, 4)];
-        })]);
-        return layout with { Partitions = [.. layout.Partitions.Select(partition => partition with { Bytes = random.Next(10) * 1_000_000_000L })] };
+            Partitions = [.. layout.Partitions.Select(partition => partition with { Bytes = random.Next(10) * 1_000_000_000L })],
+        };
     }
 
     /// <summary>Numbers the brokers from 1, spreads them over the racks, and gives each topic ten partitions.</summary>
-    private static ClusterLayout Layout(int brokers, int racks, params int[][] replicas) => new(
-        [.. Enumerable.Range(1, brokers).Select(id => new BrokerPlace(id, racks > 1 ? $"rack-{id % racks}" : "", true))],
-        [.. replicas.Select((ids, at) => new PartitionReplicas(new TopicPartition($"topic-{at / 10}", at % 10), ids, 1000 + at))]);
+    private static ClusterLayout Layout(int brokers, int racks, params int[][] replicas) =>
+        new(
+            [.. Enumerable.Range(1, brokers).Select(id => new BrokerPlace(id, racks > 1 ? $"rack-{id % racks}" : "", true))],
+            [.. replicas.Select((ids, at) => new PartitionReplicas(new TopicPartition($"topic-{at / 10}", at % 10), ids, 1000 + at))]
+        );
 }

@@ -31,9 +31,15 @@ public sealed class LogDumpTests(GoldenDirectories golden) : IClassFixture<Golde
             if (field.NameEquals("valueLength"))
                 Assert.Equal(field.Value.GetInt32(), dumped.GetProperty("value").GetBytesFromBase64().Length);
             else if (field.NameEquals("valueSha256"))
-                Assert.Equal(field.Value.GetString(), Convert.ToHexStringLower(SHA256.HashData(dumped.GetProperty("value").GetBytesFromBase64())));
+                Assert.Equal(
+                    field.Value.GetString(),
+                    Convert.ToHexStringLower(SHA256.HashData(dumped.GetProperty("value").GetBytesFromBase64()))
+                );
             else
-                Assert.True(JsonElement.DeepEquals(field.Value, dumped.GetProperty(field.Name)), $"{KeyOf(expected)}: {field.Name} is {dumped.GetProperty(field.Name)}, not {field.Value}");
+                Assert.True(
+                    JsonElement.DeepEquals(field.Value, dumped.GetProperty(field.Name)),
+                    $"{KeyOf(expected)}: {field.Name} is {dumped.GetProperty(field.Name)}, not {field.Value}"
+                );
         }
     }
 
@@ -43,10 +49,17 @@ public sealed class LogDumpTests(GoldenDirectories golden) : IClassFixture<Golde
     [InlineData("__cluster_metadata-0", "cluster-metadata")]
     public async Task Internal_topics_are_decoded_like_in_kafka(string directory, string decodedBy)
     {
-        var dumped = (await new Logctl().RunAsync($"log dump {Path.Combine(Single, directory)} -o jsonl --decode --control")).Succeeded().Objects
-            .ToDictionary(record => record.GetProperty("offset").GetInt64(), record => record.GetProperty("decoded"));
-        var expected = GoldenDirectories.Expected($"single/expected/{decodedBy}.decoded")
-            .Where(record => record.GetProperty("file").GetString() is { } file && file.StartsWith($"{directory}/", StringComparison.Ordinal) && file.EndsWith(".log", StringComparison.Ordinal)).ToList();
+        var dumped = (await new Logctl().RunAsync($"log dump {Path.Combine(Single, directory)} -o jsonl --decode --control"))
+            .Succeeded()
+            .Objects.ToDictionary(record => record.GetProperty("offset").GetInt64(), record => record.GetProperty("decoded"));
+        var expected = GoldenDirectories
+            .Expected($"single/expected/{decodedBy}.decoded")
+            .Where(record =>
+                record.GetProperty("file").GetString() is { } file
+                && file.StartsWith($"{directory}/", StringComparison.Ordinal)
+                && file.EndsWith(".log", StringComparison.Ordinal)
+            )
+            .ToList();
         Assert.NotEmpty(expected);
         foreach (var record in expected)
         {
@@ -117,12 +130,16 @@ public sealed class LogDumpTests(GoldenDirectories golden) : IClassFixture<Golde
     }
 
     [Fact]
-    public async Task A_missing_path_is_reported() => (await new Logctl().RunAsync("log dump /nonexistent")).Failed(1, "no such file or directory");
+    public async Task A_missing_path_is_reported() =>
+        (await new Logctl().RunAsync("log dump /nonexistent")).Failed(1, "no such file or directory");
 
     [Fact]
     public async Task An_unknown_file_is_reported()
     {
         using var directory = new TemporaryDirectory();
-        (await new Logctl().RunAsync($"log dump {directory.Write("notes.txt", "hello")}")).Failed(1, "is not a known file of a data directory");
+        (await new Logctl().RunAsync($"log dump {directory.Write("notes.txt", "hello")}")).Failed(
+            1,
+            "is not a known file of a data directory"
+        );
     }
 }

@@ -25,7 +25,10 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
         Assert.Equal(original, await File.ReadAllBytesAsync($"{segment}.damaged"));
         (await logctl.RunAsync($"log verify {Path.GetDirectoryName(segment)}")).Succeeded();
         // All other records have their offsets.
-        var offsets = (await logctl.RunAsync($"log dump {Path.GetDirectoryName(segment)} -o jsonl")).Succeeded().Objects.Select(record => record.GetProperty("offset").GetInt32()).ToList();
+        var offsets = (await logctl.RunAsync($"log dump {Path.GetDirectoryName(segment)} -o jsonl"))
+            .Succeeded()
+            .Objects.Select(record => record.GetProperty("offset").GetInt32())
+            .ToList();
         Assert.Contains(93, offsets);
         Assert.DoesNotContain(94, offsets);
         Assert.Contains(100, offsets);
@@ -37,7 +40,10 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
         using var copy = new TemporaryDirectory();
         CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
         copy.Write("journal-00000000000000000001", "");
-        (await new Logctl().RunAsync($"log repair {Path.Combine(copy.Path, "plain-0")} --execute")).Failed(1, "Start the node, which restores them");
+        (await new Logctl().RunAsync($"log repair {Path.Combine(copy.Path, "plain-0")} --execute")).Failed(
+            1,
+            "Start the node, which restores them"
+        );
     }
 
     /// <summary>Otherwise consumers would see the aborted records, and skip later ones.</summary>
@@ -48,7 +54,11 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
         CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
         var partition = Path.Combine(copy.Path, "txn-0");
         var segment = Path.Combine(partition, "00000000000000000002.log");
-        var (logctl, original, index) = (new Logctl(), await File.ReadAllBytesAsync(segment), await File.ReadAllBytesAsync(Path.ChangeExtension(segment, ".txnindex")));
+        var (logctl, original, index) = (
+            new Logctl(),
+            await File.ReadAllBytesAsync(segment),
+            await File.ReadAllBytesAsync(Path.ChangeExtension(segment, ".txnindex"))
+        );
         var marker = BinaryPrimitives.ReadInt64BigEndian(index.AsSpan(18));
         await DamageAsync(segment, original, PositionOf(original, marker) + 70);
 
@@ -68,7 +78,10 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
     [InlineData(30)]
     public async Task A_damaged_marker_of_a_committed_transaction_is_written_again(int damagedAt)
     {
-        const int AttributesAt = 22, ControlFlag = 0x20, ProducerAt = 43, TypeAt = 69;
+        const int AttributesAt = 22,
+            ControlFlag = 0x20,
+            ProducerAt = 43,
+            TypeAt = 69;
         using var copy = new TemporaryDirectory();
         CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
         var partition = Path.Combine(copy.Path, "txn-0");
@@ -77,12 +90,16 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
             let bytes = File.ReadAllBytes(path)
             from batch in Positions(bytes)
             where (bytes[batch.Position + AttributesAt] & ControlFlag) != 0 && bytes[batch.Position + TypeAt] == 1
-            select (path, bytes, batch)).First();
+            select (path, bytes, batch)
+        ).First();
         await DamageAsync(segment, original, commit.Position + damagedAt);
 
         var steps = (await new Logctl().RunAsync($"log repair {partition} --execute -o jsonl")).Succeeded().Objects;
         Assert.Equal((commit.Offset, 0), (steps[0].GetProperty("offset").GetInt64(), steps[0].GetProperty("lostOffsets").GetInt32()));
-        var (repaired, producer) = (await File.ReadAllBytesAsync(segment), (commit.Position + ProducerAt)..(commit.Position + ProducerAt + sizeof(long) + sizeof(short)));
+        var (repaired, producer) = (
+            await File.ReadAllBytesAsync(segment),
+            (commit.Position + ProducerAt)..(commit.Position + ProducerAt + sizeof(long) + sizeof(short))
+        );
         Assert.Equal(1, repaired[commit.Position + TypeAt]);
         Assert.Equal(original[producer], repaired[producer]);
     }
@@ -140,7 +157,8 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
     [InlineData("log repair /nonexistent --dry-run --execute", 2, "not both")]
     [InlineData("log verify", 2, "Name data directories, or use --cluster")]
     [InlineData("log verify /nonexistent --cluster", 2, "Name data directories, or use --cluster")]
-    public async Task Wrong_command_lines_are_explained(string words, int exitCode, string because) => (await new Logctl().RunAsync(words)).Failed(exitCode, because);
+    public async Task Wrong_command_lines_are_explained(string words, int exitCode, string because) =>
+        (await new Logctl().RunAsync(words)).Failed(exitCode, because);
 
     private static void CopyTo(string source, string target)
     {

@@ -41,7 +41,10 @@ public sealed class LogVerifyTests(GoldenDirectories golden) : IClassFixture<Gol
         var topic = file[..file.IndexOf('/', StringComparison.Ordinal)];
         var first = result.Objects.First(fault => fault.GetProperty("file").GetString()!.Contains($"/{topic}/", StringComparison.Ordinal));
         Assert.EndsWith(file, first.GetProperty("file").GetString(), StringComparison.Ordinal);
-        Assert.Equal(offset, first.GetProperty("offset").ValueKind == System.Text.Json.JsonValueKind.Null ? null : first.GetProperty("offset").GetInt32());
+        Assert.Equal(
+            offset,
+            first.GetProperty("offset").ValueKind == System.Text.Json.JsonValueKind.Null ? null : first.GetProperty("offset").GetInt32()
+        );
     }
 
     [Theory]
@@ -59,7 +62,9 @@ public sealed class LogVerifyTests(GoldenDirectories golden) : IClassFixture<Gol
     {
         var result = await new Logctl().RunAsync($"log verify {golden.DataOf("killed/damaged", 1)} -o jsonl");
         string[] sound = ["plain-", "zipped-", "txn-", "__cluster_metadata-"];
-        Assert.DoesNotContain(result.Objects, fault => sound.Any(topic => fault.GetProperty("file").GetString()!.Contains($"/{topic}", StringComparison.Ordinal)));
+        Assert.DoesNotContain(result.Objects, fault =>
+            sound.Any(topic => fault.GetProperty("file").GetString()!.Contains($"/{topic}", StringComparison.Ordinal))
+        );
     }
 
     [Fact]
@@ -68,7 +73,9 @@ public sealed class LogVerifyTests(GoldenDirectories golden) : IClassFixture<Gol
         var data = golden.DataOf("killed/damaged", 1);
         (await new Logctl().RunAsync($"log verify {data}/plain-0")).Succeeded();
         var result = (await new Logctl().RunAsync($"log verify {data}/garbage-0/ -o jsonl")).Failed(1, "1 partitions");
-        Assert.All(result.Objects, fault => Assert.Contains("/garbage-0/", fault.GetProperty("file").GetString(), StringComparison.Ordinal));
+        Assert.All(result.Objects, fault =>
+            Assert.Contains("/garbage-0/", fault.GetProperty("file").GetString(), StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -83,7 +90,9 @@ public sealed class LogVerifyTests(GoldenDirectories golden) : IClassFixture<Gol
     [Fact]
     public async Task An_abort_marker_without_records_needs_no_entry_in_the_index()
     {
-        const int MarkerOffsetAt = 18, LengthAt = 8, OverheadBytes = 12;
+        const int MarkerOffsetAt = 18,
+            LengthAt = 8,
+            OverheadBytes = 12;
         var source = Path.Combine(golden.DataOf("killed/damaged", 1), "txn-0");
         var log = await File.ReadAllBytesAsync(Path.Combine(source, "00000000000000000002.log"));
         var index = await File.ReadAllBytesAsync(Path.Combine(source, "00000000000000000002.txnindex"));

@@ -14,7 +14,12 @@ internal static class AdministrationScenarios
     {
         (await logctl.RunAsync($"topics create {name} --partitions 2")).Succeeded();
         foreach (var partition in new[] { 0, 1 })
-            (await logctl.RunAsync($"produce {name} --partition {partition}", string.Concat(Enumerable.Range(0, Records).Select(i => $"{i}\n")))).Succeeded();
+            (
+                await logctl.RunAsync(
+                    $"produce {name} --partition {partition}",
+                    string.Concat(Enumerable.Range(0, Records).Select(i => $"{i}\n"))
+                )
+            ).Succeeded();
         return name;
     }
 
@@ -33,7 +38,8 @@ internal static class AdministrationScenarios
     }
 
     /// <summary>A partition that the group has not read yet has no committed offset.</summary>
-    private static long Committed(JsonElement row) => row.GetProperty("committed") is { ValueKind: JsonValueKind.Number } offset ? offset.GetInt64() : 0;
+    private static long Committed(JsonElement row) =>
+        row.GetProperty("committed") is { ValueKind: JsonValueKind.Number } offset ? offset.GetInt64() : 0;
 
     public static async Task Groups_are_listed_described_and_deleted(Logctl logctl, string name)
     {
@@ -41,7 +47,14 @@ internal static class AdministrationScenarios
         (await logctl.RunAsync($"consume {name} --group {name} --count 1")).Succeeded();
         var listed = (await logctl.RunAsync("groups list --state empty -o jsonl")).Succeeded().Objects;
         Assert.Contains(listed, group => group.GetProperty("group").GetString() == name);
-        Assert.Equal("Empty", (await logctl.RunAsync($"groups describe {name} --members -o jsonl")).Succeeded().Objects.Single().GetProperty("state").GetString());
+        Assert.Equal(
+            "Empty",
+            (await logctl.RunAsync($"groups describe {name} --members -o jsonl"))
+                .Succeeded()
+                .Objects.Single()
+                .GetProperty("state")
+                .GetString()
+        );
         Assert.Contains("would delete", (await logctl.RunAsync($"groups delete {name}")).Succeeded().Output, StringComparison.Ordinal);
         (await logctl.RunAsync($"groups describe {name}")).Succeeded();
         (await logctl.RunAsync($"groups delete {name} --execute")).Succeeded();
@@ -57,7 +70,10 @@ internal static class AdministrationScenarios
             await member.StandardOutput.ReadLineAsync(limit.Token);
         var described = (await logctl.RunAsync($"groups describe {name} --members -o jsonl")).Succeeded().Objects.Single();
         var memberId = described.GetProperty("member").GetString()!;
-        Assert.Equal([$"{name}-0", $"{name}-1"], described.GetProperty("partitions").EnumerateArray().Select(partition => partition.GetString()));
+        Assert.Equal(
+            [$"{name}-0", $"{name}-1"],
+            described.GetProperty("partitions").EnumerateArray().Select(partition => partition.GetString())
+        );
         var partitions = (await logctl.RunAsync($"groups describe {name} -o jsonl")).Succeeded().Objects;
         Assert.Equal([0, 1], partitions.Select(row => row.GetProperty("partition").GetInt32()));
         Assert.All(partitions, row => Assert.Equal(memberId, row.GetProperty("member").GetString()));
@@ -82,11 +98,19 @@ internal static class AdministrationScenarios
         Assert.Contains("Nothing was changed", plan.Errors, StringComparison.Ordinal);
         Assert.Equal(Records - 5, plan.Objects.Single().GetProperty("difference").GetInt64());
         await AssertOffsetsAsync(logctl, name, 5, 7);
-        foreach (var (where, first, second) in new[]
-        {
-            ("--to latest", Records, Records), ("--shift -3", Records - 3, Records - 3), ("--shift 100", Records, Records), ("--to 4", 4, 4),
-            ("--to 2030-01-01", Records, Records), ("--to 1h", 0, 0), ("--to -2", Records - 2, Records - 2), ("--to earliest", 0, 0),
-        })
+        foreach (
+            var (where, first, second) in new[]
+            {
+                ("--to latest", Records, Records),
+                ("--shift -3", Records - 3, Records - 3),
+                ("--shift 100", Records, Records),
+                ("--to 4", 4, 4),
+                ("--to 2030-01-01", Records, Records),
+                ("--to 1h", 0, 0),
+                ("--to -2", Records - 2, Records - 2),
+                ("--to earliest", 0, 0),
+            }
+        )
         {
             (await logctl.RunAsync($"offsets reset {name} --all-topics {where} --execute")).Succeeded();
             await AssertOffsetsAsync(logctl, name, first, second);
@@ -109,24 +133,42 @@ internal static class AdministrationScenarios
         await AssertOffsetsAsync(logctl, name, 5, 7);
     }
 
-    private static async Task AssertOffsetsAsync(Logctl logctl, string group, params long[] expected) => Assert.Equal(expected, await OffsetsAsync(logctl, group));
+    private static async Task AssertOffsetsAsync(Logctl logctl, string group, params long[] expected) =>
+        Assert.Equal(expected, await OffsetsAsync(logctl, group));
 
     private static async Task<IEnumerable<long>> OffsetsAsync(Logctl logctl, string group) =>
-        (await logctl.RunAsync($"offsets describe {group} -o jsonl")).Succeeded().Objects.Select(row => row.GetProperty("offset").GetInt64()).ToList();
+        (await logctl.RunAsync($"offsets describe {group} -o jsonl"))
+            .Succeeded()
+            .Objects.Select(row => row.GetProperty("offset").GetInt64())
+            .ToList();
 
     public static async Task Configuration_keys_are_changed_one_by_one(Logctl logctl, string topic)
     {
         (await logctl.RunAsync($"topics create {topic} --config segment.ms=3600000")).Succeeded();
         (await logctl.RunAsync($"config alter topic/{topic} --set retention.ms=1234 --validate-only")).Succeeded();
-        Assert.DoesNotContain("1234", (await logctl.RunAsync($"config describe topic/{topic} -o csv")).Succeeded().Output, StringComparison.Ordinal);
-        (await logctl.RunAsync($"config alter topic/{topic} --set retention.ms=1234 --append cleanup.policy=compact --unset segment.ms")).Succeeded();
-        var keys = (await logctl.RunAsync($"config describe topic/{topic} -o jsonl")).Succeeded().Objects
-            .ToDictionary(key => key.GetProperty("name").GetString()!, key => key.GetProperty("value").GetString());
+        Assert.DoesNotContain(
+            "1234",
+            (await logctl.RunAsync($"config describe topic/{topic} -o csv")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
+        (
+            await logctl.RunAsync($"config alter topic/{topic} --set retention.ms=1234 --append cleanup.policy=compact --unset segment.ms")
+        ).Succeeded();
+        var keys = (await logctl.RunAsync($"config describe topic/{topic} -o jsonl"))
+            .Succeeded()
+            .Objects.ToDictionary(key => key.GetProperty("name").GetString()!, key => key.GetProperty("value").GetString());
         Assert.Equal("1234", keys["retention.ms"]);
         Assert.Equal("delete,compact", keys["cleanup.policy"]);
         Assert.False(keys.ContainsKey("segment.ms"));
         (await logctl.RunAsync($"topics alter {topic} --set retention.ms=5678 --subtract cleanup.policy=compact")).Succeeded();
-        Assert.Equal("5678", (await logctl.RunAsync($"config describe topic/{topic} --key retention.ms -o jsonl")).Succeeded().Objects.Single().GetProperty("value").GetString());
+        Assert.Equal(
+            "5678",
+            (await logctl.RunAsync($"config describe topic/{topic} --key retention.ms -o jsonl"))
+                .Succeeded()
+                .Objects.Single()
+                .GetProperty("value")
+                .GetString()
+        );
         (await logctl.RunAsync($"config alter topic/{topic} --set retention.ms=never")).Failed(1, "INVALID_CONFIG");
     }
 

@@ -8,8 +8,12 @@ namespace LogCluster.Cli.Tests.Support;
 /// <summary>Data directories written by Kafka, unpacked once for all tests of a class. Tests only read them.</summary>
 public sealed class GoldenDirectories : IDisposable
 {
-    private static readonly string Golden =
-        Path.Combine(Environment.GetEnvironmentVariable("LOGCLUSTER_GOLDEN") is { Length: > 0 } named ? named : Path.Combine(Repository.Root, "tests/golden"), "datadirs");
+    private static readonly string Golden = Path.Combine(
+        Environment.GetEnvironmentVariable("LOGCLUSTER_GOLDEN") is { Length: > 0 } named
+            ? named
+            : Path.Combine(Repository.Root, "tests/golden"),
+        "datadirs"
+    );
 
     private readonly string _root = Directory.CreateTempSubdirectory("logcluster-golden-").FullName;
 
@@ -34,7 +38,9 @@ public sealed class GoldenDirectories : IDisposable
     public static IEnumerable<JsonElement> Expected(string path)
     {
         var plain = Path.Combine(Golden, $"{path}.jsonl");
-        using var reader = new StreamReader(File.Exists(plain) ? File.OpenRead(plain) : new GZipStream(File.OpenRead($"{plain}.gz"), CompressionMode.Decompress));
+        using var reader = new StreamReader(
+            File.Exists(plain) ? File.OpenRead(plain) : new GZipStream(File.OpenRead($"{plain}.gz"), CompressionMode.Decompress)
+        );
         while (reader.ReadLine() is { } line)
             yield return JsonDocument.Parse(line).RootElement;
     }

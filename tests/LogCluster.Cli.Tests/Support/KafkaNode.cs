@@ -26,7 +26,9 @@ public sealed class KafkaNode : IAsyncLifetime
             return;
         var (client, controller) = (FreePort(), FreePort());
         var properties = Path.Combine(_directory, "server.properties");
-        await File.WriteAllTextAsync(properties, $"""
+        await File.WriteAllTextAsync(
+            properties,
+            $"""
             process.roles=broker,controller
             node.id=1
             controller.quorum.voters=1@127.0.0.1:{controller}
@@ -38,7 +40,8 @@ public sealed class KafkaNode : IAsyncLifetime
             transaction.state.log.replication.factor=1
             transaction.state.log.min.isr=1
             group.initial.rebalance.delay.ms=0
-            """);
+            """
+        );
         await KafkaTools.Run("storage", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAg", "-c", properties).RunAsync();
         _process = Process.Start(KafkaTools.Server(properties))!;
         var started = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -14,7 +14,10 @@ internal sealed class Logctl
         Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Cli", new DirectoryInfo(AppContext.BaseDirectory).Name, "logctl");
 
     private string _directory = "";
-    private readonly SortedDictionary<string, string> _environment = new(StringComparer.Ordinal) { ["LOGCLUSTER_CONTEXT"] = "/nonexistent" };
+    private readonly SortedDictionary<string, string> _environment = new(StringComparer.Ordinal)
+    {
+        ["LOGCLUSTER_CONTEXT"] = "/nonexistent",
+    };
 
     /// <summary>Connects to the broker at this address. Without an address only offline commands work.</summary>
     public Logctl(string? bootstrap = null)
@@ -36,7 +39,8 @@ internal sealed class Logctl
         return this;
     }
 
-    public Task<CommandResult> RunAsync(string typed, string? input = null) => RunAsync(typed, input is null ? null : Encoding.UTF8.GetBytes(input));
+    public Task<CommandResult> RunAsync(string typed, string? input = null) =>
+        RunAsync(typed, input is null ? null : Encoding.UTF8.GetBytes(input));
 
     public Task<CommandResult> RunAsync(string typed, byte[]? input) => RunAsync(typed, Start(typed), input);
 
@@ -44,11 +48,25 @@ internal sealed class Logctl
     public Task<CommandResult> RunOnTerminalAsync(string typed, string inputCommand) =>
         RunAsync(typed, Start("script", ["--quiet", "--return", "--command", $"{inputCommand} | {Executable} {typed}", "/dev/null"]), null);
 
-    /// <summary>Runs a line as a shell does, with logctl as a command. One that repeats its output or waits for records ends after some seconds.</summary>
-    public Task<CommandResult> RunInShellAsync(string line) => RunAsync(line, Start("bash",
-        ["-c", $"logctl() {{ timeout --preserve-status --signal=INT {(RunsUntilInterrupted(line) ? 3 : 60)} {Executable} \"$@\"; }}; {line}"]), null);
+    /// <summary>
+    /// Runs a line as a shell does, with logctl as a command. One that repeats its output or waits for records ends after some seconds.
+    /// </summary>
+    public Task<CommandResult> RunInShellAsync(string line) =>
+        RunAsync(
+            line,
+            Start(
+                "bash",
+                [
+                    "-c",
+                    $"logctl() {{ timeout --preserve-status --signal=INT {(RunsUntilInterrupted(line) ? 3 : 60)} {Executable} "
+                        + $"\"$@\"; }}; {line}",
+                ]
+            ),
+            null
+        );
 
-    public static bool RunsUntilInterrupted(string line) => line.Contains("--follow", StringComparison.Ordinal) || line.Contains("--watch", StringComparison.Ordinal);
+    public static bool RunsUntilInterrupted(string line) =>
+        line.Contains("--follow", StringComparison.Ordinal) || line.Contains("--watch", StringComparison.Ordinal);
 
     private static async Task<CommandResult> RunAsync(string typed, Process started, byte[]? input)
     {
@@ -76,7 +94,8 @@ internal sealed class Logctl
 
     private Process Start(string executable, IEnumerable<string> arguments)
     {
-        // A test run in the background ignores SIGINT, and child processes inherit that. env restores the default and then becomes the command.
+        // A test run in the background ignores SIGINT, and child processes inherit that. env restores the default and then becomes the
+        // command.
         var start = new ProcessStartInfo("env", ["--default-signal=INT", executable, .. arguments])
         {
             UseShellExecute = false,

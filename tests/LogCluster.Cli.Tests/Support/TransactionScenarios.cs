@@ -17,11 +17,16 @@ internal static class TransactionScenarios
         Assert.Equal(2, listed.GetProperty("waitingRecords").GetInt64());
         Assert.InRange(listed.GetProperty("openSeconds").GetDouble(), 0, 60);
         Assert.Empty((await logctl.RunAsync($"txn list --older-than 1h --pattern {name} -o jsonl")).Succeeded().Objects);
-        var partition = (await logctl.RunAsync($"txn describe --transactional-id {name} -o jsonl")).Succeeded().Objects.Single(row => row.GetProperty("topic").GetString() == name);
+        var partition = (await logctl.RunAsync($"txn describe --transactional-id {name} -o jsonl"))
+            .Succeeded()
+            .Objects.Single(row => row.GetProperty("topic").GetString() == name);
         Assert.Equal(2, partition.GetProperty("waitingRecords").GetInt64());
         Assert.Equal([name], partition.GetProperty("waitingGroups").EnumerateArray().Select(group => group.GetString()));
         // The offset in the transaction must not make others wait.
-        Assert.Equal(2, (await logctl.RunAsync($"offsets lag {name} --timeout 5 -o jsonl")).Succeeded().Objects.Single().GetProperty("lag").GetInt64());
+        Assert.Equal(
+            2,
+            (await logctl.RunAsync($"offsets lag {name} --timeout 5 -o jsonl")).Succeeded().Objects.Single().GetProperty("lag").GetInt64()
+        );
         (await logctl.RunAsync($"txn abort --topic {name} --partition 0 --start-offset 0 --execute")).Failed(1, $"logctl txn abort {name}");
 
         Assert.Contains("would abort", (await logctl.RunAsync($"txn abort {name}")).Succeeded().Output, StringComparison.Ordinal);

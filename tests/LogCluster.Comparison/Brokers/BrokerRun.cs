@@ -63,7 +63,12 @@ internal abstract class BrokerRun(string name, int port) : IAsyncDisposable
     /// <summary>Runs a program to its end, or returns the process at once.</summary>
     protected async Task<Process> RunAsync(string file, string[] args, bool toItsEnd, string? portVariable = null)
     {
-        var start = new ProcessStartInfo(file, args) { UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true };
+        var start = new ProcessStartInfo(file, args)
+        {
+            UseShellExecute = false,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
         if (portVariable is not null)
             start.Environment["PORT"] = portVariable;
         var process = Process.Start(start)!;
@@ -75,7 +80,9 @@ internal abstract class BrokerRun(string name, int port) : IAsyncDisposable
             return process;
         await process.WaitForExitAsync();
         if (process.ExitCode != 0)
-            throw new InvalidOperationException($"{Path.GetFileName(file)} {args.FirstOrDefault()} ended with exit code {process.ExitCode}.");
+            throw new InvalidOperationException(
+                $"{Path.GetFileName(file)} {args.FirstOrDefault()} ended with exit code {process.ExitCode}."
+            );
         return process;
     }
 
@@ -132,25 +139,25 @@ internal sealed class LogClusterRun(string executable, int port, int nodeCount) 
     private int PortOf(int id) => Port + id - 1;
 
     private string[] CommonOf(int id) =>
-    [
-        "process.roles=broker,controller",
-        $"node.id={id}",
-        "controller.quorum.voters=" +
-            string.Join(',', Enumerable.Range(1, nodeCount).Select(voter => $"{voter}@127.0.0.1:{PortOf(voter) + 1000}")),
-        "controller.listener.names=CONTROLLER",
-        "inter.broker.listener.name=PLAINTEXT",
-        $"listeners=PLAINTEXT://127.0.0.1:{PortOf(id)},CONTROLLER://127.0.0.1:{PortOf(id) + 1000}",
-        $"advertised.listeners=PLAINTEXT://127.0.0.1:{PortOf(id)}",
-        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-        $"log.dirs={Directory}/{id}/data",
-        $"offsets.topic.replication.factor={nodeCount}",
-        $"transaction.state.log.replication.factor={nodeCount}",
-        $"transaction.state.log.min.isr={(nodeCount + 1) / 2}",
-        $"share.coordinator.state.topic.replication.factor={nodeCount}",
-        $"share.coordinator.state.topic.min.isr={(nodeCount + 1) / 2}",
-        $"default.replication.factor={nodeCount}",
-        $"min.insync.replicas={(nodeCount + 1) / 2}",
-    ];
+        [
+            "process.roles=broker,controller",
+            $"node.id={id}",
+            "controller.quorum.voters="
+                + string.Join(',', Enumerable.Range(1, nodeCount).Select(voter => $"{voter}@127.0.0.1:{PortOf(voter) + 1000}")),
+            "controller.listener.names=CONTROLLER",
+            "inter.broker.listener.name=PLAINTEXT",
+            $"listeners=PLAINTEXT://127.0.0.1:{PortOf(id)},CONTROLLER://127.0.0.1:{PortOf(id) + 1000}",
+            $"advertised.listeners=PLAINTEXT://127.0.0.1:{PortOf(id)}",
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            $"log.dirs={Directory}/{id}/data",
+            $"offsets.topic.replication.factor={nodeCount}",
+            $"transaction.state.log.replication.factor={nodeCount}",
+            $"transaction.state.log.min.isr={(nodeCount + 1) / 2}",
+            $"share.coordinator.state.topic.replication.factor={nodeCount}",
+            $"share.coordinator.state.topic.min.isr={(nodeCount + 1) / 2}",
+            $"default.replication.factor={nodeCount}",
+            $"min.insync.replicas={(nodeCount + 1) / 2}",
+        ];
 
     protected override async Task StopAsync()
     {

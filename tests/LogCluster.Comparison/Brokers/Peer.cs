@@ -6,7 +6,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Comparison.Brokers;
 
-/// <summary>A client of one of the two compared brokers. It reconnects when the broker closes the connection, and remembers values from responses.</summary>
+/// <summary>
+/// A client of one of the two compared brokers. It reconnects when the broker closes the connection, and remembers values from responses.
+/// </summary>
 internal sealed class Peer(string name, int port, Normalization normalization) : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
@@ -47,7 +49,13 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
         where TRequest : class, IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {
-        _client ??= await BrokerClient.ConnectAsync(new TcpNetwork(new TcpNetworkOptions()), new PeerAddress("127.0.0.1", Port), "compare", TimeProvider.System, Patience);
+        _client ??= await BrokerClient.ConnectAsync(
+            new TcpNetwork(new TcpNetworkOptions()),
+            new PeerAddress("127.0.0.1", Port),
+            "compare",
+            TimeProvider.System,
+            Patience
+        );
         try
         {
             // Keeps the frame, because the caller reads slices of it later. There are only some hundred small ones.
@@ -63,7 +71,11 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
 
     /// <summary>The response as lines. If the broker closes the connection, the lines say so.</summary>
     public async Task<ResponseLines> CallAsync<TRequest, TResponse>(
-        IRequest<TRequest, TResponse> request, short version, bool isOrdered, Action<Peer, TResponse>? remember)
+        IRequest<TRequest, TResponse> request,
+        short version,
+        bool isOrdered,
+        Action<Peer, TResponse>? remember
+    )
         where TRequest : class, IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {
@@ -80,7 +92,12 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
     }
 
     /// <summary>Sends a request on its own connection. If the response waits, <see cref="EndAsync"/> returns it later.</summary>
-    public async Task<ResponseLines> BeginAsync<TRequest, TResponse>(string key, IRequest<TRequest, TResponse> request, short version, Action<Peer, TResponse>? remember)
+    public async Task<ResponseLines> BeginAsync<TRequest, TResponse>(
+        string key,
+        IRequest<TRequest, TResponse> request,
+        short version,
+        Action<Peer, TResponse>? remember
+    )
         where TRequest : class, IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {

@@ -15,7 +15,15 @@ internal sealed partial class Normalization(int port, string directory, int node
     private readonly Dictionary<string, string> _drawn = new(StringComparer.Ordinal);
 
     /// <summary>Fields with a wall-clock time in ms. The special values -1 and 0 are compared.</summary>
-    private static readonly string[] Times = ["Timestamp", "LastTimestamp", "LastFetchTimestamp", "LastCaughtUpTimestamp", "LogAppendTimeMs", "TransactionStartTimeMs"];
+    private static readonly string[] Times =
+    [
+        "Timestamp",
+        "LastTimestamp",
+        "LastFetchTimestamp",
+        "LastCaughtUpTimestamp",
+        "LogAppendTimeMs",
+        "TransactionStartTimeMs",
+    ];
 
     /// <summary>Numbers that depend on earlier writes: the metadata log, ids, the disk.</summary>
     private static readonly string[] Counters = ["SessionId", "FinalizedFeaturesEpoch", "TotalBytes", "UsableBytes", "BrokerEpoch"];
@@ -64,26 +72,33 @@ internal sealed partial class Normalization(int port, string directory, int node
         }
     }
 
-    public string Text(string field, object? value, string shown) => value switch
-    {
-        Uuid id => id.IsZero ? "none" : _topics.TryGetValue(id, out var topic) ? $"<id of {topic}>" : "<id>",
-        string text => field == "ClusterId" ? "<cluster>" : Places(shown),
-        int or ushort when field == "Port" => Places(shown),
-        long or int when Times.Contains(field, StringComparer.Ordinal) && Number(value) > 0 => "<time>",
-        long or int when Counters.Contains(field, StringComparer.Ordinal) && Number(value) > 0 => "<some>",
-        // The first producer id is 0.
-        long when field == "ProducerId" && Number(value) >= 0 => "<some>",
-        _ => shown,
-    };
+    public string Text(string field, object? value, string shown) =>
+        value switch
+        {
+            Uuid id => id.IsZero ? "none"
+            : _topics.TryGetValue(id, out var topic) ? $"<id of {topic}>"
+            : "<id>",
+            string text => field == "ClusterId" ? "<cluster>" : Places(shown),
+            int or ushort when field == "Port" => Places(shown),
+            long or int when Times.Contains(field, StringComparer.Ordinal) && Number(value) > 0 => "<time>",
+            long or int when Counters.Contains(field, StringComparer.Ordinal) && Number(value) > 0 => "<some>",
+            // The first producer id is 0.
+            long when field == "ProducerId" && Number(value) >= 0 => "<some>",
+            _ => shown,
+        };
 
     private string Places(string text)
     {
-        text = DrawnPart().Replace(text, drawn => $"<drawn for {_drawn.GetValueOrDefault(drawn.Value, "an unknown member")}>")
+        text = DrawnPart()
+            .Replace(text, drawn => $"<drawn for {_drawn.GetValueOrDefault(drawn.Value, "an unknown member")}>")
             .Replace(directory.Length > 0 ? directory : "\0", "<directory>", StringComparison.Ordinal);
         for (var i = 0; i < nodeCount; i++)
         {
-            text = text
-                .Replace((port + 1000 + i).ToString(CultureInfo.InvariantCulture), $"<controller port {i + 1}>", StringComparison.Ordinal)
+            text = text.Replace(
+                    (port + 1000 + i).ToString(CultureInfo.InvariantCulture),
+                    $"<controller port {i + 1}>",
+                    StringComparison.Ordinal
+                )
                 .Replace((port + i).ToString(CultureInfo.InvariantCulture), $"<port {i + 1}>", StringComparison.Ordinal);
         }
 

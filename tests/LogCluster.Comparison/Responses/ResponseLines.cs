@@ -14,8 +14,27 @@ internal sealed class ResponseLines
 {
     /// <summary>Fields that identify an item of a list. The first one that the item has is its key.</summary>
     private static readonly string[] Keys =
-        ["TopicName", "Topic", "Name", "ResourceName", "Feature", "ApiKey", "PartitionIndex", "Partition", "PartitionId", "Index", "BrokerId", "NodeId", "Key", "TopicId",
-            "GroupId", "MemberId", "GroupInstanceId", "TransactionalId", "ErrorCode"];
+    [
+        "TopicName",
+        "Topic",
+        "Name",
+        "ResourceName",
+        "Feature",
+        "ApiKey",
+        "PartitionIndex",
+        "Partition",
+        "PartitionId",
+        "Index",
+        "BrokerId",
+        "NodeId",
+        "Key",
+        "TopicId",
+        "GroupId",
+        "MemberId",
+        "GroupInstanceId",
+        "TransactionalId",
+        "ErrorCode",
+    ];
 
     private readonly SortedDictionary<string, string> _lines = new(StringComparer.Ordinal);
     private readonly Normalization _normalization;
@@ -98,7 +117,13 @@ internal sealed class ResponseLines
     {
         foreach (var name in Keys)
         {
-            if (IsPart(item) && item.GetType().GetProperty(name) is { } property && property.GetValue(item) is { } value && !IsPart(value) && Show(value) != "\"\"")
+            if (
+                IsPart(item)
+                && item.GetType().GetProperty(name) is { } property
+                && property.GetValue(item) is { } value
+                && !IsPart(value)
+                && Show(value) != "\"\""
+            )
                 return TypeOf(item) + _normalization.Text(name, value, Show(value)).Trim('"');
         }
 
@@ -109,21 +134,24 @@ internal sealed class ResponseLines
     private static string TypeOf(object item) => item.GetType().GetProperty("ResourceType")?.GetValue(item) is sbyte type ? $"{type}:" : "";
 
     internal static IEnumerable<PropertyInfo> FieldsOf(object part) =>
-        part.GetType().GetProperties(BindingFlags.Public | BindingFlags.Instance).Where(property => property.CanWrite && property.Name != "UnknownTags");
+        part.GetType()
+            .GetProperties(BindingFlags.Public | BindingFlags.Instance)
+            .Where(property => property.CanWrite && property.Name != "UnknownTags");
 
     internal static bool IsPart(object value) =>
         value.GetType() is { IsClass: true } type && type.Namespace?.StartsWith("LogCluster.Protocol", StringComparison.Ordinal) == true;
 
-    private static string Show(object? value) => value switch
-    {
-        null => "null",
-        string text => $"\"{text}\"",
-        bool flag => flag ? "true" : "false",
-        ErrorCode code => code.ToString(),
-        RecordData { IsNull: true } => "null",
-        RecordData records => $"{records.Memory.Length} bytes {Convert.ToHexStringLower(records.Memory.Span)}",
-        ReadOnlyMemory<byte> bytes => Convert.ToHexStringLower(bytes.Span),
-        IFormattable number => number.ToString(null, CultureInfo.InvariantCulture),
-        _ => value.ToString() ?? "",
-    };
+    private static string Show(object? value) =>
+        value switch
+        {
+            null => "null",
+            string text => $"\"{text}\"",
+            bool flag => flag ? "true" : "false",
+            ErrorCode code => code.ToString(),
+            RecordData { IsNull: true } => "null",
+            RecordData records => $"{records.Memory.Length} bytes {Convert.ToHexStringLower(records.Memory.Span)}",
+            ReadOnlyMemory<byte> bytes => Convert.ToHexStringLower(bytes.Span),
+            IFormattable number => number.ToString(null, CultureInfo.InvariantCulture),
+            _ => value.ToString() ?? "",
+        };
 }

@@ -3,7 +3,9 @@ namespace LogCluster.Comparison.Scenarios;
 /// <summary>All calls in their order, and the properties of both brokers.</summary>
 internal static class AllCalls
 {
-    /// <summary>Properties besides those of the script <c>cluster</c>. They change responses only because the broker returns them.</summary>
+    /// <summary>
+    /// Properties besides those of the script <c>cluster</c>. They change responses only because the broker returns them.
+    /// </summary>
     public static IReadOnlyList<string> Properties { get; } =
     [
         "num.partitions=2",

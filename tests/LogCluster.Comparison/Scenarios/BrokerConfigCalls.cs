@@ -12,7 +12,11 @@ internal static class BrokerConfigCalls
         calls.Add("the cluster's defaults, of which there are none", 4, Describe(Broker, ""));
         calls.Add("another broker", 4, Describe(Broker, "2"));
         calls.Add("a broker that is no number", 4, Describe(Broker, "x"));
-        calls.Add("some keys of a broker", 4, Describe(Broker, "1", keys: ["log.retention.ms", "log.retention.hours", "log.dirs", "ssl.key.password", "no.such.config"]));
+        calls.Add(
+            "some keys of a broker",
+            4,
+            Describe(Broker, "1", keys: ["log.retention.ms", "log.retention.hours", "log.dirs", "ssl.key.password", "no.such.config"])
+        );
         Changes(calls);
         Effects(calls);
         Refusals(calls);
@@ -20,7 +24,11 @@ internal static class BrokerConfigCalls
         calls.Add("the defaults after being replaced", 4, Describe(Broker, ""));
         calls.Add("replaced by almost nothing for all", 2, Replace(Broker, "", ("min.insync.replicas", "1")));
         calls.Add("replaced by nothing for one", 2, Replace(Broker, "1"));
-        calls.Add("the broker after that", 4, Describe(Broker, "1", keys: ["log.retention.ms", "message.max.bytes", "log.cleaner.threads"]));
+        calls.Add(
+            "the broker after that",
+            4,
+            Describe(Broker, "1", keys: ["log.retention.ms", "message.max.bytes", "log.cleaner.threads"])
+        );
     }
 
     private static void Changes(CallList calls)
@@ -28,7 +36,11 @@ internal static class BrokerConfigCalls
         calls.Add("set for all", 1, Alter(Broker, "", ("log.retention.ms", Set, "360000000"), ("log.cleaner.threads", Set, "2")));
         calls.Add("set for one", 1, Alter(Broker, "1", ("log.retention.ms", Set, "360000001"), ("message.max.bytes", Set, "2000000")));
         calls.Add("the defaults", 4, Describe(Broker, ""));
-        calls.Add("the broker", 4, Describe(Broker, "1", keys: ["log.retention.ms", "message.max.bytes", "log.cleaner.threads", "log.retention.hours"]));
+        calls.Add(
+            "the broker",
+            4,
+            Describe(Broker, "1", keys: ["log.retention.ms", "message.max.bytes", "log.cleaner.threads", "log.retention.hours"])
+        );
         calls.Add("some keys of the defaults", 4, Describe(Broker, "", keys: ["log.retention.ms", "no.such.config"]));
         calls.Add("delete for one", 1, Alter(Broker, "1", ("log.retention.ms", Delete, null)));
         calls.Add("the broker after delete", 4, Describe(Broker, "1", keys: ["log.retention.ms"]));

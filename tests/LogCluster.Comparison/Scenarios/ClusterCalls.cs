@@ -17,10 +17,40 @@ internal static class ClusterCalls
         calls.Add("nothing asked", 2, new DescribeQuorumRequest());
         calls.Add("a coordinator of no known type", 6, new FindCoordinatorRequest { KeyType = 9, CoordinatorKeys = ["k"] });
         calls.Add("no keys", 6, new FindCoordinatorRequest { KeyType = 0, CoordinatorKeys = [] });
-        calls.AddVersions("an idempotent producer", 0, 5, (_, _) => new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = 1_000 });
-        calls.Add("an idempotent producer with an id of its own", 4, new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = 1_000, ProducerId = 4_000, ProducerEpoch = 3 });
-        calls.Add("an id without an epoch", 4, new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = 1_000, ProducerId = 4_000 });
-        calls.Add("an epoch without an id", 4, new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = 1_000, ProducerEpoch = 3 });
+        calls.AddVersions("an idempotent producer", 0, 5, (_, _) =>
+            new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = 1_000 }
+        );
+        calls.Add(
+            "an idempotent producer with an id of its own",
+            4,
+            new InitProducerIdRequest
+            {
+                TransactionalId = null,
+                TransactionTimeoutMs = 1_000,
+                ProducerId = 4_000,
+                ProducerEpoch = 3,
+            }
+        );
+        calls.Add(
+            "an id without an epoch",
+            4,
+            new InitProducerIdRequest
+            {
+                TransactionalId = null,
+                TransactionTimeoutMs = 1_000,
+                ProducerId = 4_000,
+            }
+        );
+        calls.Add(
+            "an epoch without an id",
+            4,
+            new InitProducerIdRequest
+            {
+                TransactionalId = null,
+                TransactionTimeoutMs = 1_000,
+                ProducerEpoch = 3,
+            }
+        );
         calls.Add("an empty transactional id", 4, new InitProducerIdRequest { TransactionalId = "", TransactionTimeoutMs = 1_000 });
         calls.Add("a broker that is not registered", 0, new UnregisterBrokerRequest { BrokerId = 77 });
         calls.Add("no broker at all", 0, new UnregisterBrokerRequest { BrokerId = -1 });

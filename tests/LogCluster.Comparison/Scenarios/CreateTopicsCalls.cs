@@ -16,7 +16,20 @@ internal static class CreateTopicsCalls
         calls.Add("defaults of the broker", 7, Create(NewTopic("defaults", -1, -1)));
         calls.Add("an assignment", 7, Create(Assigned("assigned", (0, [1]), (1, [1]))));
         calls.Add("assignments out of order", 7, Create(Assigned("assigned-2", (1, [1]), (0, [1]))));
-        calls.Add("configs", 7, Create(NewTopic("configured", 1, 1, ("cleanup.policy", "compact,delete"), ("segment.bytes", "1048576"), ("compression.type", "lz4"))));
+        calls.Add(
+            "configs",
+            7,
+            Create(
+                NewTopic(
+                    "configured",
+                    1,
+                    1,
+                    ("cleanup.policy", "compact,delete"),
+                    ("segment.bytes", "1048576"),
+                    ("compression.type", "lz4")
+                )
+            )
+        );
         calls.Add("a compacted topic", 7, Create(NewTopic("compacted", 1, 1, ("cleanup.policy", "compact"))));
         calls.Add("a config twice", 7, Create(NewTopic("config-twice", 1, 1, ("retention.ms", "1"), ("retention.ms", "2"))));
         Refused(calls);
@@ -44,12 +57,24 @@ internal static class CreateTopicsCalls
 
     private static void Names(CallList calls)
     {
-        foreach (var (what, name) in new[]
-        {
-            ("an empty name", ""), ("a dot", "."), ("two dots", ".."), ("three dots", "..."), ("a blank", "a b"), ("a slash", "a/b"), ("a letter that is not ASCII", "ä"),
-            ("a name of 250 characters", Long), ("a name of 249 characters", Long[..249]), ("a name with a dot", "with.dot"), ("the same name with an underscore", "with_dot"),
-            ("an underscore", "with_underscore"), ("the same name with a dot", "with.underscore"),
-        })
+        foreach (
+            var (what, name) in new[]
+            {
+                ("an empty name", ""),
+                ("a dot", "."),
+                ("two dots", ".."),
+                ("three dots", "..."),
+                ("a blank", "a b"),
+                ("a slash", "a/b"),
+                ("a letter that is not ASCII", "ä"),
+                ("a name of 250 characters", Long),
+                ("a name of 249 characters", Long[..249]),
+                ("a name with a dot", "with.dot"),
+                ("the same name with an underscore", "with_dot"),
+                ("an underscore", "with_underscore"),
+                ("the same name with a dot", "with.underscore"),
+            }
+        )
         {
             calls.Add(what, 7, Create(NewTopic(name)));
         }
@@ -79,22 +104,43 @@ internal static class CreateTopicsCalls
 
     private static void Configs(CallList calls)
     {
-        foreach (var (what, key, value) in new (string, string, string?)[]
-        {
-            ("an unknown config", "no.such.config", "1"), ("a config without a value", "retention.ms", null), ("an invalid number", "retention.ms", "many"),
-            ("a number out of range", "retention.ms", "-2"), ("an invalid choice", "compression.type", "brotli"), ("an invalid policy", "cleanup.policy", "keep"),
-            ("a policy twice", "cleanup.policy", "delete,delete"), ("an empty policy", "cleanup.policy", ""), ("an invalid flag", "preallocate", "maybe"),
-            ("a segment that is too small", "segment.bytes", "100"), ("a double out of range", "min.cleanable.dirty.ratio", "2"),
-            ("invalid throttled replicas", "leader.replication.throttled.replicas", "x"), ("a value with blanks", "retention.ms", " 5000 "),
-            ("a number with a plus", "retention.ms", "+5000"), ("an int that is a long", "max.message.bytes", "3000000000"), ("a flag in capitals", "preallocate", "TRUE"),
-            ("a broker's config", "log.retention.ms", "1000"), ("an invalid type of timestamp", "message.timestamp.type", "Never"),
-        })
+        foreach (
+            var (what, key, value) in new (string, string, string?)[]
+            {
+                ("an unknown config", "no.such.config", "1"),
+                ("a config without a value", "retention.ms", null),
+                ("an invalid number", "retention.ms", "many"),
+                ("a number out of range", "retention.ms", "-2"),
+                ("an invalid choice", "compression.type", "brotli"),
+                ("an invalid policy", "cleanup.policy", "keep"),
+                ("a policy twice", "cleanup.policy", "delete,delete"),
+                ("an empty policy", "cleanup.policy", ""),
+                ("an invalid flag", "preallocate", "maybe"),
+                ("a segment that is too small", "segment.bytes", "100"),
+                ("a double out of range", "min.cleanable.dirty.ratio", "2"),
+                ("invalid throttled replicas", "leader.replication.throttled.replicas", "x"),
+                ("a value with blanks", "retention.ms", " 5000 "),
+                ("a number with a plus", "retention.ms", "+5000"),
+                ("an int that is a long", "max.message.bytes", "3000000000"),
+                ("a flag in capitals", "preallocate", "TRUE"),
+                ("a broker's config", "log.retention.ms", "1000"),
+                ("an invalid type of timestamp", "message.timestamp.type", "Never"),
+            }
+        )
         {
             calls.Add(what, 7, ValidateOnly(NewTopic("refused", 1, 1, (key, value))));
         }
 
-        calls.Add("a lag that is longer than the other", 7, ValidateOnly(NewTopic("refused", 1, 1, ("min.compaction.lag.ms", "20"), ("max.compaction.lag.ms", "10"))));
-        calls.Add("local retention beyond retention", 7, ValidateOnly(NewTopic("refused", 1, 1, ("retention.ms", "20"), ("local.retention.ms", "30"))));
+        calls.Add(
+            "a lag that is longer than the other",
+            7,
+            ValidateOnly(NewTopic("refused", 1, 1, ("min.compaction.lag.ms", "20"), ("max.compaction.lag.ms", "10")))
+        );
+        calls.Add(
+            "local retention beyond retention",
+            7,
+            ValidateOnly(NewTopic("refused", 1, 1, ("retention.ms", "20"), ("local.retention.ms", "30")))
+        );
         calls.Add("tiered storage", 7, ValidateOnly(NewTopic("refused", 1, 1, ("remote.storage.enable", "true"))));
     }
 

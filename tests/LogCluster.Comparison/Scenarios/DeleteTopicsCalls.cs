@@ -22,9 +22,17 @@ internal static class DeleteTopicsCalls
         calls.Add("both name and id", 6, peer => Listed(new State { Name = "assigned", TopicId = peer.TopicId("assigned") }));
         calls.Add("name and another's id", 6, peer => Listed(new State { Name = "assigned", TopicId = peer.TopicId("configured") }));
         calls.Add("an id that does not exist", 6, Listed(new State { TopicId = new Uuid(777) }));
-        calls.Add("an id that does not exist, twice", 6, Listed(new State { TopicId = new Uuid(777) }, new State { TopicId = new Uuid(777) }));
-        calls.Add("an id twice", 6, peer => Listed(new State { TopicId = peer.TopicId("assigned-2") }, new State { TopicId = peer.TopicId("assigned-2") }));
-        calls.Add("an id and its name", 6, peer => Listed(new State { TopicId = peer.TopicId("config-twice") }, new State { Name = "config-twice" }));
+        calls.Add(
+            "an id that does not exist, twice",
+            6,
+            Listed(new State { TopicId = new Uuid(777) }, new State { TopicId = new Uuid(777) })
+        );
+        calls.Add("an id twice", 6, peer =>
+            Listed(new State { TopicId = peer.TopicId("assigned-2") }, new State { TopicId = peer.TopicId("assigned-2") })
+        );
+        calls.Add("an id and its name", 6, peer =>
+            Listed(new State { TopicId = peer.TopicId("config-twice") }, new State { Name = "config-twice" })
+        );
         calls.Add("an id", 6, peer => Listed(new State { TopicId = peer.TopicId("configured") }));
         calls.Add("the topic of the metadata", 6, Named(6, "__cluster_metadata"));
         calls.Add("nothing", 6, new DeleteTopicsRequest());
@@ -32,9 +40,10 @@ internal static class DeleteTopicsCalls
         calls.Add("the topics that are left", 13, new MetadataRequest { Topics = null });
     }
 
-    private static DeleteTopicsRequest Named(short version, params string[] names) => version < 6
-        ? new() { TopicNames = [.. names], TimeoutMs = 5_000 }
-        : new() { Topics = [.. names.Select(name => new State { Name = name })], TimeoutMs = 5_000 };
+    private static DeleteTopicsRequest Named(short version, params string[] names) =>
+        version < 6
+            ? new() { TopicNames = [.. names], TimeoutMs = 5_000 }
+            : new() { Topics = [.. names.Select(name => new State { Name = name })], TimeoutMs = 5_000 };
 
     private static DeleteTopicsRequest Listed(params State[] topics) => new() { Topics = [.. topics], TimeoutMs = 5_000 };
 }

@@ -24,14 +24,16 @@ internal static class DescribeTopicPartitionsCalls
         Add(calls, "a page of missing topics", 1, null, "missing-1", "missing-2", "created-2");
     }
 
-    private static void Add(CallList calls, string name, int limit, (string Topic, int Partition)? cursor, params string[] topics) => calls.Add(
-        name,
-        0,
-        new DescribeTopicPartitionsRequest
-        {
-            Topics = [.. topics.Select(topic => new DescribeTopicPartitionsRequest.TopicRequest { Name = topic })],
-            ResponsePartitionLimit = limit,
-            Cursor = cursor is { } from ? new() { TopicName = from.Topic, PartitionIndex = from.Partition } : null,
-        },
-        isOrdered: true);
+    private static void Add(CallList calls, string name, int limit, (string Topic, int Partition)? cursor, params string[] topics) =>
+        calls.Add(
+            name,
+            0,
+            new DescribeTopicPartitionsRequest
+            {
+                Topics = [.. topics.Select(topic => new DescribeTopicPartitionsRequest.TopicRequest { Name = topic })],
+                ResponsePartitionLimit = limit,
+                Cursor = cursor is { } from ? new() { TopicName = from.Topic, PartitionIndex = from.Partition } : null,
+            },
+            isOrdered: true
+        );
 }

@@ -24,10 +24,19 @@ internal static class FeatureCalls
         calls.Add("an empty name", 2, Update("", 1, 1));
     }
 
-    private static UpdateFeaturesRequest Update(string feature, short level, sbyte type, bool validateOnly = false) => new()
-    {
-        FeatureUpdates = [new() { Feature = feature, MaxVersionLevel = level, UpgradeType = type }],
-        ValidateOnly = validateOnly,
-        TimeoutMs = 5_000,
-    };
+    private static UpdateFeaturesRequest Update(string feature, short level, sbyte type, bool validateOnly = false) =>
+        new()
+        {
+            FeatureUpdates =
+            [
+                new()
+                {
+                    Feature = feature,
+                    MaxVersionLevel = level,
+                    UpgradeType = type,
+                },
+            ],
+            ValidateOnly = validateOnly,
+            TimeoutMs = 5_000,
+        };
 }

@@ -27,7 +27,12 @@ internal static class FetchCalls
 
     private static void Session(CallList calls)
     {
-        calls.Add("a session begins", 12, _ => Fetch(0, 0, (0, 0), (1, 0)), (peer, response) => peer.Remembered["session"] = response.SessionId);
+        calls.Add(
+            "a session begins",
+            12,
+            _ => Fetch(0, 0, (0, 0), (1, 0)),
+            (peer, response) => peer.Remembered["session"] = response.SessionId
+        );
         calls.Add("the session goes on", 12, peer => Fetch(Id(peer), 1, (0, 3)));
         calls.Add("nothing new", 12, peer => Fetch(Id(peer), 2));
         calls.Add("the previous epoch", 12, peer => Fetch(Id(peer), 2));
@@ -42,7 +47,12 @@ internal static class FetchCalls
         calls.Add("the session ends", 12, peer => Fetch(Id(peer), -1, (0, 0)));
         calls.Add("after the session has ended", 12, peer => Fetch(Id(peer), 2));
         calls.Add("a session of nothing", 12, _ => Fetch(0, 0), (peer, response) => peer.Remembered["session"] = response.SessionId);
-        calls.Add("a session of what does not exist", 12, _ => Fetch(0, 0, (9, 0)), (peer, response) => peer.Remembered["session"] = response.SessionId);
+        calls.Add(
+            "a session of what does not exist",
+            12,
+            _ => Fetch(0, 0, (9, 0)),
+            (peer, response) => peer.Remembered["session"] = response.SessionId
+        );
         calls.Add("and again", 12, peer => Fetch(Id(peer), 1));
     }
 
@@ -50,7 +60,15 @@ internal static class FetchCalls
 
     private static FetchRequest Fetch(int session, int epoch, params (int Partition, long Offset)[] partitions)
     {
-        var request = new FetchRequest { ReplicaId = -1, MaxWaitMs = 0, MinBytes = 1, MaxBytes = 1 << 20, SessionId = session, SessionEpoch = epoch };
+        var request = new FetchRequest
+        {
+            ReplicaId = -1,
+            MaxWaitMs = 0,
+            MinBytes = 1,
+            MaxBytes = 1 << 20,
+            SessionId = session,
+            SessionEpoch = epoch,
+        };
         if (partitions.Length > 0)
             request.Topics = [new() { Topic = Subject, Partitions = [.. partitions.Select(Part)] }];
         return request;
@@ -64,7 +82,12 @@ internal static class FetchCalls
     }
 
     private static FetchRequest.FetchPartition Part((int Partition, long Offset) wanted) =>
-        new() { Partition = wanted.Partition, FetchOffset = wanted.Offset, PartitionMaxBytes = 1 << 20 };
+        new()
+        {
+            Partition = wanted.Partition,
+            FetchOffset = wanted.Offset,
+            PartitionMaxBytes = 1 << 20,
+        };
 
     private static FetchRequest Forget(FetchRequest request, int partition)
     {

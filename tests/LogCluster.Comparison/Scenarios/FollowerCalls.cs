@@ -24,19 +24,27 @@ internal static class FollowerCalls
     {
         var calls = new CallList();
         calls.Await(ApiKey.DescribeCluster, 0, "all brokers are registered", peer =>
-            UntilAsync(() => peer.SendAsync(new DescribeClusterRequest(), 0), response => response.Brokers.Count == NodeCount));
+            UntilAsync(() => peer.SendAsync(new DescribeClusterRequest(), 0), response => response.Brokers.Count == NodeCount)
+        );
         calls.Add("a topic on two of three brokers", 7, Create(Assigned(Subject, (0, [1, 2]))));
         foreach (var node in Enumerable.Range(1, NodeCount))
         {
-            calls.Await(ApiKey.ListOffsets, 11, $"node {node} knows the topic", peer => UntilAsync(
-                () => peer.At(node).SendAsync(OfAnyReplica(-1), 11),
-                response => response.Topics[0].Partitions[0].ErrorCode ==
-                    (node < NodeCount ? ErrorCode.None : ErrorCode.NotLeaderOrFollower)));
+            calls.Await(ApiKey.ListOffsets, 11, $"node {node} knows the topic", peer =>
+                UntilAsync(
+                    () => peer.At(node).SendAsync(OfAnyReplica(-1), 11),
+                    response =>
+                        response.Topics[0].Partitions[0].ErrorCode == (node < NodeCount ? ErrorCode.None : ErrorCode.NotLeaderOrFollower)
+                )
+            );
         }
 
         calls.Add("five records of a producer", 12, Produce(Subject, 0, Batch(5, FirstMs, producerId: 7, sequence: 0)));
-        calls.Await(ApiKey.Fetch, 12, "the follower knows the high watermark", peer => UntilAsync(
-            () => peer.At(2).SendAsync(Fetch(peer, 12, 0), 12), response => response.Responses[0].Partitions[0].HighWatermark == 5));
+        calls.Await(ApiKey.Fetch, 12, "the follower knows the high watermark", peer =>
+            UntilAsync(
+                () => peer.At(2).SendAsync(Fetch(peer, 12, 0), 12),
+                response => response.Responses[0].Partitions[0].HighWatermark == 5
+            )
+        );
         foreach (var (node, role) in new[] { (3, "no replica"), (2, "a follower"), (1, "the leader") })
         {
             calls.Asked = _ => node;
@@ -54,7 +62,8 @@ internal static class FollowerCalls
         calls.AddVersions($"{role}: records", 4, 18, (version, peer) => Fetch(peer, version, 0));
         calls.Add($"{role}: beyond the end", 12, peer => Fetch(peer, 12, 9));
         calls.Add($"{role}: with a newer epoch", 12, peer =>
-            Fetch(peer, 12, 0).With(fetch => fetch.Topics[0].Partitions[0].CurrentLeaderEpoch = 9));
+            Fetch(peer, 12, 0).With(fetch => fetch.Topics[0].Partitions[0].CurrentLeaderEpoch = 9)
+        );
         calls.Add($"{role}: committed only", 12, peer => Fetch(peer, 12, 0).With(fetch => fetch.IsolationLevel = 1));
         foreach (var (what, timestamp) in new[] { ("the end", -1L), ("the start", -2), ("the newest", -3), ("a time", FirstMs + 1) })
         {
@@ -76,14 +85,16 @@ internal static class FollowerCalls
     {
         calls.AddVersions($"{role}: a record", 9, 12, (_, _) => Produce(Subject, 0, Batch(1, FirstMs)));
         calls.Add($"{role}: records", 2, DeleteRecords(Subject, 0, 2));
-        calls.Add($"{role}: a marker", 1, new WriteTxnMarkersRequest
-        {
-            Markers = [new() { ProducerId = 7, Topics = [new() { Name = Subject, PartitionIndexes = [0] }] }],
-        });
-        calls.Add($"{role}: an unknown directory", 2, new AlterReplicaLogDirsRequest
-        {
-            Dirs = [new() { Path = "/unknown", Topics = [new() { Name = Subject, Partitions = [0] }] }],
-        });
+        calls.Add(
+            $"{role}: a marker",
+            1,
+            new WriteTxnMarkersRequest { Markers = [new() { ProducerId = 7, Topics = [new() { Name = Subject, PartitionIndexes = [0] }] }] }
+        );
+        calls.Add(
+            $"{role}: an unknown directory",
+            2,
+            new AlterReplicaLogDirsRequest { Dirs = [new() { Path = "/unknown", Topics = [new() { Name = Subject, Partitions = [0] }] }] }
+        );
     }
 
     private static void Groups(CallList calls)
@@ -91,7 +102,16 @@ internal static class FollowerCalls
         const string Role = "no coordinator";
         AvoidCoordinator(calls, keyType: 0);
         calls.Add(Role, GroupRequests.JoinVersion, GroupRequests.Join(Key, ""));
-        calls.Add(Role, GroupRequests.SyncVersion, new SyncGroupRequest { GroupId = Key, MemberId = "m", GenerationId = 1 });
+        calls.Add(
+            Role,
+            GroupRequests.SyncVersion,
+            new SyncGroupRequest
+            {
+                GroupId = Key,
+                MemberId = "m",
+                GenerationId = 1,
+            }
+        );
         calls.Add(Role, GroupRequests.HeartbeatVersion, GroupRequests.Heartbeat(Key, 1, "m"));
         calls.Add(Role, GroupRequests.LeaveVersion, GroupRequests.Leave(Key, ("m", null)));
         calls.Add(Role, GroupRequests.CommitVersion, GroupRequests.Commit(Key, (Subject, 0, 1)));
@@ -155,6 +175,13 @@ internal static class FollowerCalls
     {
         var topic = version < 13 ? new FetchRequest.FetchTopic { Topic = Subject } : new() { TopicId = peer.TopicId(Subject) };
         topic.Partitions.Add(new() { FetchOffset = offset, PartitionMaxBytes = 1 << 20 });
-        return new FetchRequest { ReplicaId = -1, MinBytes = 1, MaxBytes = 1 << 20, SessionEpoch = -1, Topics = [topic] };
+        return new FetchRequest
+        {
+            ReplicaId = -1,
+            MinBytes = 1,
+            MaxBytes = 1 << 20,
+            SessionEpoch = -1,
+            Topics = [topic],
+        };
     }
 }

@@ -19,7 +19,9 @@ internal static class GroupAdminCalls
         foreach (var type in new[] { "classic", "Classic", "consumer", "share", "streams", "no such type", "" })
             calls.Add($"of type '{type}'", 5, List(types: [type]));
         calls.Add("by state and type", 5, List(states: ["Empty"], types: ["classic"]));
-        calls.AddVersions("of many kinds", 0, 6, (version, _) => Describe(version, "members", "offsets", "version-9", "nobody's", "", "nobody's"));
+        calls.AddVersions("of many kinds", 0, 6, (version, _) =>
+            Describe(version, "members", "offsets", "version-9", "nobody's", "", "nobody's")
+        );
         calls.Add("no groups", 6, Describe());
         calls.Add("without authorized operations", 6, new DescribeGroupsRequest { Groups = ["offsets", "nobody's"] });
         calls.AddVersions("groups", 0, 2, (version, _) => Delete($"version-{version}", "offsets", "nobody's", ""));

@@ -3,7 +3,9 @@ using static LogCluster.Comparison.Scenarios.GroupRequests;
 
 namespace LogCluster.Comparison.Scenarios;
 
-/// <summary>FindCoordinator, JoinGroup, SyncGroup, Heartbeat and LeaveGroup of dynamic members: the whole life of a group, and calls that fail.</summary>
+/// <summary>
+/// FindCoordinator, JoinGroup, SyncGroup, Heartbeat and LeaveGroup of dynamic members: the whole life of a group, and calls that fail.
+/// </summary>
 internal static class GroupMemberCalls
 {
     private const string Group = "members";
@@ -38,13 +40,19 @@ internal static class GroupMemberCalls
         calls.AddVersions("a group's coordinator", 0, 3, (_, _) => new FindCoordinatorRequest { Key = Group });
         // Repeated until all partitions of the coordinator are loaded.
         calls.Add("groups before they are", 6, Describe([.. Enumerable.Range(0, 200).Select(i => $"nobody's {i}")]));
-        calls.AddVersions("coordinators of two groups", 4, 6, (_, _) => new FindCoordinatorRequest { CoordinatorKeys = [Group, "another"] });
+        calls.AddVersions("coordinators of two groups", 4, 6, (_, _) =>
+            new FindCoordinatorRequest { CoordinatorKeys = [Group, "another"] }
+        );
         calls.Add("a coordinator of the empty group", 3, new FindCoordinatorRequest { Key = "" });
         calls.Add("a coordinator of the empty group", 6, new FindCoordinatorRequest { CoordinatorKeys = [""] });
         calls.Add("a coordinator of a group twice", 6, new FindCoordinatorRequest { CoordinatorKeys = [Group, Group] });
         calls.Add("a coordinator of no known type", 3, new FindCoordinatorRequest { KeyType = 9, Key = "k" });
         calls.Add("a coordinator of share groups, before those", 5, new FindCoordinatorRequest { KeyType = 2, CoordinatorKeys = ["k"] });
-        calls.Add("a coordinator of a share group by another's name", 6, new FindCoordinatorRequest { KeyType = 2, CoordinatorKeys = ["k"] });
+        calls.Add(
+            "a coordinator of a share group by another's name",
+            6,
+            new FindCoordinatorRequest { KeyType = 2, CoordinatorKeys = ["k"] }
+        );
     }
 
     /// <summary>A group for each version of JoinGroup. Its other calls use the newest version that such a client has.</summary>
@@ -62,10 +70,20 @@ internal static class GroupMemberCalls
             calls.Add("asked again", sync, peer => Sync(group, 1, peer.Member(name)));
             calls.Add("a stable group", Math.Min(version, (short)6), Describe(version, group));
             calls.Add("a member", Math.Min(version, HeartbeatVersion), peer => Heartbeat(group, 1, peer.Member(name)));
-            calls.Add("a commit of a member", Math.Clamp(version, (short)2, CommitVersion), peer => CommitAs(group, peer.Member(name), 1, null, (Topic, 0, 5)));
+            calls.Add("a commit of a member", Math.Clamp(version, (short)2, CommitVersion), peer =>
+                CommitAs(group, peer.Member(name), 1, null, (Topic, 0, 5))
+            );
             var leave = Math.Min(version, LeaveVersion);
-            calls.Add("the member goes", leave, peer => leave < 3 ? new LeaveGroupRequest { GroupId = group, MemberId = peer.Member(name) } : Leave(group, (peer.Member(name), null)));
-            calls.Add("and goes again", leave, peer => leave < 3 ? new LeaveGroupRequest { GroupId = group, MemberId = peer.Member(name) } : Leave(group, (peer.Member(name), null)));
+            calls.Add("the member goes", leave, peer =>
+                leave < 3
+                    ? new LeaveGroupRequest { GroupId = group, MemberId = peer.Member(name) }
+                    : Leave(group, (peer.Member(name), null))
+            );
+            calls.Add("and goes again", leave, peer =>
+                leave < 3
+                    ? new LeaveGroupRequest { GroupId = group, MemberId = peer.Member(name) }
+                    : Leave(group, (peer.Member(name), null))
+            );
             calls.Add("the group without members", Math.Min(version, (short)6), Describe(version, group));
         }
     }
@@ -103,13 +121,22 @@ internal static class GroupMemberCalls
     {
         calls.Add("a member without an id", JoinVersion, _ => Join(Group, ""), Named("first"));
         calls.Add("the group meanwhile", 6, Describe(Group));
-        calls.Add("an id that is not known yet, with an instance", JoinVersion, peer => Join(Group, peer.Member("first"), instance: "instance"));
+        calls.Add("an id that is not known yet, with an instance", JoinVersion, peer =>
+            Join(Group, peer.Member("first"), instance: "instance")
+        );
         calls.Add("an id that is not a member yet", HeartbeatVersion, peer => Heartbeat(Group, 0, peer.Member("first")));
         calls.Add("an id that is not a member yet", SyncVersion, peer => Sync(Group, 0, peer.Member("first")));
-        calls.Add("with the id that it was given", JoinVersion, peer => Join(Group, peer.Member("first"), protocols: ["range", "roundrobin"]), Named("first"));
+        calls.Add(
+            "with the id that it was given",
+            JoinVersion,
+            peer => Join(Group, peer.Member("first"), protocols: ["range", "roundrobin"]),
+            Named("first")
+        );
         calls.Add("a group that waits for its assignment", 6, Describe(Group));
         calls.Add("a member that waits for its assignment", HeartbeatVersion, peer => Heartbeat(Group, 1, peer.Member("first")));
-        calls.Add("of a member that waits for its assignment", CommitVersion, peer => CommitAs(Group, peer.Member("first"), 1, null, (Topic, 0, 1)));
+        calls.Add("of a member that waits for its assignment", CommitVersion, peer =>
+            CommitAs(Group, peer.Member("first"), 1, null, (Topic, 0, 1))
+        );
         calls.Add("from outside of a group that waits for its assignment", CommitVersion, Commit(Group, (Topic, 0, 1)));
         calls.Add("an unknown member", SyncVersion, Sync(Group, 1, "somebody"));
         calls.Add("another generation", SyncVersion, peer => Sync(Group, 7, peer.Member("first")));
@@ -135,18 +162,33 @@ internal static class GroupMemberCalls
         calls.Add("an id that was given is given back", LeaveVersion, peer => Leave(Group, (peer.Member("second"), null)));
         calls.Add("another member without an id", JoinVersion, _ => Join(Group, ""), Named("second"));
         calls.Add("a member while another has an id only", HeartbeatVersion, peer => Heartbeat(Group, 1, peer.Member("first")));
-        calls.Begin("second joins", "it waits for the first", JoinVersion, peer => Join(Group, peer.Member("second"), protocols: ["roundrobin", "range"]), Named("second"));
+        calls.Begin(
+            "second joins",
+            "it waits for the first",
+            JoinVersion,
+            peer => Join(Group, peer.Member("second"), protocols: ["roundrobin", "range"]),
+            Named("second")
+        );
         calls.Add("a group that rebalances", 6, Describe(Group));
         calls.Add("by state", 5, List(states: ["PreparingRebalance"]));
         calls.Add("a member while another joins", HeartbeatVersion, peer => Heartbeat(Group, 1, peer.Member("first")));
         calls.Add("a member that joins", HeartbeatVersion, peer => Heartbeat(Group, 1, peer.Member("second")));
         calls.Add("while another joins", SyncVersion, peer => Sync(Group, 1, peer.Member("first")));
         calls.Add("while another joins", CommitVersion, peer => CommitAs(Group, peer.Member("first"), 1, null, (Topic, 0, 2)));
-        calls.Add("the first joins too", JoinVersion, peer => Join(Group, peer.Member("first"), protocols: ["range", "roundrobin"]), Named("first"));
+        calls.Add(
+            "the first joins too",
+            JoinVersion,
+            peer => Join(Group, peer.Member("first"), protocols: ["range", "roundrobin"]),
+            Named("first")
+        );
         calls.End("second joins", "the second has joined");
-        calls.Begin("second syncs", "it waits for the leader", SyncVersion, peer => Sync(Group, 2, peer.Member("second"), protocol: "range"));
+        calls.Begin("second syncs", "it waits for the leader", SyncVersion, peer =>
+            Sync(Group, 2, peer.Member("second"), protocol: "range")
+        );
         calls.Add("of a generation that has ended", CommitVersion, peer => CommitAs(Group, peer.Member("first"), 1, null, (Topic, 0, 2)));
-        calls.Add("the leader assigns", SyncVersion, peer => Sync(Group, 2, peer.Member("first"), assigned: [peer.Member("first"), peer.Member("second")]));
+        calls.Add("the leader assigns", SyncVersion, peer =>
+            Sync(Group, 2, peer.Member("first"), assigned: [peer.Member("first"), peer.Member("second")])
+        );
         calls.End("second syncs", "the second has its assignment");
         calls.Add("a stable group of two", 6, Describe(Group));
         calls.Add("a generation that has ended", HeartbeatVersion, peer => Heartbeat(Group, 1, peer.Member("first")));
@@ -155,27 +197,58 @@ internal static class GroupMemberCalls
 
     private static void Rejoins(CallList calls)
     {
-        calls.Add("a follower that changed nothing joins again", JoinVersion, peer => Join(Group, peer.Member("second"), protocols: ["roundrobin", "range"]), Named("second"));
+        calls.Add(
+            "a follower that changed nothing joins again",
+            JoinVersion,
+            peer => Join(Group, peer.Member("second"), protocols: ["roundrobin", "range"]),
+            Named("second")
+        );
         calls.Add("a stable group all the same", 6, Describe(Group));
-        calls.Begin("second changes", "a follower reads another topic", JoinVersion, peer => Join(Group, peer.Member("second"), topic: "created-8"), Named("second"));
+        calls.Begin(
+            "second changes",
+            "a follower reads another topic",
+            JoinVersion,
+            peer => Join(Group, peer.Member("second"), topic: "created-8"),
+            Named("second")
+        );
         calls.Add("the leader joins too", JoinVersion, peer => Join(Group, peer.Member("first")), Named("first"));
         calls.End("second changes", "the follower has joined");
-        calls.Add("a follower joins again before the assignment", JoinVersion, peer => Join(Group, peer.Member("second"), topic: "created-8"), Named("second"));
+        calls.Add(
+            "a follower joins again before the assignment",
+            JoinVersion,
+            peer => Join(Group, peer.Member("second"), topic: "created-8"),
+            Named("second")
+        );
         calls.Add("the leader joins again before the assignment", JoinVersion, peer => Join(Group, peer.Member("first")), Named("first"));
-        calls.Add("a member that got nothing", SyncVersion, peer => Sync(Group, 3, peer.Member("first"), assigned: [peer.Member("first"), "nobody"]));
+        calls.Add("a member that got nothing", SyncVersion, peer =>
+            Sync(Group, 3, peer.Member("first"), assigned: [peer.Member("first"), "nobody"])
+        );
         calls.Add("assigned nothing", SyncVersion, peer => Sync(Group, 3, peer.Member("second")));
         calls.Begin("first again", "the leader joins again", JoinVersion, peer => Join(Group, peer.Member("first")), Named("first"));
         calls.Add("the follower joins too", JoinVersion, peer => Join(Group, peer.Member("second"), topic: "created-8"), Named("second"));
         calls.End("first again", "the leader has joined");
         calls.Add("members that had an assignment wait for the next", 6, Describe(Group));
-        calls.Begin("second syncs again", "the follower waits for its assignment", SyncVersion, peer => Sync(Group, 4, peer.Member("second")));
-        calls.Add("the leader assigns to itself", SyncVersion, peer => Sync(Group, 4, peer.Member("first"), assigned: [peer.Member("first")]));
+        calls.Begin("second syncs again", "the follower waits for its assignment", SyncVersion, peer =>
+            Sync(Group, 4, peer.Member("second"))
+        );
+        calls.Add("the leader assigns to itself", SyncVersion, peer =>
+            Sync(Group, 4, peer.Member("first"), assigned: [peer.Member("first")])
+        );
         calls.End("second syncs again", "the follower got nothing");
     }
 
     private static void Departures(CallList calls)
     {
-        calls.Add("members that exist and some that do not", LeaveVersion, peer => Leave(Group, ("somebody", null), (peer.Member("second"), null), ("", "instance"), ("", null), (peer.Member("first"), "instance")));
+        calls.Add("members that exist and some that do not", LeaveVersion, peer =>
+            Leave(
+                Group,
+                ("somebody", null),
+                (peer.Member("second"), null),
+                ("", "instance"),
+                ("", null),
+                (peer.Member("first"), "instance")
+            )
+        );
         calls.Add("after another has gone", HeartbeatVersion, peer => Heartbeat(Group, 4, peer.Member("first")));
         calls.Add("a member that left", HeartbeatVersion, peer => Heartbeat(Group, 4, peer.Member("second")));
         calls.Add("a member that left joins", JoinVersion, peer => Join(Group, peer.Member("second")));
@@ -185,8 +258,15 @@ internal static class GroupMemberCalls
         calls.Add("one member twice", LeaveVersion, peer => Leave(Group, (peer.Member("first"), null), (peer.Member("first"), null)));
         calls.Add("a group without members", 6, Describe(Group));
         calls.Add("a generation after all have gone", JoinVersion, _ => Join(Group, ""), Named("third"));
-        calls.Add("and its generation", JoinVersion, peer => Join(Group, peer.Member("third"), type: "other", protocols: ["one", "two"]), Named("third"));
-        calls.Add("a member of another type assigns", SyncVersion, peer => Sync(Group, 7, peer.Member("third"), type: "other", protocol: "one", assigned: [peer.Member("third")]));
+        calls.Add(
+            "and its generation",
+            JoinVersion,
+            peer => Join(Group, peer.Member("third"), type: "other", protocols: ["one", "two"]),
+            Named("third")
+        );
+        calls.Add("a member of another type assigns", SyncVersion, peer =>
+            Sync(Group, 7, peer.Member("third"), type: "other", protocol: "one", assigned: [peer.Member("third")])
+        );
         calls.Add("a group of another type", 6, Describe(Group));
     }
 }

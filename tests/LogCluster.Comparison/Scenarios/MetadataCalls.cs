@@ -20,7 +20,10 @@ internal static class MetadataCalls
         calls.Add("by id", 13, peer => new MetadataRequest { Topics = [new() { TopicId = peer.TopicId("created-7"), Name = null }] });
         calls.Add("by an id that does not exist", 13, new MetadataRequest { Topics = [new() { TopicId = new Uuid(12345), Name = null }] });
         calls.Add("by the empty id", 13, new MetadataRequest { Topics = [new() { TopicId = Uuid.Zero, Name = null }] });
-        calls.Add("by id and name", 12, peer => new MetadataRequest { Topics = [new() { TopicId = peer.TopicId("created-7"), Name = "created-2" }] });
+        calls.Add("by id and name", 12, peer => new MetadataRequest
+        {
+            Topics = [new() { TopicId = peer.TopicId("created-7"), Name = "created-2" }],
+        });
         calls.Add("with authorized operations", 13, Authorized("created-2", cluster: false));
         calls.Add("with authorized operations", 10, Authorized("created-2", cluster: true));
         calls.Add("with authorized operations of a topic that does not exist", 13, Authorized("missing", cluster: false));
@@ -30,17 +33,19 @@ internal static class MetadataCalls
 
     private static MetadataRequest Named(string name, bool allowCreation) => Named([name], allowCreation);
 
-    private static MetadataRequest Named(string[] names, bool allowCreation) => new()
-    {
-        Topics = [.. names.Select(name => new MetadataRequest.MetadataRequestTopic { Name = name })],
-        AllowAutoTopicCreation = allowCreation || names.Length > 1,
-    };
+    private static MetadataRequest Named(string[] names, bool allowCreation) =>
+        new()
+        {
+            Topics = [.. names.Select(name => new MetadataRequest.MetadataRequestTopic { Name = name })],
+            AllowAutoTopicCreation = allowCreation || names.Length > 1,
+        };
 
-    private static MetadataRequest Authorized(string name, bool cluster) => new()
-    {
-        Topics = [new() { Name = name }],
-        AllowAutoTopicCreation = true,
-        IncludeTopicAuthorizedOperations = true,
-        IncludeClusterAuthorizedOperations = cluster,
-    };
+    private static MetadataRequest Authorized(string name, bool cluster) =>
+        new()
+        {
+            Topics = [new() { Name = name }],
+            AllowAutoTopicCreation = true,
+            IncludeTopicAuthorizedOperations = true,
+            IncludeClusterAuthorizedOperations = cluster,
+        };
 }

@@ -53,7 +53,11 @@ internal static class OtherConfigCalls
         const sbyte Type = Requests.ClientMetrics;
         calls.Add("client metrics without any", 4, Describe(Type, "m"));
         calls.Add("client metrics of an empty name", 4, Describe(Type, ""));
-        calls.Add("set for client metrics", 1, Alter(Type, "m", ("interval.ms", Set, "1000"), ("metrics", Set, "org.apache.kafka."), ("match", Set, "client_id=a.*")));
+        calls.Add(
+            "set for client metrics",
+            1,
+            Alter(Type, "m", ("interval.ms", Set, "1000"), ("metrics", Set, "org.apache.kafka."), ("match", Set, "client_id=a.*"))
+        );
         calls.Add("client metrics", 4, Describe(Type, "m"));
         calls.Add("append to client metrics", 1, Alter(Type, "m", ("metrics", Append, "other.")));
         calls.Add("client metrics after append", 4, Describe(Type, "m", keys: ["metrics"]));

@@ -14,10 +14,21 @@ internal static class RecordCalls
         // Otherwise retention would delete these old records.
         calls.Add("retention off", 1, Alter(Topic, Subject, ("retention.ms", Set, "-1")));
         calls.Add("ten records", 12, Produce(Subject, 0, Batch(10, FirstMs)));
-        calls.Add("a producer", 5, _ => new InitProducerIdRequest { TransactionalId = null }, (peer, response) => peer.Remembered["producer"] = response.ProducerId);
-        calls.Add("five records of it", 12, peer => Produce(Subject, 0, Batch(5, FirstMs + 100_000, peer.Remembered.GetValueOrDefault("producer"), 0)));
-        calls.Add("the same again", 12, peer => Produce(Subject, 0, Batch(5, FirstMs + 100_000, peer.Remembered.GetValueOrDefault("producer"), 0)));
-        calls.Add("a gap in its sequence", 12, peer => Produce(Subject, 0, Batch(5, FirstMs + 100_000, peer.Remembered.GetValueOrDefault("producer"), 50)));
+        calls.Add(
+            "a producer",
+            5,
+            _ => new InitProducerIdRequest { TransactionalId = null },
+            (peer, response) => peer.Remembered["producer"] = response.ProducerId
+        );
+        calls.Add("five records of it", 12, peer =>
+            Produce(Subject, 0, Batch(5, FirstMs + 100_000, peer.Remembered.GetValueOrDefault("producer"), 0))
+        );
+        calls.Add("the same again", 12, peer =>
+            Produce(Subject, 0, Batch(5, FirstMs + 100_000, peer.Remembered.GetValueOrDefault("producer"), 0))
+        );
+        calls.Add("a gap in its sequence", 12, peer =>
+            Produce(Subject, 0, Batch(5, FirstMs + 100_000, peer.Remembered.GetValueOrDefault("producer"), 50))
+        );
         Offsets(calls);
         Epochs(calls);
         Producers(calls);
@@ -27,7 +38,16 @@ internal static class RecordCalls
 
     private static void Offsets(CallList calls)
     {
-        foreach (var (what, timestamp) in new[] { ("the end", -1L), ("the start", -2), ("the largest timestamp", -3), ("the local start", -4), ("the tiered end", -5) })
+        foreach (
+            var (what, timestamp) in new[]
+            {
+                ("the end", -1L),
+                ("the start", -2),
+                ("the largest timestamp", -3),
+                ("the local start", -4),
+                ("the tiered end", -5),
+            }
+        )
             calls.AddVersions(what, 1, 11, (_, _) => ListOffsets(Subject, 0, timestamp));
         calls.Add("the first not yet tiered", 11, ListOffsets(Subject, 0, -6));
         calls.Add("an invalid query", 11, ListOffsets(Subject, 0, -9));
@@ -90,31 +110,72 @@ internal static class RecordCalls
         calls.Add("records of nothing", 2, new DeleteRecordsRequest { TimeoutMs = 1_000 });
     }
 
-    public static ListOffsetsRequest ListOffsets(string topic, int partition, long timestamp, sbyte isolation = 0, int epoch = -1) => new()
-    {
-        ReplicaId = -1,
-        IsolationLevel = isolation,
-        TimeoutMs = 0,
-        Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Timestamp = timestamp, CurrentLeaderEpoch = epoch }] }],
-    };
+    public static ListOffsetsRequest ListOffsets(string topic, int partition, long timestamp, sbyte isolation = 0, int epoch = -1) =>
+        new()
+        {
+            ReplicaId = -1,
+            IsolationLevel = isolation,
+            TimeoutMs = 0,
+            Topics =
+            [
+                new()
+                {
+                    Name = topic,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            PartitionIndex = partition,
+                            Timestamp = timestamp,
+                            CurrentLeaderEpoch = epoch,
+                        },
+                    ],
+                },
+            ],
+        };
 
-    public static OffsetForLeaderEpochRequest EpochEnd(string topic, int partition, int epoch, int current = -1) => new()
-    {
-        ReplicaId = -1,
-        Topics = [new() { Topic = topic, Partitions = [new() { Partition = partition, LeaderEpoch = epoch, CurrentLeaderEpoch = current }] }],
-    };
+    public static OffsetForLeaderEpochRequest EpochEnd(string topic, int partition, int epoch, int current = -1) =>
+        new()
+        {
+            ReplicaId = -1,
+            Topics =
+            [
+                new()
+                {
+                    Topic = topic,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            Partition = partition,
+                            LeaderEpoch = epoch,
+                            CurrentLeaderEpoch = current,
+                        },
+                    ],
+                },
+            ],
+        };
 
     public static DescribeProducersRequest Producers(string topic, params int[] partitions) =>
         new() { Topics = [new() { Name = topic, PartitionIndexes = [.. partitions] }] };
 
-    public static DescribeLogDirsRequest Logs(params (string Topic, int[] Partitions)[] topics) => new()
-    {
-        Topics = [.. topics.Select(topic => new DescribeLogDirsRequest.DescribableLogDirTopic { Topic = topic.Topic, Partitions = [.. topic.Partitions] })],
-    };
+    public static DescribeLogDirsRequest Logs(params (string Topic, int[] Partitions)[] topics) =>
+        new()
+        {
+            Topics =
+            [
+                .. topics.Select(topic => new DescribeLogDirsRequest.DescribableLogDirTopic
+                {
+                    Topic = topic.Topic,
+                    Partitions = [.. topic.Partitions],
+                }),
+            ],
+        };
 
-    public static DeleteRecordsRequest DeleteRecords(string topic, int partition, long offset) => new()
-    {
-        Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Offset = offset }] }],
-        TimeoutMs = 5_000,
-    };
+    public static DeleteRecordsRequest DeleteRecords(string topic, int partition, long offset) =>
+        new()
+        {
+            Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Offset = offset }] }],
+            TimeoutMs = 5_000,
+        };
 }

@@ -37,18 +37,34 @@ internal static class ReplicaCalls
         calls.Add("those of a topic that does not exist", 0, Under("missing", 0));
     }
 
-    private static ElectLeadersRequest Elect(sbyte type, params (string Topic, int[] Partitions)[] topics) => new()
-    {
-        ElectionType = type,
-        TopicPartitions = [.. topics.Select(topic => new ElectLeadersRequest.ElectableTopic { Topic = topic.Topic, Partitions = [.. topic.Partitions] })],
-        TimeoutMs = 5_000,
-    };
+    private static ElectLeadersRequest Elect(sbyte type, params (string Topic, int[] Partitions)[] topics) =>
+        new()
+        {
+            ElectionType = type,
+            TopicPartitions =
+            [
+                .. topics.Select(topic => new ElectLeadersRequest.ElectableTopic
+                {
+                    Topic = topic.Topic,
+                    Partitions = [.. topic.Partitions],
+                }),
+            ],
+            TimeoutMs = 5_000,
+        };
 
-    private static AlterPartitionReassignmentsRequest Move(string topic, int partition, int[]? replicas) => new()
-    {
-        Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = partition, Replicas = replicas is null ? null : [.. replicas] }] }],
-        TimeoutMs = 5_000,
-    };
+    private static AlterPartitionReassignmentsRequest Move(string topic, int partition, int[]? replicas) =>
+        new()
+        {
+            Topics =
+            [
+                new()
+                {
+                    Name = topic,
+                    Partitions = [new() { PartitionIndex = partition, Replicas = replicas is null ? null : [.. replicas] }],
+                },
+            ],
+            TimeoutMs = 5_000,
+        };
 
     private static ListPartitionReassignmentsRequest Under(string topic, params int[] partitions) =>
         new() { Topics = [new() { Name = topic, PartitionIndexes = [.. partitions] }] };

@@ -17,7 +17,9 @@ internal static class StaticMemberCalls
         calls.Begin("joins too", "the first joins too", JoinVersion, peer => Join(Group, peer.Member("static"), Instance), Named("static"));
         calls.End("other", "the other has joined");
         calls.End("joins too", "the first has joined");
-        calls.Add("the leader assigns", SyncVersion, peer => Sync(Group, 2, peer.Member("static"), Instance, assigned: [peer.Member("static"), peer.Member("other static")]));
+        calls.Add("the leader assigns", SyncVersion, peer =>
+            Sync(Group, 2, peer.Member("static"), Instance, assigned: [peer.Member("static"), peer.Member("other static")])
+        );
         calls.Add("the other is assigned", SyncVersion, peer => Sync(Group, 2, peer.Member("other static"), Other));
         calls.Add("static members", 6, Describe(Group));
         Restarts(calls);
@@ -43,8 +45,16 @@ internal static class StaticMemberCalls
         calls.Add("a member that was replaced", CommitVersion, peer => CommitAs(Group, peer.Member("static"), 2, Instance, (Topic, 0, 1)));
         calls.Add("an unknown instance", CommitVersion, peer => CommitAs(Group, peer.Member("restarted"), 2, "nobody's", (Topic, 0, 1)));
         calls.Add("an instance without generation", CommitVersion, CommitAs(Group, "", -1, Instance, (Topic, 0, 1)));
-        calls.Add("the newest id of an instance", CommitVersion, peer => CommitAs(Group, peer.Member("restarted"), 2, Instance, (Topic, 0, 1)));
-        calls.Begin("changed", "a restart with another protocol", JoinVersion, _ => Join(Group, "", Other, protocols: ["roundrobin", "range"]), Named("other restarted"));
+        calls.Add("the newest id of an instance", CommitVersion, peer =>
+            CommitAs(Group, peer.Member("restarted"), 2, Instance, (Topic, 0, 1))
+        );
+        calls.Begin(
+            "changed",
+            "a restart with another protocol",
+            JoinVersion,
+            _ => Join(Group, "", Other, protocols: ["roundrobin", "range"]),
+            Named("other restarted")
+        );
     }
 
     private static void Departures(CallList calls)

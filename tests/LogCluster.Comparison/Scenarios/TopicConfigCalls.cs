@@ -74,7 +74,9 @@ internal static class TopicConfigCalls
 
     private static void Replacing(CallList calls)
     {
-        calls.AddVersions("replaced", 0, 2, (version, _) => Replace(Topic, Subject, ("flush.ms", $"88{version}"), ("compression.type", "zstd")));
+        calls.AddVersions("replaced", 0, 2, (version, _) =>
+            Replace(Topic, Subject, ("flush.ms", $"88{version}"), ("compression.type", "zstd"))
+        );
         calls.Add("after being replaced", 4, Describe(Topic, Subject));
         calls.Add("a value of null", 2, Replace(Topic, Subject, ("flush.ms", null)));
         calls.Add("an unknown key", 2, Replace(Topic, Subject, ("no.such.config", "1")));

@@ -2,13 +2,29 @@ using static LogCluster.Comparison.Scenarios.TransactionRequests;
 
 namespace LogCluster.Comparison.Scenarios;
 
-/// <summary>ListTransactions and DescribeTransactions, on the transactions of the earlier calls, and the topic of the coordinators.</summary>
+/// <summary>
+/// ListTransactions and DescribeTransactions, on the transactions of the earlier calls, and the topic of the coordinators.
+/// </summary>
 internal static class TransactionAdminCalls
 {
     public static void Add(CallList calls)
     {
         calls.AddVersions("all transactions", 0, 2, (_, _) => List());
-        foreach (var state in new[] { "Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence", "ongoing", "" })
+        foreach (
+            var state in new[]
+            {
+                "Empty",
+                "Ongoing",
+                "PrepareCommit",
+                "PrepareAbort",
+                "CompleteCommit",
+                "CompleteAbort",
+                "Dead",
+                "PrepareEpochFence",
+                "ongoing",
+                "",
+            }
+        )
             calls.Add($"in state '{state}'", 2, List(states: [state]));
         calls.Add("in several states", 2, List(states: ["Ongoing", "no such state", "Empty", "no such state"]));
         calls.Add("of a producer", 2, peer => List(producers: [IdOf(peer, "by id"), IdOf(peer, "other")]));

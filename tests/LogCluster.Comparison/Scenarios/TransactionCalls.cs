@@ -3,7 +3,9 @@ using static LogCluster.Comparison.Scenarios.TransactionRequests;
 
 namespace LogCluster.Comparison.Scenarios;
 
-/// <summary>InitProducerId, AddPartitionsToTxn, DescribeTransactions and ListTransactions: how a producer begins, and calls that fail.</summary>
+/// <summary>
+/// InitProducerId, AddPartitionsToTxn, DescribeTransactions and ListTransactions: how a producer begins, and calls that fail.
+/// </summary>
 internal static class TransactionCalls
 {
     /// <summary>The highest timeout that brokers accept by default.</summary>
@@ -38,7 +40,9 @@ internal static class TransactionCalls
         // Repeated until all partitions of the coordinator are loaded.
         calls.Add("transactions before there are any", 2, List());
         calls.Add("transactions that do not exist", 0, Describe([.. Enumerable.Range(0, 200).Select(i => $"nobody's {i}")]));
-        calls.AddVersions("coordinators of two producers", 4, 6, (_, _) => new FindCoordinatorRequest { KeyType = 1, CoordinatorKeys = ["first", "second"] });
+        calls.AddVersions("coordinators of two producers", 4, 6, (_, _) =>
+            new FindCoordinatorRequest { KeyType = 1, CoordinatorKeys = ["first", "second"] }
+        );
         calls.Add("a coordinator of the empty transactional id", 3, new FindCoordinatorRequest { KeyType = 1, Key = "" });
         calls.Add("a coordinator of the empty transactional id", 6, new FindCoordinatorRequest { KeyType = 1, CoordinatorKeys = [""] });
     }
@@ -54,7 +58,11 @@ internal static class TransactionCalls
         foreach (var timeoutMs in new[] { 1, TimeoutMsMax, TimeoutMsMax + 1, 0, -1 })
             calls.Add($"a timeout of {timeoutMs} ms", InitVersion, Init("timeouts", timeoutMs));
         calls.Add("an empty transactional id and no timeout", InitVersion, Init("", 0));
-        calls.Add("a producer id without an epoch, and no timeout", InitVersion, new InitProducerIdRequest { TransactionalId = "timeouts", ProducerId = 5 });
+        calls.Add(
+            "a producer id without an epoch, and no timeout",
+            InitVersion,
+            new InitProducerIdRequest { TransactionalId = "timeouts", ProducerId = 5 }
+        );
         calls.Add("after those timeouts", 0, Describe("timeouts"));
     }
 
@@ -106,9 +114,15 @@ internal static class TransactionCalls
             calls.Add("partitions that the transaction has", version, peer => AddPartitions(peer, id, (Topic, [0, 1])));
             calls.Add("an unknown transactional id", version, peer => AddPartitions(peer, "nobody's", (Topic, [0])));
             calls.Add("an empty transactional id", version, peer => AddPartitions(peer, "", (Topic, [0])));
-            calls.Add("an old epoch", version, peer => AddPartitions(peer, id, (Topic, [0])).With(request => request.V3AndBelowProducerEpoch--));
-            calls.Add("an epoch too high", version, peer => AddPartitions(peer, id, (Topic, [0])).With(request => request.V3AndBelowProducerEpoch++));
-            calls.Add("another producer id", version, peer => AddPartitions(peer, id, (Topic, [0])).With(request => request.V3AndBelowProducerId = 555_555));
+            calls.Add("an old epoch", version, peer =>
+                AddPartitions(peer, id, (Topic, [0])).With(request => request.V3AndBelowProducerEpoch--)
+            );
+            calls.Add("an epoch too high", version, peer =>
+                AddPartitions(peer, id, (Topic, [0])).With(request => request.V3AndBelowProducerEpoch++)
+            );
+            calls.Add("another producer id", version, peer =>
+                AddPartitions(peer, id, (Topic, [0])).With(request => request.V3AndBelowProducerId = 555_555)
+            );
             calls.Add("a partition that does not exist", version, peer => AddPartitions(peer, id, (Topic, [3, 9])));
             calls.Add("a topic that does not exist", version, peer => AddPartitions(peer, id, (Topic, [3]), ("missing", [0])));
         }
@@ -126,14 +140,25 @@ internal static class TransactionCalls
     private static void OfBrokers(CallList calls)
     {
         calls.AddProducer("brokers'");
-        calls.AddVersions("to verify", 4, 5, (_, peer) => All(Part(peer, "brokers'", verifyOnly: true, (Topic, [0])), Part(peer, "nobody's", verifyOnly: true, (Topic, [0]))));
-        calls.AddVersions("to add", 4, 5, (version, peer) => All(Part(peer, "brokers'", verifyOnly: false, (Topic, [version])), Part(peer, "nobody's", verifyOnly: false, (Topic, [0]))));
-        calls.AddVersions("to verify those and others", 4, 5, (_, peer) => All(Part(peer, "brokers'", verifyOnly: true, (Topic, [0, 4, 5]))));
-        calls.AddVersions("to verify a partition that does not exist", 4, 5, (_, peer) => All(Part(peer, "brokers'", verifyOnly: true, (Topic, [4, 9]))));
-        calls.AddVersions("an empty transactional id", 4, 5, (_, peer) => All(Part(peer, "", verifyOnly: true, (Topic, [0])), Part(peer, "", verifyOnly: false, (Topic, [0]))));
+        calls.AddVersions("to verify", 4, 5, (_, peer) =>
+            All(Part(peer, "brokers'", verifyOnly: true, (Topic, [0])), Part(peer, "nobody's", verifyOnly: true, (Topic, [0])))
+        );
+        calls.AddVersions("to add", 4, 5, (version, peer) =>
+            All(Part(peer, "brokers'", verifyOnly: false, (Topic, [version])), Part(peer, "nobody's", verifyOnly: false, (Topic, [0])))
+        );
+        calls.AddVersions("to verify those and others", 4, 5, (_, peer) =>
+            All(Part(peer, "brokers'", verifyOnly: true, (Topic, [0, 4, 5])))
+        );
+        calls.AddVersions("to verify a partition that does not exist", 4, 5, (_, peer) =>
+            All(Part(peer, "brokers'", verifyOnly: true, (Topic, [4, 9])))
+        );
+        calls.AddVersions("an empty transactional id", 4, 5, (_, peer) =>
+            All(Part(peer, "", verifyOnly: true, (Topic, [0])), Part(peer, "", verifyOnly: false, (Topic, [0])))
+        );
         calls.AddVersions("no transaction", 4, 5, (_, _) => All());
         calls.Add("what brokers added", 0, Describe("brokers'"));
     }
 
-    private static AddPartitionsToTxnRequest All(params AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction[] transactions) => new() { Transactions = [.. transactions] };
+    private static AddPartitionsToTxnRequest All(params AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction[] transactions) =>
+        new() { Transactions = [.. transactions] };
 }

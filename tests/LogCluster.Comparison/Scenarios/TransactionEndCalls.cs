@@ -2,7 +2,9 @@ using static LogCluster.Comparison.Scenarios.TransactionRequests;
 
 namespace LogCluster.Comparison.Scenarios;
 
-/// <summary>EndTxn of both protocols: in every state that lasts, for each outcome, with the current epoch and with the one before.</summary>
+/// <summary>
+/// EndTxn of both protocols: in every state that lasts, for each outcome, with the current epoch and with the one before.
+/// </summary>
 internal static class TransactionEndCalls
 {
     /// <summary>Long enough that the record of a transaction arrives before its abort, also on a busy machine.</summary>
@@ -47,7 +49,9 @@ internal static class TransactionEndCalls
     {
         if (version < EndVersion)
             calls.Add("its partition", AddVersion, peer => AddPartitions(peer, id, (Topic, [partition])));
-        calls.Add("its record", version < EndVersion ? OldProduceVersion : ProduceVersion, peer => Produce(peer, id, Topic, partition, version < EndVersion ? round : 0));
+        calls.Add("its record", version < EndVersion ? OldProduceVersion : ProduceVersion, peer =>
+            Produce(peer, id, Topic, partition, version < EndVersion ? round : 0)
+        );
     }
 
     /// <summary>Each request needs a transactional id of its own, because it changes the state.</summary>
@@ -80,15 +84,22 @@ internal static class TransactionEndCalls
         {
             calls.Add("an unknown transactional id", version, peer => End(peer, "nobody's", isCommit: true));
             calls.Add("an empty transactional id", version, peer => End(peer, "", isCommit: true));
-            calls.Add("another producer id", version, peer => End(peer, "refused", isCommit: true).With(request => request.ProducerId = 555_555));
+            calls.Add("another producer id", version, peer =>
+                End(peer, "refused", isCommit: true).With(request => request.ProducerId = 555_555)
+            );
             calls.Add("an epoch far too high", version, peer => End(peer, "refused", isCommit: true, epochsLater: 5));
-            calls.Add("a negative epoch", version, peer => End(peer, "refused", isCommit: true).With(request => request.ProducerEpoch = -1));
+            calls.Add("a negative epoch", version, peer =>
+                End(peer, "refused", isCommit: true).With(request => request.ProducerEpoch = -1)
+            );
         }
 
         calls.Add("a transaction that is still open", 0, Describe("refused"));
     }
 
-    /// <summary>Transactions that their coordinator aborts. The brokers look for them ten times a second. Each has its own partition, because the markers come at any time.</summary>
+    /// <summary>
+    /// Transactions that their coordinator aborts. The brokers look for them ten times a second. Each has its own partition, because the
+    /// markers come at any time.
+    /// </summary>
     private static void Timeouts(CallList calls)
     {
         var partition = 1;
@@ -123,8 +134,12 @@ internal static class TransactionEndCalls
         calls.Add("a commit in the last epoch", EndVersion, peer => End(peer, Id, isCommit: true), Ended(Renewed));
         calls.AddEnd(Id);
         calls.Add("the same commit again", EndVersion, peer => End(peer, Id, isCommit: true));
-        calls.Add("a record of the new id", ProduceVersion, peer => Produce(peer, Renewed, Topic, 0).With(request => request.TransactionalId = Id));
-        calls.Add("an abort of the new id", EndVersion, peer => End(peer, Renewed, isCommit: false).With(request => request.TransactionalId = Id));
+        calls.Add("a record of the new id", ProduceVersion, peer =>
+            Produce(peer, Renewed, Topic, 0).With(request => request.TransactionalId = Id)
+        );
+        calls.Add("an abort of the new id", EndVersion, peer =>
+            End(peer, Renewed, isCommit: false).With(request => request.TransactionalId = Id)
+        );
         calls.AddEnd(Id);
     }
 

@@ -4,7 +4,9 @@ using static LogCluster.Comparison.Scenarios.TransactionRequests;
 
 namespace LogCluster.Comparison.Scenarios;
 
-/// <summary>Produce in transactions, and WriteTxnMarkers. Each subject has a partition of its own, because its producers are compared, too.</summary>
+/// <summary>
+/// Produce in transactions, and WriteTxnMarkers. Each subject has a partition of its own, because its producers are compared, too.
+/// </summary>
 internal static class TransactionRecordCalls
 {
     private const string Records = "transacted-records";
@@ -38,7 +40,9 @@ internal static class TransactionRecordCalls
         }
 
         calls.AddProducer("by id");
-        calls.Add("by the id of the topic", 13, peer => Produce(peer, "by id", "", 3).With(request => request.TopicData[0].TopicId = peer.TopicId(Records)));
+        calls.Add("by the id of the topic", 13, peer =>
+            Produce(peer, "by id", "", 3).With(request => request.TopicData[0].TopicId = peer.TopicId(Records))
+        );
     }
 
     private static void Refused(CallList calls)
@@ -48,29 +52,49 @@ internal static class TransactionRecordCalls
         calls.AddProducer("other");
         foreach (var version in new[] { OldProduceVersion, ProduceVersion })
         {
-            calls.Add("no transactional id", version, peer => Produce(peer, Id, Records, 4).With(request => request.TransactionalId = null));
-            calls.Add("an empty transactional id", version, peer => Produce(peer, Id, Records, 4).With(request => request.TransactionalId = ""));
-            calls.Add("an unknown transactional id", version, peer => Produce(peer, Id, Records, 4).With(request => request.TransactionalId = "nobody's"));
-            calls.Add("the transactional id of another producer", version, peer => Produce(peer, Id, Records, 4).With(request => request.TransactionalId = "other"));
+            calls.Add("no transactional id", version, peer =>
+                Produce(peer, Id, Records, 4).With(request => request.TransactionalId = null)
+            );
+            calls.Add("an empty transactional id", version, peer =>
+                Produce(peer, Id, Records, 4).With(request => request.TransactionalId = "")
+            );
+            calls.Add("an unknown transactional id", version, peer =>
+                Produce(peer, Id, Records, 4).With(request => request.TransactionalId = "nobody's")
+            );
+            calls.Add("the transactional id of another producer", version, peer =>
+                Produce(peer, Id, Records, 4).With(request => request.TransactionalId = "other")
+            );
             calls.Add("an epoch too high", version, peer => Produce(peer, Id, Records, 4, epochsLater: 1));
             calls.Add("an epoch too low", version, peer => Produce(peer, Id, Records, 4, epochsLater: -1));
-            calls.Add("two producers", version, peer => Produce(peer, Id, Records, 4).With(request => request.TopicData[0].PartitionData.Add(Part(5, Batch(IdOf(peer, "other"), 0, 0)))));
+            calls.Add("two producers", version, peer =>
+                Produce(peer, Id, Records, 4)
+                    .With(request => request.TopicData[0].PartitionData.Add(Part(5, Batch(IdOf(peer, "other"), 0, 0))))
+            );
             calls.Add("a partition that does not exist", version, peer => Produce(peer, Id, Records, 99));
             calls.Add("a topic that does not exist", version, peer => Produce(peer, Id, "missing", 0));
         }
 
         calls.Add("after those", 0, Describe(Id, "other"));
         calls.Add("one acknowledgement", ProduceVersion, peer => Produce(peer, Id, Records, 6).With(request => request.Acks = 1));
-        calls.Add("no transactional id in a transaction", ProduceVersion, peer => Produce(peer, Id, Records, 6, sequence: 1).With(request => request.TransactionalId = null));
-        calls.Add("no transactional id, and another partition", ProduceVersion, peer => Produce(peer, Id, Records, 7).With(request =>
-        {
-            request.TransactionalId = null;
-            request.TopicData[0].PartitionData.Add(Part(8, Requests.Batch(1, 1_700_000_000_000)));
-        }));
-        calls.Add("a record outside of the transaction", ProduceVersion, peer => Produce(peer, Id, Records, 6).With(request =>
-            request.TopicData[0].PartitionData = [Part(6, Batch(IdOf(peer, Id), EpochOf(peer, Id), 1, isTransactional: false))]));
-        calls.Add("a record outside of transactions, with a transactional id", ProduceVersion, peer => Produce(peer, Id, Records, 9).With(request =>
-            request.TopicData[0].PartitionData = [Part(9, Requests.Batch(1, 1_700_000_000_000))]));
+        calls.Add("no transactional id in a transaction", ProduceVersion, peer =>
+            Produce(peer, Id, Records, 6, sequence: 1).With(request => request.TransactionalId = null)
+        );
+        calls.Add("no transactional id, and another partition", ProduceVersion, peer => Produce(peer, Id, Records, 7)
+                .With(request =>
+                {
+                    request.TransactionalId = null;
+                    request.TopicData[0].PartitionData.Add(Part(8, Requests.Batch(1, 1_700_000_000_000)));
+                }));
+        calls.Add("a record outside of the transaction", ProduceVersion, peer =>
+            Produce(peer, Id, Records, 6)
+                .With(request =>
+                    request.TopicData[0].PartitionData = [Part(6, Batch(IdOf(peer, Id), EpochOf(peer, Id), 1, isTransactional: false))]
+                )
+        );
+        calls.Add("a record outside of transactions, with a transactional id", ProduceVersion, peer =>
+            Produce(peer, Id, Records, 9)
+                .With(request => request.TopicData[0].PartitionData = [Part(9, Requests.Batch(1, 1_700_000_000_000))])
+        );
         calls.Add("the end for all", 11, EndOf(Records, 6));
         calls.Add("the end for consumers of committed records", 11, EndOf(Records, 6, isCommitted: true));
         calls.Add("the end of the transaction", EndVersion, peer => End(peer, Id, isCommit: true), Ended(Id));
@@ -110,22 +134,36 @@ internal static class TransactionRecordCalls
                 calls.Add($"{what}, an older coordinator", version, Mark(transactions, at, epoch: 6, coordinator: 1));
                 calls.Add($"{what}, an older coordinator again", version, Mark(transactions, at, epoch: 5, coordinator: 1));
                 calls.Add($"{what}, the next epoch", version, Mark(transactions, at, epoch: 6));
-                calls.Add($"{what}, the other outcome", version, Mark(transactions, at, epoch: 6).With(request => request.Markers[0].TransactionResult = false));
+                calls.Add(
+                    $"{what}, the other outcome",
+                    version,
+                    Mark(transactions, at, epoch: 6).With(request => request.Markers[0].TransactionResult = false)
+                );
                 calls.Add($"{what}, their producer", 0, Producers(Marked, at));
             }
 
             calls.Add("markers for a partition that does not exist", version, Mark(0, 99, epoch: 5));
-            calls.Add("markers for a topic that does not exist", version, Mark(0, 0, epoch: 5).With(request => request.Markers[0].Topics[0].Name = "missing"));
+            calls.Add(
+                "markers for a topic that does not exist",
+                version,
+                Mark(0, 0, epoch: 5).With(request => request.Markers[0].Topics[0].Name = "missing")
+            );
             calls.Add("no markers", version, new WriteTxnMarkersRequest());
             calls.Add("markers for no partition", version, Mark(0, 0, epoch: 5).With(request => request.Markers[0].Topics = []));
-            calls.Add("a marker for offsets of groups", version, Mark(0, 0, epoch: 5).With(request => request.Markers[0].Topics[0].Name = "__consumer_offsets"));
+            calls.Add(
+                "a marker for offsets of groups",
+                version,
+                Mark(0, 0, epoch: 5).With(request => request.Markers[0].Topics[0].Name = "__consumer_offsets")
+            );
         }
     }
 
     /// <summary>Markers for an open transaction, which did not come from its coordinator.</summary>
     private static void OldMarkers(CallList calls)
     {
-        foreach (var (version, transactions, partition) in new (short, sbyte, int)[] { (OldProduceVersion, 0, 10), (ProduceVersion, 2, 11) })
+        foreach (
+            var (version, transactions, partition) in new (short, sbyte, int)[] { (OldProduceVersion, 0, 10), (ProduceVersion, 2, 11) }
+        )
         {
             foreach (var epochsLater in new[] { 0, 1 })
             {
@@ -133,29 +171,34 @@ internal static class TransactionRecordCalls
                 calls.AddProducer(id);
                 calls.Add("its partition", AddVersion, peer => AddPartitions(peer, id, (Marked, [at])));
                 calls.Add("its record", version, peer => Produce(peer, id, Marked, at));
-                calls.Add($"a marker {epochsLater} epochs later", 2, peer => Mark(transactions, at, EpochOf(peer, id, epochsLater)).With(request => request.Markers[0].ProducerId = IdOf(peer, id)));
+                calls.Add($"a marker {epochsLater} epochs later", 2, peer =>
+                    Mark(transactions, at, EpochOf(peer, id, epochsLater)).With(request => request.Markers[0].ProducerId = IdOf(peer, id))
+                );
                 calls.Add("the producer after the marker", 0, Producers(Marked, at));
             }
         }
     }
 
-    private static WriteTxnMarkersRequest Mark(sbyte transactions, int partition, short epoch, int coordinator = 3) => new()
-    {
-        Markers =
-        [
-            new()
-            {
-                ProducerId = 900_000,
-                ProducerEpoch = epoch,
-                TransactionResult = true,
-                CoordinatorEpoch = coordinator,
-                TransactionVersion = transactions,
-                Topics = [new() { Name = Marked, PartitionIndexes = [partition] }],
-            },
-        ],
-    };
+    private static WriteTxnMarkersRequest Mark(sbyte transactions, int partition, short epoch, int coordinator = 3) =>
+        new()
+        {
+            Markers =
+            [
+                new()
+                {
+                    ProducerId = 900_000,
+                    ProducerEpoch = epoch,
+                    TransactionResult = true,
+                    CoordinatorEpoch = coordinator,
+                    TransactionVersion = transactions,
+                    Topics = [new() { Name = Marked, PartitionIndexes = [partition] }],
+                },
+            ],
+        };
 
-    private static ProduceRequest.PartitionProduceData Part(int index, byte[] batch) => new() { Index = index, Records = new RecordData(batch) };
+    private static ProduceRequest.PartitionProduceData Part(int index, byte[] batch) =>
+        new() { Index = index, Records = new RecordData(batch) };
 
-    private static DescribeProducersRequest Producers(string topic, params int[] partitions) => new() { Topics = [new() { Name = topic, PartitionIndexes = [.. partitions] }] };
+    private static DescribeProducersRequest Producers(string topic, params int[] partitions) =>
+        new() { Topics = [new() { Name = topic, PartitionIndexes = [.. partitions] }] };
 }

@@ -34,17 +34,24 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>
         return writer.WrittenSpan.ToArray();
     }
 
-    public static JoinGroupRequest JoinRequest(string memberId = "", string? instanceId = null, params string[] protocols) => new()
-    {
-        GroupId = Group,
-        MemberId = memberId,
-        GroupInstanceId = instanceId,
-        SessionTimeoutMs = SessionMs,
-        RebalanceTimeoutMs = RebalanceMs,
-        ProtocolType = "consumer",
-        Protocols = [.. (protocols.Length == 0 ? ["range"] : protocols).Select(name =>
-            new JoinGroupRequest.JoinGroupRequestProtocol { Name = name, Metadata = Subscription("t") })],
-    };
+    public static JoinGroupRequest JoinRequest(string memberId = "", string? instanceId = null, params string[] protocols) =>
+        new()
+        {
+            GroupId = Group,
+            MemberId = memberId,
+            GroupInstanceId = instanceId,
+            SessionTimeoutMs = SessionMs,
+            RebalanceTimeoutMs = RebalanceMs,
+            ProtocolType = "consumer",
+            Protocols =
+            [
+                .. (protocols.Length == 0 ? ["range"] : protocols).Select(name => new JoinGroupRequest.JoinGroupRequestProtocol
+                {
+                    Name = name,
+                    Metadata = Subscription("t"),
+                }),
+            ],
+        };
 
     public Task<JoinGroupResponse> BeginJoin(JoinGroupRequest request, short version = 9, string clientId = "c") =>
         Begin(coordinator => coordinator.JoinAsync(request, version, new ClientIdentity(clientId, "/host")));
@@ -57,20 +64,27 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>
         return BeginJoin(JoinRequest(idOnly.MemberId, protocols: protocols));
     }
 
-    public Task<SyncGroupResponse> BeginSync(JoinGroupResponse joined, params (string Member, string Assignment)[] assignments) => Begin(coordinator =>
-        coordinator.SyncAsync(new SyncGroupRequest
-        {
-            GroupId = Group,
-            MemberId = joined.MemberId,
-            GenerationId = joined.GenerationId,
-            ProtocolType = joined.ProtocolType,
-            ProtocolName = joined.ProtocolName,
-            Assignments = [.. assignments.Select(assignment => new SyncGroupRequest.SyncGroupRequestAssignment
-            {
-                MemberId = assignment.Member,
-                Assignment = Encoding.UTF8.GetBytes(assignment.Assignment),
-            })],
-        }));
+    public Task<SyncGroupResponse> BeginSync(JoinGroupResponse joined, params (string Member, string Assignment)[] assignments) =>
+        Begin(coordinator =>
+            coordinator.SyncAsync(
+                new SyncGroupRequest
+                {
+                    GroupId = Group,
+                    MemberId = joined.MemberId,
+                    GenerationId = joined.GenerationId,
+                    ProtocolType = joined.ProtocolType,
+                    ProtocolName = joined.ProtocolName,
+                    Assignments =
+                    [
+                        .. assignments.Select(assignment => new SyncGroupRequest.SyncGroupRequestAssignment
+                        {
+                            MemberId = assignment.Member,
+                            Assignment = Encoding.UTF8.GetBytes(assignment.Assignment),
+                        }),
+                    ],
+                }
+            )
+        );
 
     public static string AssignmentOf(Task<SyncGroupResponse> synced)
     {
@@ -101,33 +115,84 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>
         return (leader, follower);
     }
 
-    public ErrorCode Heartbeat(JoinGroupResponse member, string? instanceId = null) => Call(coordinator => coordinator.HeartbeatAsync(
-        new HeartbeatRequest { GroupId = Group, MemberId = member.MemberId, GenerationId = member.GenerationId, GroupInstanceId = instanceId })).ErrorCode;
+    public ErrorCode Heartbeat(JoinGroupResponse member, string? instanceId = null) =>
+        Call(coordinator =>
+            coordinator.HeartbeatAsync(
+                new HeartbeatRequest
+                {
+                    GroupId = Group,
+                    MemberId = member.MemberId,
+                    GenerationId = member.GenerationId,
+                    GroupInstanceId = instanceId,
+                }
+            )
+        ).ErrorCode;
 
     public ErrorCode Commit(
-        long offset, JoinGroupResponse? member = null, string topic = "t", string group = Group, long retentionMs = -1, Uuid topicId = default) =>
-        ErrorOf(Result(BeginCommit(offset, member, topic, group, retentionMs, topicId)));
+        long offset,
+        JoinGroupResponse? member = null,
+        string topic = "t",
+        string group = Group,
+        long retentionMs = -1,
+        Uuid topicId = default
+    ) => ErrorOf(Result(BeginCommit(offset, member, topic, group, retentionMs, topicId)));
 
     public Task<OffsetCommitResponse> BeginCommit(
-        long offset, JoinGroupResponse? member = null, string topic = "t", string group = Group, long retentionMs = -1, Uuid topicId = default) => Begin(coordinator =>
-        coordinator.CommitOffsetsAsync(new OffsetCommitRequest
-        {
-            GroupId = group,
-            MemberId = member?.MemberId ?? "",
-            GenerationIdOrMemberEpoch = member?.GenerationId ?? -1,
-            RetentionTimeMs = retentionMs,
-            Topics = [new() { Name = topic, TopicId = topicId, Partitions = [new() { PartitionIndex = 0, CommittedOffset = offset }] }],
-        }, version: 9));
+        long offset,
+        JoinGroupResponse? member = null,
+        string topic = "t",
+        string group = Group,
+        long retentionMs = -1,
+        Uuid topicId = default
+    ) =>
+        Begin(coordinator =>
+            coordinator.CommitOffsetsAsync(
+                new OffsetCommitRequest
+                {
+                    GroupId = group,
+                    MemberId = member?.MemberId ?? "",
+                    GenerationIdOrMemberEpoch = member?.GenerationId ?? -1,
+                    RetentionTimeMs = retentionMs,
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = topic,
+                            TopicId = topicId,
+                            Partitions = [new() { PartitionIndex = 0, CommittedOffset = offset }],
+                        },
+                    ],
+                },
+                version: 9
+            )
+        );
 
     public static ErrorCode ErrorOf(OffsetCommitResponse response) => response.Topics.Single().Partitions.Single().ErrorCode;
 
     /// <summary>Returns -1 when there is no committed offset.</summary>
-    public long Committed(string topic = "t", string group = Group, Uuid topicId = default) => Call(coordinator => coordinator.FetchOffsetsAsync(
-        group, [new() { Name = topic, TopicId = topicId, PartitionIndexes = [0] }], requireStable: false)).Topics.Single().Partitions.Single().CommittedOffset;
+    public long Committed(string topic = "t", string group = Group, Uuid topicId = default) =>
+        Call(coordinator =>
+            coordinator.FetchOffsetsAsync(
+                group,
+                [
+                    new()
+                    {
+                        Name = topic,
+                        TopicId = topicId,
+                        PartitionIndexes = [0],
+                    },
+                ],
+                requireStable: false
+            )
+        )
+            .Topics.Single()
+            .Partitions.Single()
+            .CommittedOffset;
 
     public DescribeGroupsResponse.DescribedGroup Describe(string group = Group) =>
         Call(coordinator => coordinator.DescribeGroupsAsync(new DescribeGroupsRequest { Groups = [group] }, version: 6)).Groups.Single();
 
     public IEnumerable<string> List() =>
-        Call(coordinator => coordinator.ListGroupsAsync(new ListGroupsRequest())).Groups.Select(group => $"{group.GroupId} {group.GroupState}");
+        Call(coordinator => coordinator.ListGroupsAsync(new ListGroupsRequest()))
+            .Groups.Select(group => $"{group.GroupId} {group.GroupState}");
 }

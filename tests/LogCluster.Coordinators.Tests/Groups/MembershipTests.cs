@@ -36,7 +36,8 @@ public sealed class MembershipTests
         Assert.Equal((false, "PreparingRebalance"), (third.IsCompleted, _groups.Describe().GroupState));
         Assert.Equal(assigned, Described(leader));
 
-        byte[] Described(JoinGroupResponse member) => _groups.Describe().Members.Single(described => described.MemberId == member.MemberId).MemberAssignment.ToArray();
+        byte[] Described(JoinGroupResponse member) =>
+            _groups.Describe().Members.Single(described => described.MemberId == member.MemberId).MemberAssignment.ToArray();
     }
 
     [Fact]
@@ -84,7 +85,9 @@ public sealed class MembershipTests
         var (leader, follower) = _groups.JoinAsTwo();
         var rejoin = _groups.BeginJoin(JoinRequest(leader.MemberId));
         Assert.False(rejoin.IsCompleted);
-        var left = _groups.Call(coordinator => coordinator.LeaveAsync(new LeaveGroupRequest { GroupId = Group, Members = [new() { MemberId = follower.MemberId }] }));
+        var left = _groups.Call(coordinator =>
+            coordinator.LeaveAsync(new LeaveGroupRequest { GroupId = Group, Members = [new() { MemberId = follower.MemberId }] })
+        );
         Assert.Equal(ErrorCode.None, left.Members.Single().ErrorCode);
         Assert.Equal((3, 1), (Result(rejoin).GenerationId, Result(rejoin).Members.Count));
     }
@@ -162,8 +165,15 @@ public sealed class MembershipTests
     public void An_administrator_removes_a_static_member_by_its_instance_id()
     {
         _groups.JoinAlone("instance");
-        var left = _groups.Call(coordinator => coordinator.LeaveAsync(
-            new LeaveGroupRequest { GroupId = Group, Members = [new() { MemberId = "", GroupInstanceId = "instance" }, new() { MemberId = "", GroupInstanceId = null }] }));
+        var left = _groups.Call(coordinator =>
+            coordinator.LeaveAsync(
+                new LeaveGroupRequest
+                {
+                    GroupId = Group,
+                    Members = [new() { MemberId = "", GroupInstanceId = "instance" }, new() { MemberId = "", GroupInstanceId = null }],
+                }
+            )
+        );
         Assert.Equal([ErrorCode.None, ErrorCode.UnknownMemberId], left.Members.Select(member => member.ErrorCode));
         Assert.Equal("Empty", _groups.Describe().GroupState);
     }

@@ -120,7 +120,8 @@ public sealed class OffsetsTests
         _groups.Pass(0);
         var listed = _groups.Call(coordinator => coordinator.ListGroupsAsync(new ListGroupsRequest()));
         Assert.All([Result(waiting).ErrorCode, _groups.Commit(1), listed.ErrorCode], error =>
-            Assert.Equal(ErrorCode.CoordinatorLoadInProgress, error));
+            Assert.Equal(ErrorCode.CoordinatorLoadInProgress, error)
+        );
         _groups.Coordinator.IsAssigned = _ => false;
         Assert.Equal(ErrorCode.NotCoordinator, _groups.Commit(1));
     }
@@ -191,11 +192,19 @@ public sealed class OffsetsTests
         Assert.Equal("alone", AssignmentOf(_groups.BeginSync(joined, (joined.MemberId, "alone"))));
         _groups.Commit(5, joined);
         _groups.Commit(6, joined, topic: "former");
-        var deleted = _groups.Call(coordinator => coordinator.DeleteOffsetsAsync(new OffsetDeleteRequest
-        {
-            GroupId = Group,
-            Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0 }] }, new() { Name = "former", Partitions = [new() { PartitionIndex = 0 }] }],
-        }));
+        var deleted = _groups.Call(coordinator =>
+            coordinator.DeleteOffsetsAsync(
+                new OffsetDeleteRequest
+                {
+                    GroupId = Group,
+                    Topics =
+                    [
+                        new() { Name = "t", Partitions = [new() { PartitionIndex = 0 }] },
+                        new() { Name = "former", Partitions = [new() { PartitionIndex = 0 }] },
+                    ],
+                }
+            )
+        );
         Assert.Equal([ErrorCode.GroupSubscribedToTopic, ErrorCode.None], deleted.Topics.Select(topic => topic.Partitions[0].ErrorCode));
     }
 
@@ -204,18 +213,26 @@ public sealed class OffsetsTests
     {
         var group = new string('g', 32_000);
         OffsetCommitRequest.OffsetCommitRequestPartition Partition(int index) => new() { PartitionIndex = index, CommittedOffset = 1 };
-        OffsetCommitRequest Request(int partitions) => new()
-        {
-            GroupId = group,
-            GenerationIdOrMemberEpoch = -1,
-            Topics = [new() { Name = "t", Partitions = [.. Enumerable.Range(0, partitions).Select(Partition)] }],
-        };
+        OffsetCommitRequest Request(int partitions) =>
+            new()
+            {
+                GroupId = group,
+                GenerationIdOrMemberEpoch = -1,
+                Topics = [new() { Name = "t", Partitions = [.. Enumerable.Range(0, partitions).Select(Partition)] }],
+            };
         var rejected = _groups.Call(coordinator => coordinator.CommitOffsetsAsync(Request(1_000), version: 9));
         Assert.All(rejected.Topics[0].Partitions, partition => Assert.Equal(ErrorCode.InvalidCommitOffsetSize, partition.ErrorCode));
         for (var i = 0; i < 3; i++)
-            Assert.Equal(ErrorCode.None, _groups.Call(coordinator => coordinator.CommitOffsetsAsync(Request(200), version: 9)).Topics[0].Partitions[0].ErrorCode);
+            Assert.Equal(
+                ErrorCode.None,
+                _groups.Call(coordinator => coordinator.CommitOffsetsAsync(Request(200), version: 9)).Topics[0].Partitions[0].ErrorCode
+            );
         // The tombstones take several turns, and the client retries until the last one is written.
-        ErrorCode Delete() => _groups.Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [group] })).Results[0].ErrorCode;
+        ErrorCode Delete() =>
+            _groups
+                .Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [group] }))
+                .Results[0]
+                .ErrorCode;
         Assert.Equal(ErrorCode.CoordinatorNotAvailable, Delete());
         while (Delete() is var error and not ErrorCode.None)
             Assert.Equal(ErrorCode.CoordinatorNotAvailable, error);
@@ -227,7 +244,8 @@ public sealed class OffsetsTests
     {
         var member = _groups.JoinAlone();
         _groups.Commit(5, member);
-        DeleteGroupsResponse Delete() => _groups.Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [Group] }));
+        DeleteGroupsResponse Delete() =>
+            _groups.Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [Group] }));
         Assert.Equal(ErrorCode.NonEmptyGroup, Delete().Results.Single().ErrorCode);
         _groups.Pass(SessionMs);
         Assert.Equal(ErrorCode.None, Delete().Results.Single().ErrorCode);
@@ -243,7 +261,9 @@ public sealed class OffsetsTests
     public void A_repeated_group_is_described_once()
     {
         _groups.JoinAlone();
-        var described = _groups.Call(coordinator => coordinator.DescribeGroupsAsync(new DescribeGroupsRequest { Groups = [Group, "other", Group, Group] }, version: 6));
+        var described = _groups.Call(coordinator =>
+            coordinator.DescribeGroupsAsync(new DescribeGroupsRequest { Groups = [Group, "other", Group, Group] }, version: 6)
+        );
         Assert.Equal([Group, "other"], described.Groups.Select(group => group.GroupId));
     }
 

@@ -39,7 +39,16 @@ public sealed class RebalanceTests
         var joined = Result(groups.BeginJoinNew());
         groups.Log.CommitsAtOnce = false;
         var synced = groups.BeginSync(joined, (joined.MemberId, "mine"));
-        var beat = groups.Begin(coordinator => coordinator.HeartbeatAsync(new HeartbeatRequest { GroupId = Group, MemberId = joined.MemberId, GenerationId = 1 }));
+        var beat = groups.Begin(coordinator =>
+            coordinator.HeartbeatAsync(
+                new HeartbeatRequest
+                {
+                    GroupId = Group,
+                    MemberId = joined.MemberId,
+                    GenerationId = 1,
+                }
+            )
+        );
         Assert.False(synced.IsCompleted || beat.IsCompleted);
         groups.Log.Commit(groups.Log.LogEndOffset);
         groups.Pass(0);

@@ -15,7 +15,16 @@ public sealed class TransactionalCommitsTests
 
     private readonly GroupFixture _groups = new(new GroupSettings { OffsetsRetentionMs = RetentionMs, RetentionCheckIntervalMs = 60_000 });
 
-    private ErrorCode Commit(long offset, JoinGroupResponse? member = null, long producer = Producer, string topic = "t", int? generation = null, string? memberId = null, string? instanceId = null, Uuid topicId = default)
+    private ErrorCode Commit(
+        long offset,
+        JoinGroupResponse? member = null,
+        long producer = Producer,
+        string topic = "t",
+        int? generation = null,
+        string? memberId = null,
+        string? instanceId = null,
+        Uuid topicId = default
+    )
     {
         var request = new TxnOffsetCommitRequest
         {
@@ -28,14 +37,32 @@ public sealed class TransactionalCommitsTests
             GroupInstanceId = instanceId,
             Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = 0, CommittedOffset = offset }] }],
         };
-        return _groups.Call(coordinator => coordinator.CommitOffsetsAsync(request, confirmed: null, _ => topicId)).Topics.Single().Partitions.Single().ErrorCode;
+        return _groups
+            .Call(coordinator => coordinator.CommitOffsetsAsync(request, confirmed: null, _ => topicId))
+            .Topics.Single()
+            .Partitions.Single()
+            .ErrorCode;
     }
 
-    private void End(bool isCommit, long producer = Producer) => Assert.Equal(ErrorCode.None, _groups.Call(coordinator =>
-        coordinator.EndTransactionAsync(0, new TransactionMarker(producer, 1, new EndTransactionMarker(isCommit, 1), HasOwnEpoch: true))));
+    private void End(bool isCommit, long producer = Producer) =>
+        Assert.Equal(
+            ErrorCode.None,
+            _groups.Call(coordinator =>
+                coordinator.EndTransactionAsync(
+                    0,
+                    new TransactionMarker(producer, 1, new EndTransactionMarker(isCommit, 1), HasOwnEpoch: true)
+                )
+            )
+        );
 
-    private ErrorCode StableError(string topic = "t") => _groups.Call(coordinator => coordinator.FetchOffsetsAsync(
-        Group, [new() { Name = topic, PartitionIndexes = [0] }], requireStable: true)).Topics.Single().Partitions.Single().ErrorCode;
+    private ErrorCode StableError(string topic = "t") =>
+        _groups
+            .Call(coordinator =>
+                coordinator.FetchOffsetsAsync(Group, [new() { Name = topic, PartitionIndexes = [0] }], requireStable: true)
+            )
+            .Topics.Single()
+            .Partitions.Single()
+            .ErrorCode;
 
     [Theory]
     [InlineData(true, false, 7)]
@@ -72,8 +99,16 @@ public sealed class TransactionalCommitsTests
         Commit(7);
         _groups.Commit(8, topic: "plain");
         End(isCommit: true);
-        Assert.Equal([$"{Producer} 0 True False", "-1 -1 False False", $"{Producer} 1 True True"], Enumerable.Range(first, 3).Select(offset =>
-            _groups.Log.HeaderAt(offset) is var batch ? $"{batch.ProducerId} {batch.ProducerEpoch} {batch.IsTransactional} {batch.IsControl}" : ""));
+        Assert.Equal(
+            [$"{Producer} 0 True False", "-1 -1 False False", $"{Producer} 1 True True"],
+            Enumerable
+                .Range(first, 3)
+                .Select(offset =>
+                    _groups.Log.HeaderAt(offset) is var batch
+                        ? $"{batch.ProducerId} {batch.ProducerEpoch} {batch.IsTransactional} {batch.IsControl}"
+                        : ""
+                )
+        );
     }
 
     [Fact]
@@ -87,9 +122,15 @@ public sealed class TransactionalCommitsTests
         Commit(11, producer: Producer, topic: "two producers");
         End(isCommit: true);
         End(isCommit: true, producer: 6);
-        Assert.Equal((8, 7, 11), (_groups.Committed("plain later"), _groups.Committed("plain earlier"), _groups.Committed("two producers")));
+        Assert.Equal(
+            (8, 7, 11),
+            (_groups.Committed("plain later"), _groups.Committed("plain earlier"), _groups.Committed("two producers"))
+        );
         _groups.FailOver();
-        Assert.Equal((8, 7, 11), (_groups.Committed("plain later"), _groups.Committed("plain earlier"), _groups.Committed("two producers")));
+        Assert.Equal(
+            (8, 7, 11),
+            (_groups.Committed("plain later"), _groups.Committed("plain earlier"), _groups.Committed("two producers"))
+        );
     }
 
     [Theory]
@@ -102,11 +143,24 @@ public sealed class TransactionalCommitsTests
         switch (deleted)
         {
             case "group":
-                Assert.Equal(ErrorCode.None, _groups.Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [Group] })).Results.Single().ErrorCode);
+                Assert.Equal(
+                    ErrorCode.None,
+                    _groups
+                        .Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [Group] }))
+                        .Results.Single()
+                        .ErrorCode
+                );
                 break;
             case "offset":
-                var request = new OffsetDeleteRequest { GroupId = Group, Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0 }] }] };
-                Assert.Equal(ErrorCode.None, _groups.Call(coordinator => coordinator.DeleteOffsetsAsync(request)).Topics.Single().Partitions.Single().ErrorCode);
+                var request = new OffsetDeleteRequest
+                {
+                    GroupId = Group,
+                    Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0 }] }],
+                };
+                Assert.Equal(
+                    ErrorCode.None,
+                    _groups.Call(coordinator => coordinator.DeleteOffsetsAsync(request)).Topics.Single().Partitions.Single().ErrorCode
+                );
                 break;
             default:
                 _groups.Coordinator.OnTopicsDeleted(new DeletedTopics(new Dictionary<Uuid, string> { [new Uuid(1)] = "t" }));

@@ -38,19 +38,45 @@ public sealed class UnreadableRecordsTests
         var member = _groups.JoinAlone();
         Assert.Equal(ErrorCode.None, _groups.Commit(5, member));
         var first = _groups.Log.LogEndOffset;
-        var twin = new GroupMetadataValue.MemberMetadata { MemberId = "m", ClientId = "c", ClientHost = "/h" };
+        var twin = new GroupMetadataValue.MemberMetadata
+        {
+            MemberId = "m",
+            ClientId = "c",
+            ClientHost = "/h",
+        };
         Append(null, [1]);
         Append([], [1]);
         Append([0, 99, 1, 2], [1]);
         Append(Key(new GroupMetadataKey { Group = "g1" }), [0, 77]);
         Append(Key(new GroupMetadataKey { Group = "g1" }), [0, 3, 1]);
-        Append(Key(new GroupMetadataKey { Group = "g1" }), Value(new() { ProtocolType = "consumer", Protocol = "range", Members = [twin, twin] }));
-        Append(Key(new GroupMetadataKey { Group = "g1" }), Value(new() { ProtocolType = "consumer", Protocol = null, Members = [twin] }));
+        Append(
+            Key(new GroupMetadataKey { Group = "g1" }),
+            Value(
+                new()
+                {
+                    ProtocolType = "consumer",
+                    Protocol = "range",
+                    Members = [twin, twin],
+                }
+            )
+        );
+        Append(
+            Key(new GroupMetadataKey { Group = "g1" }),
+            Value(
+                new()
+                {
+                    ProtocolType = "consumer",
+                    Protocol = null,
+                    Members = [twin],
+                }
+            )
+        );
         Append([0, 2, 0, 9, 1], null);
         _groups.FailOver();
         Assert.Equal(
             Enumerable.Range((int)first, 8).Select(offset => $"The record at offset {offset} cannot be read"),
-            _groups.Failures.Select(failure => failure.Message[..failure.Message.IndexOf(" and was", StringComparison.Ordinal)]));
+            _groups.Failures.Select(failure => failure.Message[..failure.Message.IndexOf(" and was", StringComparison.Ordinal)])
+        );
         Assert.Equal(5, _groups.Committed());
         Assert.Equal(ErrorCode.None, _groups.Heartbeat(member));
         Assert.Equal(["g Stable"], _groups.List());

@@ -30,20 +30,30 @@ public sealed class GoldenTransactionsTests
     public void Transactions_written_by_kafka_are_loaded(string archive, string expected)
     {
         using var opened = Open(archive, expected);
-        var shards = GoldenShards.Load(opened, Topic, () => new TransactionStateMachine(0, LeaderEpoch.None, TransactionFixture.Settings, failure => throw failure));
-        Assert.All(shards.Index(), shard => Assert.All(shard.Item.Table.All, entry => Assert.Equal(shard.Index, KeyPartitioner.PartitionOf(entry.Transaction.Id, shards.Count))));
+        var shards = GoldenShards.Load(opened, Topic, () =>
+            new TransactionStateMachine(0, LeaderEpoch.None, TransactionFixture.Settings, failure => throw failure)
+        );
+        Assert.All(shards.Index(), shard =>
+            Assert.All(shard.Item.Table.All, entry =>
+                Assert.Equal(shard.Index, KeyPartitioner.PartitionOf(entry.Transaction.Id, shards.Count))
+            )
+        );
         Assert.Equal(
             opened.Expected("transactions").Select(Line).Order(StringComparer.Ordinal),
-            shards.SelectMany(shard => shard.Table.All).Select(entry => Line(entry.Transaction)).Order(StringComparer.Ordinal));
+            shards.SelectMany(shard => shard.Table.All).Select(entry => Line(entry.Transaction)).Order(StringComparer.Ordinal)
+        );
     }
 
     private static string Line(JsonElement reported) =>
-        $"{reported.Text("transactionalId")} {reported.Text("state")} {reported.GetProperty("producerId")} {reported.GetProperty("producerEpoch")} {reported.GetProperty("timeoutMs")} " +
-        $"{OpenedArchive.Number(reported, "startTimeMs") ?? -1} {string.Join(',', reported.GetProperty("partitions").EnumerateArray().Select(partition => partition.GetString()).Order(StringComparer.Ordinal))}";
+        $"{reported.Text("transactionalId")} {reported.Text("state")} {reported.GetProperty("producerId")} "
+        + $"{reported.GetProperty("producerEpoch")} {reported.GetProperty("timeoutMs")} "
+        + $"{OpenedArchive.Number(reported, "startTimeMs") ?? -1} "
+        + $"{string.Join(',', reported.GetProperty("partitions").EnumerateArray().Select(partition => partition.GetString()).Order(StringComparer.Ordinal))}";
 
     private static string Line(Transaction transaction) =>
-        $"{transaction.Id} {transaction.State} {transaction.ProducerId} {transaction.ProducerEpoch} {transaction.TimeoutMs} " +
-        $"{transaction.StartedMs} {string.Join(',', transaction.Partitions.Select(partition => partition.ToString()).Order(StringComparer.Ordinal))}";
+        $"{transaction.Id} {transaction.State} {transaction.ProducerId} {transaction.ProducerEpoch} {transaction.TimeoutMs} "
+        + $"{transaction.StartedMs} "
+        + $"{string.Join(',', transaction.Partitions.Select(partition => partition.ToString()).Order(StringComparer.Ordinal))}";
 
     [Theory]
     [InlineData("single/single", "single/expected")]
@@ -81,7 +91,10 @@ public sealed class GoldenTransactionsTests
         using var opened = Open(archive, expected);
         // For a transaction without partitions, Kafka also records the decision, although nothing is left to do.
         var records = Read(opened).Where(record => !record.Transaction.IsEnding || !record.Transaction.Partitions.IsEmpty);
-        var steps = records.GroupBy(record => record.Transaction.Id).SelectMany(ofId => ofId.Zip(ofId.Skip(1))).DistinctBy(step => (Change(step.First), Change(step.Second)));
+        var steps = records
+            .GroupBy(record => record.Transaction.Id)
+            .SelectMany(ofId => ofId.Zip(ofId.Skip(1)))
+            .DistinctBy(step => (Change(step.First), Change(step.Second)));
         Assert.All(steps, step => Assert.Equal(Outline(step.Second.Transaction), Outline(Next(step.First.Transaction, step.Second))));
 
         static (TransactionState, int, short, bool) Change(GoldenRecord record) =>
@@ -90,13 +103,18 @@ public sealed class GoldenTransactionsTests
 
     /// <summary>Everything but the times, which are those of the test.</summary>
     private static string Outline(Transaction transaction) =>
-        $"{transaction.State} {transaction.ProducerId} {transaction.PreviousProducerId} {transaction.NextProducerId} {transaction.ProducerEpoch} {transaction.TimeoutMs} " +
-        $"{transaction.ClientVersion} {string.Join(',', transaction.Partitions)} {(transaction.StartedMs < 0 ? "idle" : "started")}";
+        $"{transaction.State} {transaction.ProducerId} {transaction.PreviousProducerId} {transaction.NextProducerId} "
+        + $"{transaction.ProducerEpoch} {transaction.TimeoutMs} "
+        + $"{transaction.ClientVersion} {string.Join(',', transaction.Partitions)} {(transaction.StartedMs < 0 ? "idle" : "started")}";
 
     /// <summary>Sends the request that led to the next state.</summary>
     private static Transaction Next(Transaction current, GoldenRecord next)
     {
-        var transactions = new TransactionFixture(TransactionFixture.Settings with { TimeoutMsMax = int.MaxValue }) { MarksAtOnce = false, Version = next.HasTags ? (short)2 : (short)0 };
+        var transactions = new TransactionFixture(TransactionFixture.Settings with { TimeoutMsMax = int.MaxValue })
+        {
+            MarksAtOnce = false,
+            Version = next.HasTags ? (short)2 : (short)0,
+        };
         var producer = new TransactionalProducer(current.Id, current.ProducerId, current.ProducerEpoch);
         transactions.Load(current with { StartedMs = current.StartedMs < 0 ? -1 : transactions.NowMs, UpdatedMs = transactions.NowMs });
         var hasOwnEpoch = next.Transaction.ClientVersion == Transaction.OwnEpochVersion;
@@ -106,7 +124,9 @@ public sealed class GoldenTransactionsTests
                 transactions.Init(id: current.Id, timeoutMs: next.Transaction.TimeoutMs);
                 break;
             case TransactionState.Ongoing:
-                transactions.Call(coordinator => coordinator.AddPartitionsAsync(producer, next.Transaction.Partitions, hasOwnEpoch, waits: false));
+                transactions.Call(coordinator =>
+                    coordinator.AddPartitionsAsync(producer, next.Transaction.Partitions, hasOwnEpoch, waits: false)
+                );
                 break;
             case TransactionState.PrepareAbort when !hasOwnEpoch && next.Transaction.ProducerEpoch > current.ProducerEpoch:
                 // Another producer came.
@@ -143,7 +163,13 @@ public sealed class GoldenTransactionsTests
                 {
                     var (key, value) = (records.Current.Key.ToArray()!, records.Current.Value.ToArray());
                     if (value is not null)
-                        found.Add(new GoldenRecord(key, value, TransactionRecords.Read(new AppliedRecord(records.Current.Offset, 0, key, value)).Transaction!));
+                        found.Add(
+                            new GoldenRecord(
+                                key,
+                                value,
+                                TransactionRecords.Read(new AppliedRecord(records.Current.Offset, 0, key, value)).Transaction!
+                            )
+                        );
                 }
             }
         }

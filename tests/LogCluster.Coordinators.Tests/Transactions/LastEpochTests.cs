@@ -12,18 +12,21 @@ public sealed class LastEpochTests
     private readonly TransactionFixture _transactions = new();
     private readonly TransactionalProducer _worn = new(Id, 5, Last);
 
-    private void Load(TransactionState state, params int[] partitions) => _transactions.Load(new Transaction(Id)
-    {
-        ProducerId = _worn.ProducerId,
-        PreviousProducerId = _worn.ProducerId,
-        ProducerEpoch = Last,
-        TimeoutMs = TimeoutMs,
-        State = state,
-        Partitions = [.. partitions.Select(Partition)],
-        StartedMs = partitions.Length > 0 ? _transactions.NowMs : -1,
-        UpdatedMs = _transactions.NowMs,
-        ClientVersion = Transaction.OwnEpochVersion,
-    });
+    private void Load(TransactionState state, params int[] partitions) =>
+        _transactions.Load(
+            new Transaction(Id)
+            {
+                ProducerId = _worn.ProducerId,
+                PreviousProducerId = _worn.ProducerId,
+                ProducerEpoch = Last,
+                TimeoutMs = TimeoutMs,
+                State = state,
+                Partitions = [.. partitions.Select(Partition)],
+                StartedMs = partitions.Length > 0 ? _transactions.NowMs : -1,
+                UpdatedMs = _transactions.NowMs,
+                ClientVersion = Transaction.OwnEpochVersion,
+            }
+        );
 
     [Theory]
     [InlineData(false)]

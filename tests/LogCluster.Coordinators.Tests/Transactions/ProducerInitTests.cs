@@ -18,7 +18,10 @@ public sealed class ProducerInitTests
         var second = _transactions.Init(timeoutMs: 7_000);
         Assert.Equal((1_000L, 1), (second.ProducerId, second.ProducerEpoch));
         Assert.Equal(7_000, _transactions.Describe().TransactionTimeoutMs);
-        Assert.Equal((ErrorCode.ProducerFenced, ErrorCode.ProducerFenced), (_transactions.Add(first, 0), _transactions.End(first).ErrorCode));
+        Assert.Equal(
+            (ErrorCode.ProducerFenced, ErrorCode.ProducerFenced),
+            (_transactions.Add(first, 0), _transactions.End(first).ErrorCode)
+        );
         Assert.Equal(ErrorCode.ProducerFenced, _transactions.InitError(first));
         Assert.Equal(ErrorCode.None, _transactions.Add(second, 0));
         Assert.Equal(1_001, _transactions.Init(id: "other").ProducerId);

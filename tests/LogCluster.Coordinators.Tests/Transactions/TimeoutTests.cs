@@ -10,7 +10,14 @@ public sealed class TimeoutTests
     private const int CheckMs = 1_000;
     private const int ExpirationMs = 3_600_000;
 
-    private readonly TransactionFixture _transactions = new(Settings with { TimeoutCheckIntervalMs = CheckMs, ExpiryCheckIntervalMs = CheckMs, IdExpirationMs = ExpirationMs });
+    private readonly TransactionFixture _transactions = new(
+        Settings with
+        {
+            TimeoutCheckIntervalMs = CheckMs,
+            ExpiryCheckIntervalMs = CheckMs,
+            IdExpirationMs = ExpirationMs,
+        }
+    );
 
     /// <summary>A producer whose transaction took too long.</summary>
     private TransactionalProducer TimeOut()
@@ -31,7 +38,10 @@ public sealed class TimeoutTests
     {
         _transactions.Version = version;
         var producer = TimeOut();
-        Assert.Equal(version == 2 ? ErrorCode.InvalidTxnState : ErrorCode.ProducerFenced, _transactions.End(producer, hasOwnEpoch: version == 2).ErrorCode);
+        Assert.Equal(
+            version == 2 ? ErrorCode.InvalidTxnState : ErrorCode.ProducerFenced,
+            _transactions.End(producer, hasOwnEpoch: version == 2).ErrorCode
+        );
         var ending = Assert.Single(_transactions.Sent);
         Assert.Equal((false, version == 2, 1), (ending.IsCommit, ending.HasOwnEpoch, ending.Producer.ProducerEpoch));
     }
@@ -76,9 +86,15 @@ public sealed class TimeoutTests
         _transactions.Pass(ExpirationMs / 2);
         _transactions.Init(id: "used");
         _transactions.Pass((ExpirationMs / 2) + CheckMs);
-        Assert.Equal(["none", "none", "PrepareCommit 1", "Empty 0"], new[] { "idle", "ended", "ending", "used" }.Select(_transactions.State));
+        Assert.Equal(
+            ["none", "none", "PrepareCommit 1", "Empty 0"],
+            new[] { "idle", "ended", "ending", "used" }.Select(_transactions.State)
+        );
         _transactions.FailOver();
-        Assert.Equal(["none", "none", "PrepareCommit 1", "Empty 0"], new[] { "idle", "ended", "ending", "used" }.Select(_transactions.State));
+        Assert.Equal(
+            ["none", "none", "PrepareCommit 1", "Empty 0"],
+            new[] { "idle", "ended", "ending", "used" }.Select(_transactions.State)
+        );
         Assert.Equal(ErrorCode.InvalidProducerIdMapping, _transactions.Add(ended with { ProducerEpoch = 1 }, 0));
     }
 

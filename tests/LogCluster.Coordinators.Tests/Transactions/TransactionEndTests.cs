@@ -3,7 +3,9 @@ using LogCluster.Core;
 
 namespace LogCluster.Coordinators.Tests.Transactions;
 
-/// <summary>EndTxn in every state, for each outcome and epoch. The responses are those of Kafka 4.3.1, except while markers are under way.</summary>
+/// <summary>
+/// EndTxn in every state, for each outcome and epoch. The responses are those of Kafka 4.3.1, except while markers are under way.
+/// </summary>
 public sealed class TransactionEndTests
 {
     /// <summary>The producer has epoch 1. After the arrow: error, next epoch, and the state.</summary>
@@ -46,7 +48,9 @@ public sealed class TransactionEndTests
         CompleteAbort abort 2 -> ProducerFenced -1, CompleteAbort 1
         """;
 
-    /// <summary>Ended transactions have epoch 2. A request with epoch 1 repeats the end, one with epoch 2 belongs to the next transaction (KIP-890).</summary>
+    /// <summary>
+    /// Ended transactions have epoch 2. A request with epoch 1 repeats the end, one with epoch 2 belongs to the next transaction (KIP-890).
+    /// </summary>
     private const string WithOwnEpochs = """
         Empty commit 0 -> ProducerFenced -1, Empty 1
         Empty commit 1 -> InvalidTxnState -1, Empty 1
@@ -90,12 +94,22 @@ public sealed class TransactionEndTests
     [InlineData(false, WithoutOwnEpochs)]
     [InlineData(true, WithOwnEpochs)]
     public void A_transaction_ends_as_its_state_permits(bool hasOwnEpoch, string expected) =>
-        Assert.Equal(expected.Split('\n'), Enum.GetValues<TransactionState>().SelectMany(state => new[] { true, false }.SelectMany(isCommit => new short[] { 0, 1, 2 }.Select(epoch =>
-            Outcome(hasOwnEpoch, state, isCommit, epoch)))));
+        Assert.Equal(
+            expected.Split('\n'),
+            Enum.GetValues<TransactionState>()
+                .SelectMany(state =>
+                    new[] { true, false }.SelectMany(isCommit =>
+                        new short[] { 0, 1, 2 }.Select(epoch => Outcome(hasOwnEpoch, state, isCommit, epoch))
+                    )
+                )
+        );
 
     private static string Outcome(bool hasOwnEpoch, TransactionState state, bool isCommit, short epoch)
     {
-        var transactions = new TransactionFixture { MarksAtOnce = state is TransactionState.CompleteCommit or TransactionState.CompleteAbort };
+        var transactions = new TransactionFixture
+        {
+            MarksAtOnce = state is TransactionState.CompleteCommit or TransactionState.CompleteAbort,
+        };
         transactions.Init();
         var producer = transactions.Init();
         if (state != TransactionState.Empty)
@@ -104,7 +118,8 @@ public sealed class TransactionEndTests
             transactions.End(producer, state is TransactionState.PrepareCommit or TransactionState.CompleteCommit, hasOwnEpoch);
         var response = transactions.BeginEnd(producer with { ProducerEpoch = epoch }, isCommit, hasOwnEpoch);
         transactions.Pass(1_000);
-        return $"{state} {(isCommit ? "commit" : "abort")} {epoch} -> {Replies.Result(response).ErrorCode} {Replies.Result(response).ProducerEpoch}, {transactions.State()}";
+        return $"{state} {(isCommit ? "commit" : "abort")} {epoch} -> {Replies.Result(response).ErrorCode} "
+            + $"{Replies.Result(response).ProducerEpoch}, {transactions.State()}";
     }
 
     [Fact]

@@ -51,8 +51,18 @@ public sealed class TransactionFailOverTests
         var producer = _transactions.Init();
         _transactions.Add(producer, 0);
         _transactions.Log.CommitsAtOnce = false;
-        var end = _transactions.Begin(coordinator => coordinator.EndAsync(
-            new EndTxnRequest { TransactionalId = Id, ProducerId = producer.ProducerId, ProducerEpoch = producer.ProducerEpoch, Committed = true }, hasOwnEpoch: true));
+        var end = _transactions.Begin(coordinator =>
+            coordinator.EndAsync(
+                new EndTxnRequest
+                {
+                    TransactionalId = Id,
+                    ProducerId = producer.ProducerId,
+                    ProducerEpoch = producer.ProducerEpoch,
+                    Committed = true,
+                },
+                hasOwnEpoch: true
+            )
+        );
         Assert.Equal((false, 0), (end.IsCompleted, _transactions.Sent.Count));
         _transactions.Log.Commit(_transactions.Log.LogEndOffset);
         _transactions.Pass(0);
@@ -87,7 +97,10 @@ public sealed class TransactionFailOverTests
         var producer = _transactions.Init();
         _transactions.Coordinator.Resign(0);
         Assert.Equal((ErrorCode.NotCoordinator, ErrorCode.NotCoordinator), (_transactions.InitError(), _transactions.Add(producer, 0)));
-        Assert.Equal((ErrorCode.NotCoordinator, ErrorCode.NotCoordinator), (_transactions.End(producer).ErrorCode, _transactions.Describe().ErrorCode));
+        Assert.Equal(
+            (ErrorCode.NotCoordinator, ErrorCode.NotCoordinator),
+            (_transactions.End(producer).ErrorCode, _transactions.Describe().ErrorCode)
+        );
         Assert.Empty(_transactions.Call(coordinator => coordinator.ListAsync(new ListTransactionsRequest())).TransactionStates);
     }
 
@@ -100,13 +113,24 @@ public sealed class TransactionFailOverTests
         var key = Bytes(new TransactionLogKey { TransactionalId = "other" }, version: 0);
         var unknownState = Bytes(new TransactionLogValue { TransactionStatus = 6 }, version: 1);
         transactions.Append(new StateRecord(null, unknownState));
-        foreach (var (badKey, value) in new (byte[], byte[])[] { ([], [1]), ([0, 9, 1], [1]), (key, []), (key, [0, 9]), (key, [0, 0, 1]), (key, unknownState) })
+        foreach (
+            var (badKey, value) in new (byte[], byte[])[]
+            {
+                ([], [1]),
+                ([0, 9, 1], [1]),
+                (key, []),
+                (key, [0, 9]),
+                (key, [0, 0, 1]),
+                (key, unknownState),
+            }
+        )
             transactions.Append(new StateRecord(badKey, value));
 
         transactions.FailOver();
         Assert.Equal(
             Enumerable.Range((int)first, 7).Select(offset => $"The record at offset {offset} cannot be read"),
-            transactions.Failures.Select(failure => failure.Message[..failure.Message.IndexOf(" and was", StringComparison.Ordinal)]));
+            transactions.Failures.Select(failure => failure.Message[..failure.Message.IndexOf(" and was", StringComparison.Ordinal)])
+        );
         Assert.Equal(("Empty 0", "none"), (transactions.State(), transactions.State("other")));
         Assert.Equal(ErrorCode.None, transactions.Add(producer, 0));
     }

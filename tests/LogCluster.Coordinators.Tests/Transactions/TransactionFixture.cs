@@ -79,20 +79,26 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
         {
             using var records = new RecordReader(batch);
             while (records.MoveNext())
-                last = TransactionRecords.Read(new AppliedRecord(records.Current.Offset, 0, records.Current.Key.ToArray(), records.Current.Value.ToArray())).Transaction;
+                last = TransactionRecords
+                    .Read(new AppliedRecord(records.Current.Offset, 0, records.Current.Key.ToArray(), records.Current.Value.ToArray()))
+                    .Transaction;
         }
 
         return last!;
     }
 
-    public Task<InitProducerIdResponse> BeginInit(TransactionalProducer? known = null, string id = Id, int timeoutMs = TimeoutMs) => Begin(coordinator =>
-        coordinator.InitProducerAsync(new InitProducerIdRequest
-        {
-            TransactionalId = id,
-            TransactionTimeoutMs = timeoutMs,
-            ProducerId = known?.ProducerId ?? -1,
-            ProducerEpoch = known?.ProducerEpoch ?? -1,
-        }));
+    public Task<InitProducerIdResponse> BeginInit(TransactionalProducer? known = null, string id = Id, int timeoutMs = TimeoutMs) =>
+        Begin(coordinator =>
+            coordinator.InitProducerAsync(
+                new InitProducerIdRequest
+                {
+                    TransactionalId = id,
+                    TransactionTimeoutMs = timeoutMs,
+                    ProducerId = known?.ProducerId ?? -1,
+                    ProducerEpoch = known?.ProducerEpoch ?? -1,
+                }
+            )
+        );
 
     /// <summary>A producer that the coordinator accepts.</summary>
     public TransactionalProducer Init(TransactionalProducer? known = null, string id = Id, int timeoutMs = TimeoutMs)
@@ -109,25 +115,40 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
         return response.ErrorCode;
     }
 
-    public Task<ErrorCode> BeginAdd(TransactionalProducer producer, bool hasOwnEpoch = true, bool waits = true, params int[] partitions) => Begin(coordinator =>
-        coordinator.AddPartitionsAsync(producer, [.. partitions.Select(Partition)], hasOwnEpoch, waits));
+    public Task<ErrorCode> BeginAdd(TransactionalProducer producer, bool hasOwnEpoch = true, bool waits = true, params int[] partitions) =>
+        Begin(coordinator => coordinator.AddPartitionsAsync(producer, [.. partitions.Select(Partition)], hasOwnEpoch, waits));
 
     public ErrorCode Add(TransactionalProducer producer, params int[] partitions) => Result(BeginAdd(producer, partitions: partitions));
 
     public static TopicPartition Partition(int index) => new("t", index);
 
-    public EndTxnResponse End(TransactionalProducer producer, bool isCommit = true, bool hasOwnEpoch = true) => Result(BeginEnd(producer, isCommit, hasOwnEpoch));
+    public EndTxnResponse End(TransactionalProducer producer, bool isCommit = true, bool hasOwnEpoch = true) =>
+        Result(BeginEnd(producer, isCommit, hasOwnEpoch));
 
-    public Task<EndTxnResponse> BeginEnd(TransactionalProducer producer, bool isCommit = true, bool hasOwnEpoch = true) => Begin(coordinator => coordinator.EndAsync(
-        new EndTxnRequest { TransactionalId = producer.TransactionalId, ProducerId = producer.ProducerId, ProducerEpoch = producer.ProducerEpoch, Committed = isCommit }, hasOwnEpoch));
+    public Task<EndTxnResponse> BeginEnd(TransactionalProducer producer, bool isCommit = true, bool hasOwnEpoch = true) =>
+        Begin(coordinator =>
+            coordinator.EndAsync(
+                new EndTxnRequest
+                {
+                    TransactionalId = producer.TransactionalId,
+                    ProducerId = producer.ProducerId,
+                    ProducerEpoch = producer.ProducerEpoch,
+                    Committed = isCommit,
+                },
+                hasOwnEpoch
+            )
+        );
 
     /// <summary>Reports markers as the sender does.</summary>
     public ErrorCode Mark(EndingTransaction ended, params int[] partitions) =>
         Call(coordinator => coordinator.OnMarkersWrittenAsync(ended, [.. partitions.Select(Partition)]));
 
     public DescribeTransactionsResponse.DescribedTransaction Describe(string id = Id) =>
-        Assert.Single(Call(coordinator => coordinator.DescribeAsync(new DescribeTransactionsRequest { TransactionalIds = [id] })).TransactionStates);
+        Assert.Single(
+            Call(coordinator => coordinator.DescribeAsync(new DescribeTransactionsRequest { TransactionalIds = [id] })).TransactionStates
+        );
 
     /// <summary>The state and the epoch of a transactional id.</summary>
-    public string State(string id = Id) => Describe(id) is { ErrorCode: ErrorCode.None } described ? $"{described.TransactionState} {described.ProducerEpoch}" : "none";
+    public string State(string id = Id) =>
+        Describe(id) is { ErrorCode: ErrorCode.None } described ? $"{described.TransactionState} {described.ProducerEpoch}" : "none";
 }

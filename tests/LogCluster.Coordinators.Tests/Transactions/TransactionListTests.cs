@@ -22,14 +22,18 @@ public sealed class TransactionListTests
         _transactions.Add(_transactions.Init(id: "open-new"), 2, 1);
     }
 
-    private ListTransactionsResponse List(ListTransactionsRequest request) => _transactions.Call(coordinator => coordinator.ListAsync(request));
+    private ListTransactionsResponse List(ListTransactionsRequest request) =>
+        _transactions.Call(coordinator => coordinator.ListAsync(request));
 
-    private IEnumerable<string> Ids(ListTransactionsRequest request) => List(request).TransactionStates.Select(listed => listed.TransactionalId);
+    private IEnumerable<string> Ids(ListTransactionsRequest request) =>
+        List(request).TransactionStates.Select(listed => listed.TransactionalId);
 
     [Fact]
-    public void Transactions_are_listed_by_id() => Assert.Equal(
-        ["committed 1001 CompleteCommit", "empty 1000 Empty", "open-new 1003 Ongoing", "open-old 1002 Ongoing"],
-        List(new()).TransactionStates.Select(listed => $"{listed.TransactionalId} {listed.ProducerId} {listed.TransactionState}"));
+    public void Transactions_are_listed_by_id() =>
+        Assert.Equal(
+            ["committed 1001 CompleteCommit", "empty 1000 Empty", "open-new 1003 Ongoing", "open-old 1002 Ongoing"],
+            List(new()).TransactionStates.Select(listed => $"{listed.TransactionalId} {listed.ProducerId} {listed.TransactionState}")
+        );
 
     [Fact]
     public void Filters_select_transactions_that_pass_all_of_them()
@@ -61,7 +65,10 @@ public sealed class TransactionListTests
 
     [Fact]
     public void A_pattern_that_is_too_long_is_rejected() =>
-        Assert.Equal(ErrorCode.InvalidRegularExpression, List(new() { TransactionalIdPattern = $"{new string('(', 10_000)}a{new string(')', 10_000)}" }).ErrorCode);
+        Assert.Equal(
+            ErrorCode.InvalidRegularExpression,
+            List(new() { TransactionalIdPattern = $"{new string('(', 10_000)}a{new string(')', 10_000)}" }).ErrorCode
+        );
 
     [Fact]
     public void A_pattern_that_takes_too_many_steps_is_rejected()
@@ -90,7 +97,10 @@ public sealed class TransactionListTests
     public void A_transaction_is_described_with_its_partitions()
     {
         var described = _transactions.Describe("open-new");
-        Assert.Equal((1_003L, 0, TimeoutMs, "Ongoing"), (described.ProducerId, described.ProducerEpoch, described.TransactionTimeoutMs, described.TransactionState));
+        Assert.Equal(
+            (1_003L, 0, TimeoutMs, "Ongoing"),
+            (described.ProducerId, described.ProducerEpoch, described.TransactionTimeoutMs, described.TransactionState)
+        );
         Assert.Equal([1, 2], Assert.Single(described.Topics).Partitions);
         Assert.InRange(described.TransactionStartTimeMs, _transactions.NowMs - 100, _transactions.NowMs);
         Assert.Equal(-1, _transactions.Describe("empty").TransactionStartTimeMs);
@@ -99,9 +109,12 @@ public sealed class TransactionListTests
     [Fact]
     public void A_repeated_or_unknown_id_is_described_once()
     {
-        var response = _transactions.Call(coordinator => coordinator.DescribeAsync(new DescribeTransactionsRequest { TransactionalIds = ["empty", "none", "", "empty"] }));
+        var response = _transactions.Call(coordinator =>
+            coordinator.DescribeAsync(new DescribeTransactionsRequest { TransactionalIds = ["empty", "none", "", "empty"] })
+        );
         Assert.Equal(
             [("empty", ErrorCode.None), ("none", ErrorCode.TransactionalIdNotFound), ("", ErrorCode.InvalidRequest)],
-            response.TransactionStates.Select(described => (described.TransactionalId, described.ErrorCode)));
+            response.TransactionStates.Select(described => (described.TransactionalId, described.ErrorCode))
+        );
     }
 }

@@ -91,7 +91,12 @@ public sealed class WaitingTests
         var end = _transactions.Log.LogEndOffset;
         Assert.Equal(ErrorCode.None, _transactions.Add(producer, 0, 1));
         Assert.Equal(end, _transactions.Log.LogEndOffset);
-        Assert.Equal((ErrorCode.None, 3), _transactions.Call(coordinator => coordinator.FindPartitionsAsync(producer)) is var (error, added) ? (error, added.Count) : default);
+        Assert.Equal(
+            (ErrorCode.None, 3),
+            _transactions.Call(coordinator => coordinator.FindPartitionsAsync(producer)) is var (error, added)
+                ? (error, added.Count)
+                : default
+        );
         Assert.Equal(Partitions(0, 1, 2), _transactions.Call(coordinator => coordinator.FindPartitionsAsync(producer)).Added);
     }
 
@@ -100,14 +105,16 @@ public sealed class WaitingTests
     {
         var old = _transactions.Init();
         var producer = _transactions.Init();
-        foreach (var (asked, expected) in new[]
-        {
-            (old, ErrorCode.ProducerFenced),
-            (producer with { ProducerEpoch = 2 }, ErrorCode.ProducerFenced),
-            (producer with { ProducerId = 7 }, ErrorCode.InvalidProducerIdMapping),
-            (producer with { TransactionalId = "other" }, ErrorCode.InvalidProducerIdMapping),
-            (producer with { TransactionalId = "" }, ErrorCode.InvalidRequest),
-        })
+        foreach (
+            var (asked, expected) in new[]
+            {
+                (old, ErrorCode.ProducerFenced),
+                (producer with { ProducerEpoch = 2 }, ErrorCode.ProducerFenced),
+                (producer with { ProducerId = 7 }, ErrorCode.InvalidProducerIdMapping),
+                (producer with { TransactionalId = "other" }, ErrorCode.InvalidProducerIdMapping),
+                (producer with { TransactionalId = "" }, ErrorCode.InvalidRequest),
+            }
+        )
         {
             Assert.Equal(expected, _transactions.Add(asked, 0));
             Assert.Equal(expected, _transactions.Call(coordinator => coordinator.FindPartitionsAsync(asked)).Error);

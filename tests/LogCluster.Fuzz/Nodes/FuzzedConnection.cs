@@ -33,8 +33,12 @@ internal sealed class FuzzedConnection : IDisposable
         }
     }
 
-    public static async Task<FuzzedConnection> ConnectAsync(INetwork network, PeerAddress address, Vocabulary vocabulary, SuccessTally tally) =>
-        new(await network.ConnectAsync(address, CancellationToken.None), vocabulary, tally);
+    public static async Task<FuzzedConnection> ConnectAsync(
+        INetwork network,
+        PeerAddress address,
+        Vocabulary vocabulary,
+        SuccessTally tally
+    ) => new(await network.ConnectAsync(address, CancellationToken.None), vocabulary, tally);
 
     public static byte[] Encode(ApiInfo api, short version, IMessage request, string? clientId, int correlationId)
     {
@@ -99,10 +103,15 @@ internal sealed class FuzzedConnection : IDisposable
         _vocabulary.Learn(response);
         if (response is JoinGroupResponse joined)
             _vocabulary.LearnMember(((JoinGroupRequest)expected.Request).GroupId, joined);
-        if (response is InitProducerIdResponse { ErrorCode: ErrorCode.None } begun && ((InitProducerIdRequest)expected.Request).TransactionalId is { } id)
+        if (
+            response is InitProducerIdResponse { ErrorCode: ErrorCode.None } begun
+            && ((InitProducerIdRequest)expected.Request).TransactionalId is { } id
+        )
             _vocabulary.LearnSender(new TransactionalSender(id, begun.ProducerId, begun.ProducerEpoch));
         if (response is EndTxnResponse { ErrorCode: ErrorCode.None, ProducerId: >= 0 } ended)
-            _vocabulary.LearnSender(new TransactionalSender(((EndTxnRequest)expected.Request).TransactionalId, ended.ProducerId, ended.ProducerEpoch));
+            _vocabulary.LearnSender(
+                new TransactionalSender(((EndTxnRequest)expected.Request).TransactionalId, ended.ProducerId, ended.ProducerEpoch)
+            );
         if (response is BrokerRegistrationResponse { ErrorCode: ErrorCode.None } registered)
             _vocabulary.Broker = (((BrokerRegistrationRequest)expected.Request).BrokerId, registered.BrokerEpoch);
         _tally.Count(expected.Api.Name, response);

@@ -68,7 +68,11 @@ internal sealed class NodeFuzzer(IReadOnlyList<NodeProcess> nodes, int seed) : I
     private async Task<IReadOnlyList<ApiInfo>> OfferedAsync(PeerAddress listener)
     {
         using var client = await BrokerClient.ConnectAsync(_network, listener, "fuzz", TimeProvider.System, NodeProcess.StartPatience);
-        using var answer = await client.SendAsync(new ApiVersionsRequest { ClientSoftwareName = "fuzz", ClientSoftwareVersion = "1" }, version: 4, NodeProcess.StartPatience);
+        using var answer = await client.SendAsync(
+            new ApiVersionsRequest { ClientSoftwareName = "fuzz", ClientSoftwareVersion = "1" },
+            version: 4,
+            NodeProcess.StartPatience
+        );
         return [.. answer.Body.ApiKeys.Select(api => ApiVersions.Get((ApiKey)api.ApiKey))];
     }
 
@@ -103,7 +107,10 @@ internal sealed class NodeFuzzer(IReadOnlyList<NodeProcess> nodes, int seed) : I
         var request = _maker!.Make(api, version);
         var clientId = _random.Next(20) == 0 ? BoundaryValues.Text(_random) : "fuzz";
         var bytes = FuzzedConnection.Encode(api, version, request, clientId, 1);
-        _recent.Add($"{(isController ? "controller" : "client")} {api.Name} {version} ({bytes.Length} bytes) {Convert.ToHexStringLower(bytes.AsSpan(0, Math.Min(bytes.Length, 600)))}");
+        _recent.Add(
+            $"{(isController ? "controller" : "client")} {api.Name} {version} ({bytes.Length} bytes) "
+                + $"{Convert.ToHexStringLower(bytes.AsSpan(0, Math.Min(bytes.Length, 600)))}"
+        );
         Requests++;
         try
         {
@@ -148,7 +155,10 @@ internal sealed class NodeFuzzer(IReadOnlyList<NodeProcess> nodes, int seed) : I
 
         var isController = _random.Next(4) == 0;
         var node = nodes[_random.Next(nodes.Count)];
-        var opened = (await FuzzedConnection.ConnectAsync(_network, isController ? node.Controllers : node.Clients, _vocabulary, Tally), isController);
+        var opened = (
+            await FuzzedConnection.ConnectAsync(_network, isController ? node.Controllers : node.Clients, _vocabulary, Tally),
+            isController
+        );
         _connections.Add(opened);
         return opened;
     }
@@ -171,7 +181,8 @@ internal sealed class NodeFuzzer(IReadOnlyList<NodeProcess> nodes, int seed) : I
     {
         // The log line with the reason may take a moment.
         await Task.Delay(TimeSpan.FromMilliseconds(500));
-        return $"{what}\nseed {seed}, after {Requests} requests; the last ones:\n  {string.Join("\n  ", _recent)}\nthe nodes' last lines:\n  {string.Join("\n  ", nodes.SelectMany(node => node.Lines.TakeLast(60)))}";
+        return $"{what}\nseed {seed}, after {Requests} requests; the last ones:\n  {string.Join("\n  ", _recent)}\nthe nodes' last "
+            + $"lines:\n  {string.Join("\n  ", nodes.SelectMany(node => node.Lines.TakeLast(60)))}";
     }
 
     public void Dispose()
@@ -181,7 +192,9 @@ internal sealed class NodeFuzzer(IReadOnlyList<NodeProcess> nodes, int seed) : I
     }
 }
 
-/// <summary>Fuzzes nodes until the time is over. After a finding it continues with new nodes and the next seed, so that one run shows all findings.</summary>
+/// <summary>
+/// Fuzzes nodes until the time is over. After a finding it continues with new nodes and the next seed, so that one run shows all findings.
+/// </summary>
 internal static class NodeRuns
 {
     /// <summary>Returns the number of findings.</summary>
@@ -233,13 +246,28 @@ internal sealed class SuccessTally
     /// <summary>True if some part of the response succeeded.</summary>
     private static bool IsGood(object message)
     {
-        var values = message.GetType().GetProperties().Where(property => property.GetIndexParameters().Length == 0).Select(property => property.GetValue(message)).ToList();
+        var values = message
+            .GetType()
+            .GetProperties()
+            .Where(property => property.GetIndexParameters().Length == 0)
+            .Select(property => property.GetValue(message))
+            .ToList();
         if (values.Exists(value => value is ErrorCode and not ErrorCode.None))
             return false;
-        var parts = values.OfType<IList>().SelectMany(list => list.Cast<object>().Take(10)).Where(part => part.GetType().IsClass && part is not string).ToList();
+        var parts = values
+            .OfType<IList>()
+            .SelectMany(list => list.Cast<object>().Take(10))
+            .Where(part => part.GetType().IsClass && part is not string)
+            .ToList();
         return parts.Count == 0 || parts.Exists(IsGood);
     }
 
     public override string ToString() =>
-        string.Join(", ", _apis.OrderBy(api => api.Value.Good / (double)api.Value.Answers).ThenBy(api => api.Key, StringComparer.Ordinal).Select(api => $"{api.Key} {api.Value.Good}/{api.Value.Answers}"));
+        string.Join(
+            ", ",
+            _apis
+                .OrderBy(api => api.Value.Good / (double)api.Value.Answers)
+                .ThenBy(api => api.Key, StringComparer.Ordinal)
+                .Select(api => $"{api.Key} {api.Value.Good}/{api.Value.Answers}")
+        );
 }

@@ -30,14 +30,31 @@ internal sealed class NodeProcess : IDisposable
     {
         _port = PortOf(id, firstPort);
         var voters = string.Join(',', Enumerable.Range(1, count).Select(voter => $"{voter}@127.0.0.1:{PortOf(voter, firstPort) + 1}"));
-        var start = new ProcessStartInfo("dotnet") { UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true };
-        start.ArgumentList.Add(Path.Combine(GoldenFiles.RepositoryRoot(), "artifacts", "bin", "LogCluster.Server", "release", "logcluster.dll"));
-        foreach (var setting in new[]
+        var start = new ProcessStartInfo("dotnet")
         {
-            $"node.id={id}", $"log.dirs={_directory}", $"listeners=PLAINTEXT://127.0.0.1:{_port},CONTROLLER://127.0.0.1:{_port + 1}", "controller.listener.names=CONTROLLER",
-            $"controller.quorum.voters={voters}", $"logcluster.http.listener=127.0.0.1:{_port + 2}", "logcluster.cluster.id=ZnV6emVkLWNsdXN0ZXItMQ",
-            "offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0", "log.segment.bytes=1048576", "log.retention.bytes=4194304",
-        })
+            UseShellExecute = false,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        start.ArgumentList.Add(
+            Path.Combine(GoldenFiles.RepositoryRoot(), "artifacts", "bin", "LogCluster.Server", "release", "logcluster.dll")
+        );
+        foreach (
+            var setting in new[]
+            {
+                $"node.id={id}",
+                $"log.dirs={_directory}",
+                $"listeners=PLAINTEXT://127.0.0.1:{_port},CONTROLLER://127.0.0.1:{_port + 1}",
+                "controller.listener.names=CONTROLLER",
+                $"controller.quorum.voters={voters}",
+                $"logcluster.http.listener=127.0.0.1:{_port + 2}",
+                "logcluster.cluster.id=ZnV6emVkLWNsdXN0ZXItMQ",
+                "offsets.topic.num.partitions=3",
+                "group.initial.rebalance.delay.ms=0",
+                "log.segment.bytes=1048576",
+                "log.retention.bytes=4194304",
+            }
+        )
         {
             start.ArgumentList.Add("--set");
             start.ArgumentList.Add(setting);
@@ -114,7 +131,8 @@ internal sealed class NodeProcess : IDisposable
     public async Task<long> FailuresAsync()
     {
         var metrics = await _http.GetStringAsync(new Uri($"http://127.0.0.1:{_port + 2}/metrics"));
-        return metrics.Split('\n')
+        return metrics
+            .Split('\n')
             .Where(line => line.StartsWith("logcluster_failures_total", StringComparison.Ordinal))
             .Sum(line => (long)double.Parse(line[line.LastIndexOf(' ')..], CultureInfo.InvariantCulture));
     }

@@ -9,7 +9,9 @@ using LogCluster.Protocol.Generator.Parsing;
 
 namespace LogCluster.Fuzz.Nodes;
 
-/// <summary>Builds valid requests of any API and version from the schemas, with sensible values, or with boundary values in some or all fields.</summary>
+/// <summary>
+/// Builds valid requests of any API and version from the schemas, with sensible values, or with boundary values in some or all fields.
+/// </summary>
 internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
 {
     private const int ElementsMax = 3;
@@ -20,10 +22,10 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
     /// <summary>Most requests stay short, so that there are many. Some are as large as possible.</summary>
     private const int LettersMax = 100_000;
 
-    private static readonly IReadOnlyDictionary<string, MessageSchema> Schemas =
-        Directory.EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), "src", "LogCluster.Protocol", "Schemas"), "*.kmsg")
-            .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file)).Messages)
-            .ToDictionary(message => message.Name, StringComparer.Ordinal);
+    private static readonly IReadOnlyDictionary<string, MessageSchema> Schemas = Directory
+        .EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), "src", "LogCluster.Protocol", "Schemas"), "*.kmsg")
+        .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file)).Messages)
+        .ToDictionary(message => message.Name, StringComparer.Ordinal);
 
     private readonly SensibleValues _sensible = new(random, vocabulary);
     private MessageSchema _message = null!;
@@ -37,7 +39,13 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
         var name = $"{api.Name}Request";
         (_message, _version, _elementsLeft, _sensible.Api) = (Schemas[name], version, ManyElements * 2, name);
         _lettersLeft = random.Next(100) == 0 ? int.MaxValue : LettersMax;
-        _oddity = random.Next(10) switch { < 4 => 0, < 7 => 0.02, < 9 => 0.1, _ => 0.4 };
+        _oddity = random.Next(10) switch
+        {
+            < 4 => 0,
+            < 7 => 0.02,
+            < 9 => 0.1,
+            _ => 0.4,
+        };
         var request = MessageType.Find(name)!.Create();
         Fill(request, name, _message.Body);
         if (random.Next(4) > 0 && vocabulary.RecallMember(random) is { } member)
@@ -57,13 +65,28 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
                 (join.GroupId, join.MemberId) = (member.GroupId, random.Next(2) == 0 ? "" : member.MemberId);
                 break;
             case SyncGroupRequest sync:
-                (sync.GroupId, sync.MemberId, sync.GenerationId, sync.GroupInstanceId) = (member.GroupId, member.MemberId, member.GenerationId, null);
+                (sync.GroupId, sync.MemberId, sync.GenerationId, sync.GroupInstanceId) = (
+                    member.GroupId,
+                    member.MemberId,
+                    member.GenerationId,
+                    null
+                );
                 break;
             case HeartbeatRequest heartbeat:
-                (heartbeat.GroupId, heartbeat.MemberId, heartbeat.GenerationId, heartbeat.GroupInstanceId) = (member.GroupId, member.MemberId, member.GenerationId, null);
+                (heartbeat.GroupId, heartbeat.MemberId, heartbeat.GenerationId, heartbeat.GroupInstanceId) = (
+                    member.GroupId,
+                    member.MemberId,
+                    member.GenerationId,
+                    null
+                );
                 break;
             case OffsetCommitRequest commit:
-                (commit.GroupId, commit.MemberId, commit.GenerationIdOrMemberEpoch, commit.GroupInstanceId) = (member.GroupId, member.MemberId, member.GenerationId, null);
+                (commit.GroupId, commit.MemberId, commit.GenerationIdOrMemberEpoch, commit.GroupInstanceId) = (
+                    member.GroupId,
+                    member.MemberId,
+                    member.GenerationId,
+                    null
+                );
                 break;
         }
     }
@@ -108,7 +131,14 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
         if (!field.Type.IsArray)
             return Element(owner, field, type);
         var list = (IList)Activator.CreateInstance(type)!;
-        var count = !IsOdd ? _sensible.Count(field.Name) : random.Next(3) switch { 0 => 0, 1 => ElementsMax, _ => ManyElements };
+        var count = !IsOdd
+            ? _sensible.Count(field.Name)
+            : random.Next(3) switch
+            {
+                0 => 0,
+                1 => ElementsMax,
+                _ => ManyElements,
+            };
         for (var i = 0; i < count && _elementsLeft-- > 0; i++)
         {
             // Some lists of names must not have duplicates, but clients may send them.
@@ -134,7 +164,11 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
             WireType.Uuid => IsOdd ? BoundaryValues.Id(random) : _sensible.Id(field.Name),
             WireType.Bool => random.Next(IsOdd ? 2 : 5) == 0,
             WireType.Records => new RecordData(BoundaryValues.Records(random, IsOdd)),
-            WireType.Bytes => (ReadOnlyMemory<byte>)(IsOdd ? BoundaryValues.Bytes(random) : field.Name == "RequestData" ? Forwarded() : Subscription()),
+            WireType.Bytes => (ReadOnlyMemory<byte>)(
+                IsOdd ? BoundaryValues.Bytes(random)
+                : field.Name == "RequestData" ? Forwarded()
+                : Subscription()
+            ),
             _ => Number(IsOdd ? BoundaryValues.Number(random) : _sensible.Number(field.Name), field.Type.Element, type),
         };
     }
@@ -148,16 +182,17 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
         return text;
     }
 
-    private static object Number(long value, WireType wire, Type type) => wire switch
-    {
-        WireType.Int8 => (sbyte)value,
-        WireType.Int16 => type == typeof(ErrorCode) ? (ErrorCode)(short)value : (short)value,
-        WireType.UInt16 => (ushort)value,
-        WireType.Int32 => (int)value,
-        WireType.UInt32 => (uint)value,
-        WireType.Int64 => value,
-        _ => (double)value,
-    };
+    private static object Number(long value, WireType wire, Type type) =>
+        wire switch
+        {
+            WireType.Int8 => (sbyte)value,
+            WireType.Int16 => type == typeof(ErrorCode) ? (ErrorCode)(short)value : (short)value,
+            WireType.UInt16 => (ushort)value,
+            WireType.Int32 => (int)value,
+            WireType.UInt32 => (uint)value,
+            WireType.Int64 => value,
+            _ => (double)value,
+        };
 
     /// <summary>A request that a broker forwards for a client.</summary>
     private byte[] Forwarded()

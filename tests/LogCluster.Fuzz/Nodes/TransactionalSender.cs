@@ -15,11 +15,19 @@ internal sealed record TransactionalSender(string TransactionalId, long Producer
         switch (request)
         {
             case AddPartitionsToTxnRequest add when version < BrokerVersionOfAdd:
-                (add.V3AndBelowTransactionalId, add.V3AndBelowProducerId, add.V3AndBelowProducerEpoch) = (TransactionalId, ProducerId, ProducerEpoch);
+                (add.V3AndBelowTransactionalId, add.V3AndBelowProducerId, add.V3AndBelowProducerEpoch) = (
+                    TransactionalId,
+                    ProducerId,
+                    ProducerEpoch
+                );
                 break;
             case AddPartitionsToTxnRequest add:
                 foreach (var transaction in add.Transactions)
-                    (transaction.TransactionalId, transaction.ProducerId, transaction.ProducerEpoch) = (TransactionalId, ProducerId, ProducerEpoch);
+                    (transaction.TransactionalId, transaction.ProducerId, transaction.ProducerEpoch) = (
+                        TransactionalId,
+                        ProducerId,
+                        ProducerEpoch
+                    );
                 break;
             case AddOffsetsToTxnRequest add:
                 (add.TransactionalId, add.ProducerId, add.ProducerEpoch) = (TransactionalId, ProducerId, ProducerEpoch);
@@ -40,7 +48,13 @@ internal sealed record TransactionalSender(string TransactionalId, long Producer
 
     public byte[] Batch(int sequence)
     {
-        using var batch = new RecordBatchBuilder { ProducerId = ProducerId, ProducerEpoch = ProducerEpoch, BaseSequence = sequence, IsTransactional = true };
+        using var batch = new RecordBatchBuilder
+        {
+            ProducerId = ProducerId,
+            ProducerEpoch = ProducerEpoch,
+            BaseSequence = sequence,
+            IsTransactional = true,
+        };
         batch.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), NullableBytes.Null, new byte[10]);
         return batch.Build().ToArray();
     }

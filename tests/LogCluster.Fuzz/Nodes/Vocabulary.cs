@@ -31,7 +31,6 @@ internal sealed class Vocabulary
             lock (_lock)
                 return _broker;
         }
-
         set
         {
             lock (_lock)
@@ -78,7 +77,12 @@ internal sealed class Vocabulary
 
     public void Learn(object message)
     {
-        foreach (var property in message.GetType().GetProperties(BindingFlags.Public | BindingFlags.Instance).Where(property => property.GetIndexParameters().Length == 0))
+        foreach (
+            var property in message
+                .GetType()
+                .GetProperties(BindingFlags.Public | BindingFlags.Instance)
+                .Where(property => property.GetIndexParameters().Length == 0)
+        )
             Learn(property.Name, property.GetValue(message));
     }
 

@@ -30,8 +30,20 @@ public sealed class BatchesCheck : IGoldenCheck
             var kafka = (ErrorCode)line.GetProperty("produceErrorCode").GetInt16();
             var expected = SpecificVerdicts.Find(name) ?? (kafka == ErrorCode.UnknownServerError ? (ErrorCode?)null : kafka);
             var options = OptionsOf(line.GetProperty("topicConfig"));
-            using var validated = RecordBatchValidator.Validate(line.Hex("hex"), options, AppendOrigin.Client, ProduceVersion, BrokerTimeMs);
-            Judge(report, name, validated.Error == expected ? null : $"expected {expected?.ToString() ?? "an entry"}, got {validated.Error}: {validated.Message}");
+            using var validated = RecordBatchValidator.Validate(
+                line.Hex("hex"),
+                options,
+                AppendOrigin.Client,
+                ProduceVersion,
+                BrokerTimeMs
+            );
+            Judge(
+                report,
+                name,
+                validated.Error == expected
+                    ? null
+                    : $"expected {expected?.ToString() ?? "an entry"}, got {validated.Error}: {validated.Message}"
+            );
         }
 
         return report;
@@ -82,7 +94,9 @@ public sealed class BatchesCheck : IGoldenCheck
         var maxTimestampMs = validated.AssignOffsets(line.GetProperty("logEndOffsetBefore").GetInt64(), epoch, nowMs);
         if (maxTimestampMs != line.GetProperty("maxTimestamp").GetInt64())
             return $"maximum timestamp {maxTimestampMs}";
-        return validated.Bytes.Span.SequenceEqual(line.Hex("storedHex")) ? null : $"stored as {Convert.ToHexStringLower(validated.Bytes.Span)}";
+        return validated.Bytes.Span.SequenceEqual(line.Hex("storedHex"))
+            ? null
+            : $"stored as {Convert.ToHexStringLower(validated.Bytes.Span)}";
     }
 
     private static void Judge(GoldenReport report, string name, string? difference)

@@ -9,7 +9,9 @@ public static class JsonLines
     public static IEnumerable<JsonElement> Read(string folder, string name)
     {
         var path = Path.Combine(folder, name);
-        using Stream file = File.Exists(path) ? File.OpenRead(path) : new GZipStream(File.OpenRead(path + ".gz"), CompressionMode.Decompress);
+        using Stream file = File.Exists(path)
+            ? File.OpenRead(path)
+            : new GZipStream(File.OpenRead(path + ".gz"), CompressionMode.Decompress);
         using var reader = new StreamReader(file);
         while (reader.ReadLine() is { } line)
         {

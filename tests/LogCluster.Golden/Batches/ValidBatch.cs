@@ -4,7 +4,9 @@ using LogCluster.Records;
 
 namespace LogCluster.Golden.Batches;
 
-/// <summary>Compares a line of valid.jsonl with the fields that we decode from its bytes, and the bytes that we encode from its fields.</summary>
+/// <summary>
+/// Compares a line of valid.jsonl with the fields that we decode from its bytes, and the bytes that we encode from its fields.
+/// </summary>
 internal static class ValidBatch
 {
     /// <summary>Null if nothing differs.</summary>
@@ -21,13 +23,24 @@ internal static class ValidBatch
         var header = batch.Header;
         (string Field, object Ours)[] fields =
         [
-            ("magic", (long)header.Magic), ("baseOffset", header.BaseOffset), ("lastOffset", header.LastOffset),
-            ("lastOffsetDelta", (long)header.LastOffsetDelta), ("length", (long)header.BatchLengthBytes),
-            ("partitionLeaderEpoch", (long)header.LeaderEpoch.Value), ("crc", (long)header.Crc), ("attributes", (long)header.Attributes),
-            ("rawBaseTimestamp", header.BaseTimestampMs), ("maxTimestamp", header.MaxTimestampMs), ("producerId", header.ProducerId),
-            ("producerEpoch", (long)header.ProducerEpoch), ("baseSequence", (long)header.BaseSequence),
-            ("lastSequence", (long)header.LastSequence), ("count", (long)header.RecordCount), ("transactional", header.IsTransactional),
-            ("control", header.IsControl), ("timestampType", header.TimestampType.ToString()),
+            ("magic", (long)header.Magic),
+            ("baseOffset", header.BaseOffset),
+            ("lastOffset", header.LastOffset),
+            ("lastOffsetDelta", (long)header.LastOffsetDelta),
+            ("length", (long)header.BatchLengthBytes),
+            ("partitionLeaderEpoch", (long)header.LeaderEpoch.Value),
+            ("crc", (long)header.Crc),
+            ("attributes", (long)header.Attributes),
+            ("rawBaseTimestamp", header.BaseTimestampMs),
+            ("maxTimestamp", header.MaxTimestampMs),
+            ("producerId", header.ProducerId),
+            ("producerEpoch", (long)header.ProducerEpoch),
+            ("baseSequence", (long)header.BaseSequence),
+            ("lastSequence", (long)header.LastSequence),
+            ("count", (long)header.RecordCount),
+            ("transactional", header.IsTransactional),
+            ("control", header.IsControl),
+            ("timestampType", header.TimestampType.ToString()),
             ("codec", header.Codec.ToString().ToLowerInvariant()),
         ];
         foreach (var (field, ours) in fields)
@@ -88,14 +101,22 @@ internal static class ValidBatch
     private static string? FindControlDifference(JsonElement control, in RecordBatchView batch)
     {
         using var reader = new RecordReader(batch);
-        if (!reader.MoveNext() || !ControlRecordKey.TryRead(reader.Current.Key, out var key) || (short)key.Type != control.GetProperty("typeId").GetInt16())
+        if (
+            !reader.MoveNext()
+            || !ControlRecordKey.TryRead(reader.Current.Key, out var key)
+            || (short)key.Type != control.GetProperty("typeId").GetInt16()
+        )
             return "control type";
         if (!EndTransactionMarker.TryRead(reader.Current, out var marker))
             return key.Type <= ControlRecordType.Commit ? "not read as the end of a transaction" : null;
-        return marker.CoordinatorEpoch == control.GetProperty("json").GetProperty("coordinatorEpoch").GetInt32() ? null : "coordinator epoch";
+        return marker.CoordinatorEpoch == control.GetProperty("json").GetProperty("coordinatorEpoch").GetInt32()
+            ? null
+            : "coordinator epoch";
     }
 
-    /// <summary>Encodes the decoded batch again. Without compression the bytes must be the same, with compression only the records.</summary>
+    /// <summary>
+    /// Encodes the decoded batch again. Without compression the bytes must be the same, with compression only the records.
+    /// </summary>
     private static string? FindRoundTripDifference(JsonElement line, in RecordBatchView batch)
     {
         using var builder = BatchCopy.Begin(batch.Header);
@@ -113,20 +134,21 @@ internal static class ValidBatch
 internal static class BatchCopy
 {
     /// <summary>A builder for a batch with the same header.</summary>
-    public static RecordBatchBuilder Begin(in RecordBatchHeader header) => new()
-    {
-        BaseOffset = header.BaseOffset,
-        LeaderEpoch = header.LeaderEpoch,
-        Codec = header.Codec,
-        ProducerId = header.ProducerId,
-        ProducerEpoch = header.ProducerEpoch,
-        BaseSequence = header.BaseSequence,
-        IsTransactional = header.IsTransactional,
-        IsControl = header.IsControl,
-        LogAppendTimeMs = header.TimestampType == TimestampType.LogAppendTime ? header.MaxTimestampMs : null,
-        DeleteHorizonMs = header.DeleteHorizonMs,
-        BaseTimestampMs = header.BaseTimestampMs,
-        MaxTimestampMs = header.MaxTimestampMs,
-        LastOffset = header.LastOffset,
-    };
+    public static RecordBatchBuilder Begin(in RecordBatchHeader header) =>
+        new()
+        {
+            BaseOffset = header.BaseOffset,
+            LeaderEpoch = header.LeaderEpoch,
+            Codec = header.Codec,
+            ProducerId = header.ProducerId,
+            ProducerEpoch = header.ProducerEpoch,
+            BaseSequence = header.BaseSequence,
+            IsTransactional = header.IsTransactional,
+            IsControl = header.IsControl,
+            LogAppendTimeMs = header.TimestampType == TimestampType.LogAppendTime ? header.MaxTimestampMs : null,
+            DeleteHorizonMs = header.DeleteHorizonMs,
+            BaseTimestampMs = header.BaseTimestampMs,
+            MaxTimestampMs = header.MaxTimestampMs,
+            LastOffset = header.LastOffset,
+        };
 }

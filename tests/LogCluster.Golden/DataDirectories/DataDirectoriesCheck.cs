@@ -38,7 +38,11 @@ public sealed class DataDirectoriesCheck : IGoldenCheck
         }
 
         const string Quorum = "dynamic-quorum/dynamic-quorum";
-        yield return MetadataLogCheck.Run($"datadirs/{Quorum} metadata logs", Path.Combine(folder, $"{Quorum}.tar.gz"), Path.Combine(folder, "dynamic-quorum/expected"));
+        yield return MetadataLogCheck.Run(
+            $"datadirs/{Quorum} metadata logs",
+            Path.Combine(folder, $"{Quorum}.tar.gz"),
+            Path.Combine(folder, "dynamic-quorum/expected")
+        );
         yield return FilesCheck.RunSegments("segment files", Path.Combine(folder, "..", "batches"));
     }
 }

@@ -21,7 +21,10 @@ internal static class GroupRecordsCheck
         {
             foreach (var folder in new[] { expected, Path.Combine(expected, $"node-{node}") })
             {
-                if (!File.Exists(Path.Combine(folder, "consumer-offsets.decoded.jsonl")) && !File.Exists(Path.Combine(folder, "consumer-offsets.decoded.jsonl.gz")))
+                if (
+                    !File.Exists(Path.Combine(folder, "consumer-offsets.decoded.jsonl"))
+                    && !File.Exists(Path.Combine(folder, "consumer-offsets.decoded.jsonl.gz"))
+                )
                     continue;
                 // Transaction markers are not group records.
                 var lines = JsonLines.Read(folder, "consumer-offsets.decoded.jsonl").Where(line => !line.TryGetProperty("control", out _));
@@ -58,7 +61,10 @@ internal static class GroupRecordsCheck
     {
         if (GroupRecordFrame.ReadKey(keyBytes, out var error) is not { } key)
             return $"the key does not decode: {error}";
-        if ((short)key.RecordType != line.GetProperty("keyType").GetInt16() || MessageJson.Difference(key, line.GetProperty("key"), "key") is not null)
+        if (
+            (short)key.RecordType != line.GetProperty("keyType").GetInt16()
+            || MessageJson.Difference(key, line.GetProperty("key"), "key") is not null
+        )
             return "the key differs";
         using var writer = new WireWriter();
         GroupRecordFrame.WriteKey(writer, key);
@@ -68,7 +74,10 @@ internal static class GroupRecordsCheck
             return line.GetProperty("value").ValueKind == JsonValueKind.Null ? null : "a tombstone";
         if (GroupRecordFrame.ReadValue(key.RecordType, valueBytes, out var version, out error) is not { } value)
             return $"the value does not decode: {error}";
-        if (version != line.GetProperty("valueVersion").GetInt16() || MessageJson.Difference(value, line.GetProperty("value"), "value") is not null)
+        if (
+            version != line.GetProperty("valueVersion").GetInt16()
+            || MessageJson.Difference(value, line.GetProperty("value"), "value") is not null
+        )
             return "the value differs";
         using var again = new WireWriter();
         GroupRecordFrame.WriteValue(again, value, version);
@@ -78,7 +87,10 @@ internal static class GroupRecordsCheck
     private static TopicPartition PartitionOf(JsonElement line)
     {
         var folder = Path.GetDirectoryName(line.Text("file"))!;
-        return new TopicPartition(Topic, int.Parse(folder.AsSpan(folder.LastIndexOf('-') + 1), System.Globalization.CultureInfo.InvariantCulture));
+        return new TopicPartition(
+            Topic,
+            int.Parse(folder.AsSpan(folder.LastIndexOf('-') + 1), System.Globalization.CultureInfo.InvariantCulture)
+        );
     }
 
     private static Dictionary<long, (byte[] Key, byte[]? Value)> Read(PartitionLog log)

@@ -30,7 +30,7 @@ public static class LogRecords
     public static List<string> ReadCommitted(PartitionLog log, long lastStableOffset)
     {
         var lines = new List<string>();
-        for (var offset = log.LogStartOffset; ;)
+        for (var offset = log.LogStartOffset; ; )
         {
             var read = log.Read(offset, 2000, lastStableOffset, committedOnly: true);
             using var slice = read.Slice;
@@ -78,15 +78,17 @@ public static class LogRecords
         var headers = new List<string>();
         foreach (var header in record.Headers)
             headers.Add($"{header.Key}={Text(header.Value.ToArray())}");
-        return $"{record.Offset} {batch.LeaderEpoch} {record.TimestampMs} {batch.TimestampType} {Text(record.Key.ToArray())} {Text(record.Value.ToArray())} {string.Join(',', headers)}";
+        return $"{record.Offset} {batch.LeaderEpoch} {record.TimestampMs} {batch.TimestampType} {Text(record.Key.ToArray())} "
+            + $"{Text(record.Value.ToArray())} {string.Join(',', headers)}";
     }
 
-    private static string Text(byte[]? bytes) => bytes switch
-    {
-        null => "null",
-        { Length: > ValueBytesMax } => $"{bytes.Length}:{Convert.ToHexStringLower(SHA256.HashData(bytes))}",
-        _ => $"\"{Convert.ToBase64String(bytes)}\"",
-    };
+    private static string Text(byte[]? bytes) =>
+        bytes switch
+        {
+            null => "null",
+            { Length: > ValueBytesMax } => $"{bytes.Length}:{Convert.ToHexStringLower(SHA256.HashData(bytes))}",
+            _ => $"\"{Convert.ToBase64String(bytes)}\"",
+        };
 
     /// <summary>The same line from Kafka's description of the record.</summary>
     public static string Line(JsonElement record)
@@ -95,8 +97,9 @@ public static class LogRecords
             ? $"{record.GetProperty("valueLength").GetInt32()}:{sha.GetString()!.ToLowerInvariant()}"
             : Text(record.GetProperty("value"));
         var headers = record.GetProperty("headers").EnumerateArray().Select(header => $"{header[0].GetString()}={Text(header[1])}");
-        return $"{record.GetProperty("offset")} {record.GetProperty("leaderEpoch")} {record.GetProperty("timestamp")} {record.GetProperty("timestampType")} " +
-            $"{Text(record.GetProperty("key"))} {value} {string.Join(',', headers)}";
+        return $"{record.GetProperty("offset")} {record.GetProperty("leaderEpoch")} {record.GetProperty("timestamp")} "
+            + $"{record.GetProperty("timestampType")} "
+            + $"{Text(record.GetProperty("key"))} {value} {string.Join(',', headers)}";
     }
 
     private static string Text(JsonElement base64) => base64.ValueKind == JsonValueKind.Null ? "null" : $"\"{base64.GetString()}\"";

@@ -22,14 +22,18 @@ internal static class MetadataLogCheck
         {
             using var directory = LogDirectory.Open(PosixDisk.Instance, copy.DataOf(node), new LogDirectoryOptions());
             var found = Read(directory.OpenMetadataLog(LogConfig.Default, 0));
-            var kafka = JsonLines.Read(Path.Combine(expected, $"node-{node}"), "cluster-metadata.decoded.jsonl")
+            var kafka = JsonLines
+                .Read(Path.Combine(expected, $"node-{node}"), "cluster-metadata.decoded.jsonl")
                 .Where(line => line.Text("file").EndsWith(".log", StringComparison.Ordinal))
                 .Select(line => $"{line.GetProperty("offset")} {line.GetProperty("leaderEpoch")} {line.GetProperty("timestamp")}")
                 .ToList();
             if (kafka.Count > 0 && kafka.SequenceEqual(found, StringComparer.Ordinal))
                 report.Pass();
             else
-                report.Fail($"node {node}: {found.Count} records instead of {kafka.Count}; {string.Join(" | ", kafka.Except(found, StringComparer.Ordinal).Take(3))}");
+                report.Fail(
+                    $"node {node}: {found.Count} records instead of {kafka.Count}; "
+                        + $"{string.Join(" | ", kafka.Except(found, StringComparer.Ordinal).Take(3))}"
+                );
         }
 
         return report;

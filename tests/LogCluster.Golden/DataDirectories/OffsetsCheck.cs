@@ -4,7 +4,9 @@ using LogCluster.Golden.Batches;
 
 namespace LogCluster.Golden.DataDirectories;
 
-/// <summary>Compares look-ups with Kafka's responses: offsets of partitions, by timestamp and by leader epoch, and the state of producers.</summary>
+/// <summary>
+/// Compares look-ups with Kafka's responses: offsets of partitions, by timestamp and by leader epoch, and the state of producers.
+/// </summary>
 internal static class OffsetsCheck
 {
     public static GoldenReport RunPartitions(string name, OpenedArchive archive)
@@ -56,7 +58,9 @@ internal static class OffsetsCheck
         return report;
     }
 
-    /// <summary>Runs after the other checks, because a new leader adds its epoch to the log. Kafka had done so before it responded.</summary>
+    /// <summary>
+    /// Runs after the other checks, because a new leader adds its epoch to the log. Kafka had done so before it responded.
+    /// </summary>
     public static GoldenReport RunEpochs(string name, OpenedArchive archive)
     {
         var report = new GoldenReport(name);

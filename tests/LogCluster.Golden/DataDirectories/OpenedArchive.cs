@@ -42,7 +42,8 @@ public sealed class OpenedArchive : IDisposable
 
     public string DataOf(int node) => _copy.DataOf(node);
 
-    public bool HasExpected(string name) => File.Exists(Path.Combine(_expected, $"{name}.jsonl")) || File.Exists(Path.Combine(_expected, $"{name}.jsonl.gz"));
+    public bool HasExpected(string name) =>
+        File.Exists(Path.Combine(_expected, $"{name}.jsonl")) || File.Exists(Path.Combine(_expected, $"{name}.jsonl.gz"));
 
     public IEnumerable<JsonElement> Expected(string name) => JsonLines.Read(_expected, $"{name}.jsonl");
 

@@ -29,10 +29,14 @@ internal static class TruncationCheck
         else
             report.Fail("the logs differ after copying");
         // The leader's newest epoch has no records yet, so no follower knows it.
-        if (leader.LeaderEpochs.Entries.Where(entry => entry.StartOffset < leader.LogEndOffset).SequenceEqual(follower.LeaderEpochs.Entries))
+        if (
+            leader.LeaderEpochs.Entries.Where(entry => entry.StartOffset < leader.LogEndOffset).SequenceEqual(follower.LeaderEpochs.Entries)
+        )
             report.Pass();
         else
-            report.Fail($"epochs {string.Join(", ", follower.LeaderEpochs.Entries)} instead of {string.Join(", ", leader.LeaderEpochs.Entries)}");
+            report.Fail(
+                $"epochs {string.Join(", ", follower.LeaderEpochs.Entries)} instead of {string.Join(", ", leader.LeaderEpochs.Entries)}"
+            );
         return report;
     }
 

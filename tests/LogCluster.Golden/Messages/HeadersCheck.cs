@@ -28,7 +28,10 @@ public static class HeadersCheck
     {
         if (api.Name != expected.GetProperty("name").GetString())
             return "name";
-        if (api.LowestVersion != expected.GetProperty("minVersion").GetInt16() || api.HighestVersion != expected.GetProperty("maxVersion").GetInt16())
+        if (
+            api.LowestVersion != expected.GetProperty("minVersion").GetInt16()
+            || api.HighestVersion != expected.GetProperty("maxVersion").GetInt16()
+        )
             return "versions";
         if (api.HighestStableVersion != expected.GetProperty("maxStableVersion").GetInt16())
             return "newest stable version";
@@ -38,7 +41,11 @@ public static class HeadersCheck
             return "cluster action";
         return ListenerDifference(api, ApiListeners.Broker, "broker", expected)
             ?? ListenerDifference(api, ApiListeners.Controller, "controller", expected)
-            ?? expected.GetProperty("versions").EnumerateArray().Select(version => HeaderDifference(api, version)).FirstOrDefault(found => found is not null);
+            ?? expected
+                .GetProperty("versions")
+                .EnumerateArray()
+                .Select(version => HeaderDifference(api, version))
+                .FirstOrDefault(found => found is not null);
     }
 
     private static string? ListenerDifference(ApiInfo api, ApiListeners listener, string name, JsonElement expected)
@@ -46,17 +53,21 @@ public static class HeadersCheck
         var advertised = ApiVersions.Advertised(listener).Find(entry => entry.ApiKey == (short)api.Key);
         if (!expected.GetProperty("advertised").TryGetProperty(name, out var range))
             return advertised is null ? null : $"is not on the {name} listener";
-        return advertised is not null
+        return
+            advertised is not null
             && advertised.MinVersion == range.GetProperty("minVersion").GetInt16()
             && advertised.MaxVersion == range.GetProperty("maxVersion").GetInt16()
-            ? null : $"advertised versions on the {name} listener";
+            ? null
+            : $"advertised versions on the {name} listener";
     }
 
     private static string? HeaderDifference(ApiInfo api, JsonElement expected)
     {
         var version = expected.GetProperty("version").GetInt16();
-        return api.RequestHeaderVersion(version) == expected.GetProperty("requestHeaderVersion").GetInt16()
+        return
+            api.RequestHeaderVersion(version) == expected.GetProperty("requestHeaderVersion").GetInt16()
             && api.ResponseHeaderVersion(version) == expected.GetProperty("responseHeaderVersion").GetInt16()
-            ? null : $"header versions of version {version}";
+            ? null
+            : $"header versions of version {version}";
     }
 }

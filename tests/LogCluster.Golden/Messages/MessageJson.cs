@@ -33,7 +33,9 @@ public static class MessageJson
         property.SetValue(owner, tags);
     }
 
-    /// <summary>Null if <paramref name="actual"/> has the values of the JSON and defaults elsewhere, otherwise the first difference.</summary>
+    /// <summary>
+    /// Null if <paramref name="actual"/> has the values of the JSON and defaults elsewhere, otherwise the first difference.
+    /// </summary>
     public static string? Difference(object? actual, JsonElement json, string path)
     {
         switch (json.ValueKind)
@@ -43,7 +45,9 @@ public static class MessageJson
             case JsonValueKind.Array when actual is IList list:
                 if (list.Count != json.GetArrayLength())
                     return $"{path} has {list.Count} elements, not {json.GetArrayLength()}";
-                return json.EnumerateArray().Select((item, i) => Difference(list[i], item, $"{path}/{i}")).FirstOrDefault(found => found is not null);
+                return json.EnumerateArray()
+                    .Select((item, i) => Difference(list[i], item, $"{path}/{i}"))
+                    .FirstOrDefault(found => found is not null);
             default:
                 var expected = actual is null ? null : ToValue(json, actual.GetType());
                 if (json.ValueKind == JsonValueKind.Null)
@@ -115,7 +119,8 @@ public static class MessageJson
         {
             (IList { Count: 0 }, IList { Count: 0 }) => true,
             (null, null) => true,
-            (not null, not null) when IsMessagePart(value.GetType()) => value.GetType()
+            (not null, not null) when IsMessagePart(value.GetType()) => value
+                .GetType()
                 .GetProperties(BindingFlags.Public | BindingFlags.Instance)
                 .Where(IsField)
                 .All(field => SameDefault(field.GetValue(value), field.GetValue(untouched))),
@@ -128,9 +133,7 @@ public static class MessageJson
         var at = message;
         foreach (var step in path.Split('/', StringSplitOptions.RemoveEmptyEntries))
         {
-            at = at is IList list
-                ? list[int.Parse(step, CultureInfo.InvariantCulture)]!
-                : PropertyOf(at.GetType(), step)!.GetValue(at)!;
+            at = at is IList list ? list[int.Parse(step, CultureInfo.InvariantCulture)]! : PropertyOf(at.GetType(), step)!.GetValue(at)!;
         }
 
         return at;
@@ -159,47 +162,53 @@ public static class MessageJson
         return ToScalar(json, type);
     }
 
-    private static object ToScalar(JsonElement json, Type type) => type switch
-    {
-        _ when type == typeof(bool) => json.GetBoolean(),
-        _ when type == typeof(sbyte) => json.GetSByte(),
-        _ when type == typeof(short) => json.GetInt16(),
-        _ when type == typeof(ushort) => json.GetUInt16(),
-        _ when type == typeof(int) => json.GetInt32(),
-        _ when type == typeof(uint) => json.GetUInt32(),
-        _ when type == typeof(long) => json.GetInt64(),
-        _ when type == typeof(double) => json.ValueKind == JsonValueKind.String ? ToDouble(json.GetString()!) : json.GetDouble(),
-        _ when type == typeof(ErrorCode) => (ErrorCode)json.GetInt16(),
-        _ when type == typeof(string) => json.GetString()!,
-        _ when type == typeof(Uuid) => Uuid.TryParse(json.GetString(), out var id) ? id : throw new InvalidDataException($"{json} is not a UUID"),
-        _ when type == typeof(ReadOnlyMemory<byte>) => (ReadOnlyMemory<byte>)json.GetBytesFromBase64(),
-        _ when type == typeof(RecordData) => new RecordData(json.GetBytesFromBase64()),
-        _ => throw new InvalidDataException($"the type {type} is not supported"),
-    };
+    private static object ToScalar(JsonElement json, Type type) =>
+        type switch
+        {
+            _ when type == typeof(bool) => json.GetBoolean(),
+            _ when type == typeof(sbyte) => json.GetSByte(),
+            _ when type == typeof(short) => json.GetInt16(),
+            _ when type == typeof(ushort) => json.GetUInt16(),
+            _ when type == typeof(int) => json.GetInt32(),
+            _ when type == typeof(uint) => json.GetUInt32(),
+            _ when type == typeof(long) => json.GetInt64(),
+            _ when type == typeof(double) => json.ValueKind == JsonValueKind.String ? ToDouble(json.GetString()!) : json.GetDouble(),
+            _ when type == typeof(ErrorCode) => (ErrorCode)json.GetInt16(),
+            _ when type == typeof(string) => json.GetString()!,
+            _ when type == typeof(Uuid) => Uuid.TryParse(json.GetString(), out var id)
+                ? id
+                : throw new InvalidDataException($"{json} is not a UUID"),
+            _ when type == typeof(ReadOnlyMemory<byte>) => (ReadOnlyMemory<byte>)json.GetBytesFromBase64(),
+            _ when type == typeof(RecordData) => new RecordData(json.GetBytesFromBase64()),
+            _ => throw new InvalidDataException($"the type {type} is not supported"),
+        };
 
     private static double ToDouble(string text) =>
         text == "NaN" ? BitConverter.Int64BitsToDouble(JavaNaN) : double.Parse(text, CultureInfo.InvariantCulture);
 
     private static bool IsNull(object? value) => value is null or RecordData { IsNull: true };
 
-    private static bool ValueEquals(object left, object right) => (left, right) switch
-    {
-        (ReadOnlyMemory<byte> a, ReadOnlyMemory<byte> b) => a.Span.SequenceEqual(b.Span),
-        (RecordData a, RecordData b) => a.IsNull == b.IsNull && a.Memory.Span.SequenceEqual(b.Memory.Span),
-        (double a, double b) => BitConverter.DoubleToInt64Bits(a) == BitConverter.DoubleToInt64Bits(b),
-        _ => left.Equals(right),
-    };
+    private static bool ValueEquals(object left, object right) =>
+        (left, right) switch
+        {
+            (ReadOnlyMemory<byte> a, ReadOnlyMemory<byte> b) => a.Span.SequenceEqual(b.Span),
+            (RecordData a, RecordData b) => a.IsNull == b.IsNull && a.Memory.Span.SequenceEqual(b.Memory.Span),
+            (double a, double b) => BitConverter.DoubleToInt64Bits(a) == BitConverter.DoubleToInt64Bits(b),
+            _ => left.Equals(right),
+        };
 
-    private static string Text(object? value) => value switch
-    {
-        null => "null",
-        ReadOnlyMemory<byte> bytes => Convert.ToHexStringLower(bytes.Span),
-        RecordData { IsNull: true } => "null",
-        RecordData records => Convert.ToHexStringLower(records.Memory.Span),
-        _ => value.ToString() ?? "",
-    };
+    private static string Text(object? value) =>
+        value switch
+        {
+            null => "null",
+            ReadOnlyMemory<byte> bytes => Convert.ToHexStringLower(bytes.Span),
+            RecordData { IsNull: true } => "null",
+            RecordData records => Convert.ToHexStringLower(records.Memory.Span),
+            _ => value.ToString() ?? "",
+        };
 
     private static string JsonName(PropertyInfo property) => char.ToLowerInvariant(property.Name[0]) + property.Name[1..];
 
-    private static PropertyInfo? PropertyOf(Type type, string jsonName) => type.GetProperty(char.ToUpperInvariant(jsonName[0]) + jsonName[1..]);
+    private static PropertyInfo? PropertyOf(Type type, string jsonName) =>
+        type.GetProperty(char.ToUpperInvariant(jsonName[0]) + jsonName[1..]);
 }

@@ -13,7 +13,8 @@ public sealed class MessageType
 
     private delegate void FramedWriter(WireWriter writer, IMessage message, short version);
 
-    private static readonly Dictionary<string, MessageType> ByName = typeof(IMessage).Assembly.GetExportedTypes()
+    private static readonly Dictionary<string, MessageType> ByName = typeof(IMessage)
+        .Assembly.GetExportedTypes()
         .Where(type => type.IsClass && typeof(IMessage).IsAssignableFrom(type))
         .ToDictionary(type => type.Name, type => new MessageType(type), StringComparer.Ordinal);
 

@@ -8,7 +8,12 @@ public sealed class MessagesCheck : IGoldenCheck
     public IEnumerable<GoldenReport> Run(string folder)
     {
         var byKind = new SortedDictionary<string, GoldenReport>(StringComparer.Ordinal);
-        foreach (var file in Directory.EnumerateFiles(folder, "*.jsonl").Where(file => Path.GetFileName(file) != "specials.jsonl").Order(StringComparer.Ordinal))
+        foreach (
+            var file in Directory
+                .EnumerateFiles(folder, "*.jsonl")
+                .Where(file => Path.GetFileName(file) != "specials.jsonl")
+                .Order(StringComparer.Ordinal)
+        )
         {
             foreach (var vector in MessageVector.ReadFile(file))
             {
@@ -18,7 +23,12 @@ public sealed class MessagesCheck : IGoldenCheck
             }
         }
 
-        return [.. byKind.Values, HeadersCheck.Run(Path.Combine(folder, "headers.json")), SpecialsCheck.Run(Path.Combine(folder, "specials.jsonl"))];
+        return
+        [
+            .. byKind.Values,
+            HeadersCheck.Run(Path.Combine(folder, "headers.json")),
+            SpecialsCheck.Run(Path.Combine(folder, "specials.jsonl")),
+        ];
     }
 
     private static void Check(MessageVector vector, GoldenReport report)

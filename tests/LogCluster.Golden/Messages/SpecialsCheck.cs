@@ -24,7 +24,10 @@ public static class SpecialsCheck
     /// <summary>Here framedHex is the complete response with size and header, and not a version before the body.</summary>
     private static MessageVector WithoutFrame(MessageVector vector)
     {
-        var copy = vector.Line.EnumerateObject().Where(member => member.Name != "framedHex").ToDictionary(member => member.Name, member => member.Value);
+        var copy = vector
+            .Line.EnumerateObject()
+            .Where(member => member.Name != "framedHex")
+            .ToDictionary(member => member.Name, member => member.Value);
         return vector with { Line = System.Text.Json.JsonSerializer.SerializeToElement(copy) };
     }
 
@@ -64,9 +67,12 @@ public static class SpecialsCheck
     private static string? AdvertisedDifference(MessageVector vector, List<ApiVersionsResponse.ApiVersion> ours)
     {
         var reader = new WireReader(vector.Body);
-        var expected = ApiVersionsResponse.Read(ref reader, vector.Version).ApiKeys.Where(entry => ApiVersions.Find(entry.ApiKey) is not null);
+        var expected = ApiVersionsResponse
+            .Read(ref reader, vector.Version)
+            .ApiKeys.Where(entry => ApiVersions.Find(entry.ApiKey) is not null);
         return expected.Select(Range).SequenceEqual(ours.Select(Range)) ? null : "the advertised versions differ";
     }
 
-    private static (short Key, short Lowest, short Highest) Range(ApiVersionsResponse.ApiVersion entry) => (entry.ApiKey, entry.MinVersion, entry.MaxVersion);
+    private static (short Key, short Lowest, short Highest) Range(ApiVersionsResponse.ApiVersion entry) =>
+        (entry.ApiKey, entry.MinVersion, entry.MaxVersion);
 }

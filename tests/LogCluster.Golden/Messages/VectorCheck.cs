@@ -88,13 +88,13 @@ public static class VectorCheck
     }
 
     private static IEnumerable<(string Path, UnknownTag Tag)> ExpectedTags(MessageVector vector) =>
-        vector.Line.TryGetProperty("unknownTags", out var tags)
-            ? tags.EnumerateArray().Select(Tag)
-            : [];
+        vector.Line.TryGetProperty("unknownTags", out var tags) ? tags.EnumerateArray().Select(Tag) : [];
 
     private static (string Path, UnknownTag Tag) Tag(JsonElement json) =>
-        (json.GetProperty("path").GetString()!,
-            new UnknownTag(json.GetProperty("tag").GetInt32(), Convert.FromHexString(json.GetProperty("hex").GetString()!)));
+        (
+            json.GetProperty("path").GetString()!,
+            new UnknownTag(json.GetProperty("tag").GetInt32(), Convert.FromHexString(json.GetProperty("hex").GetString()!))
+        );
 
     private static string Text(string path, UnknownTag tag) => $"{path} {tag.Tag} {Convert.ToHexString(tag.Data.Span)}";
 }
@@ -120,6 +120,7 @@ public sealed record MessageVector(string Schema, string Kind, short Version, st
             line.GetProperty("case").GetString()!,
             line.GetProperty("json"),
             Convert.FromHexString(line.GetProperty("hex").GetString()!),
-            line);
+            line
+        );
     }
 }

@@ -5,8 +5,8 @@ using LogCluster.Interop.Processes;
 namespace LogCluster.Interop.Behaviour;
 
 /// <summary>
-/// The admin clients of the scripting languages, call by call. Each script prints its calls and checks the responses. The client gets the address of one
-/// node only, and keeps running while every node restarts between two of its calls.
+/// The admin clients of the scripting languages, call by call. Each script prints its calls and checks the responses. The client gets the
+/// address of one node only, and keeps running while every node restarts between two of its calls.
 /// </summary>
 public abstract class AdminClients(BrokersFixture fixture)
 {
@@ -19,8 +19,12 @@ public abstract class AdminClients(BrokersFixture fixture)
     {
         var nodes = fixture.Nodes;
         var told = Channel.CreateUnbounded<string>(new() { SingleReader = true });
-        await new Tool(interpreter, Path.Combine(Repository.Clients, script), nodes[first % nodes.Count].Bootstrap, $"{nodes.Count}")
-            .RunAsync(input => RunCallsAsync(input, told.Reader, calls), output => ReadAsync(output, told.Writer));
+        await new Tool(
+            interpreter,
+            Path.Combine(Repository.Clients, script),
+            nodes[first % nodes.Count].Bootstrap,
+            $"{nodes.Count}"
+        ).RunAsync(input => RunCallsAsync(input, told.Reader, calls), output => ReadAsync(output, told.Writer));
     }
 
     private static async Task ReadAsync(Stream output, ChannelWriter<string> told)
@@ -34,7 +38,9 @@ public abstract class AdminClients(BrokersFixture fixture)
     /// <summary>Runs the calls of the script one after the other, and restarts the nodes in turn between them.</summary>
     private async Task RunCallsAsync(Stream input, ChannelReader<string> told, int calls)
     {
-        var restarts = fixture.Nodes.Select((node, i) => KeyValuePair.Create(calls * (i + 1) / (fixture.Nodes.Count + 1), node)).ToDictionary();
+        var restarts = fixture
+            .Nodes.Select((node, i) => KeyValuePair.Create(calls * (i + 1) / (fixture.Nodes.Count + 1), node))
+            .ToDictionary();
         var done = 0;
         await foreach (var line in told.ReadAllAsync())
         {

@@ -15,15 +15,26 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
         var topic = fixture.NewTopic();
         using var admin = StockClient.Admin(fixture.Bootstrap);
 
-        await admin.CreateTopicsAsync([new() { Name = topic, NumPartitions = 3, ReplicationFactor = 1, Configs = new() { ["retention.ms"] = "1234567" } }]);
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = topic,
+                NumPartitions = 3,
+                ReplicationFactor = 1,
+                Configs = new() { ["retention.ms"] = "1234567" },
+            },
+        ]);
         var made = Assert.Single(admin.GetMetadata(topic, StockClient.Patience).Topics);
         Assert.Equal([0, 1, 2], made.Partitions.Select(partition => partition.PartitionId).Order());
-        Assert.All(made.Partitions, partition => Assert.Equal((1, 1, 1), (partition.Leader, partition.Replicas.Single(), partition.InSyncReplicas.Single())));
+        Assert.All(made.Partitions, partition =>
+            Assert.Equal((1, 1, 1), (partition.Leader, partition.Replicas.Single(), partition.InSyncReplicas.Single()))
+        );
 
         await admin.DeleteTopicsAsync([topic]);
         Assert.DoesNotContain(admin.GetMetadata(StockClient.Patience).Topics, left => left.Topic == topic);
-        Assert.DoesNotContain(
-            Directory.EnumerateDirectories(fixture.Broker.DataDirectory, $"{topic}-*"), left => !left.EndsWith("-delete", StringComparison.Ordinal));
+        Assert.DoesNotContain(Directory.EnumerateDirectories(fixture.Broker.DataDirectory, $"{topic}-*"), left =>
+            !left.EndsWith("-delete", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -31,12 +42,59 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
     {
         var topic = fixture.NewTopic();
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await admin.CreateTopicsAsync([new() { Name = topic, NumPartitions = 1, ReplicationFactor = 1 }]);
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = topic,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+            },
+        ]);
 
-        Assert.Equal(ErrorCode.TopicAlreadyExists, await FaultAsync(new() { Name = topic, NumPartitions = 1, ReplicationFactor = 1 }));
-        Assert.Equal(ErrorCode.TopicException, await FaultAsync(new() { Name = "no spaces", NumPartitions = 1, ReplicationFactor = 1 }));
-        Assert.Equal(ErrorCode.InvalidReplicationFactor, await FaultAsync(new() { Name = fixture.NewTopic(), NumPartitions = 1, ReplicationFactor = 3 }));
-        Assert.Equal(ErrorCode.InvalidPartitions, await FaultAsync(new() { Name = fixture.NewTopic(), NumPartitions = 0, ReplicationFactor = 1 }));
+        Assert.Equal(
+            ErrorCode.TopicAlreadyExists,
+            await FaultAsync(
+                new()
+                {
+                    Name = topic,
+                    NumPartitions = 1,
+                    ReplicationFactor = 1,
+                }
+            )
+        );
+        Assert.Equal(
+            ErrorCode.TopicException,
+            await FaultAsync(
+                new()
+                {
+                    Name = "no spaces",
+                    NumPartitions = 1,
+                    ReplicationFactor = 1,
+                }
+            )
+        );
+        Assert.Equal(
+            ErrorCode.InvalidReplicationFactor,
+            await FaultAsync(
+                new()
+                {
+                    Name = fixture.NewTopic(),
+                    NumPartitions = 1,
+                    ReplicationFactor = 3,
+                }
+            )
+        );
+        Assert.Equal(
+            ErrorCode.InvalidPartitions,
+            await FaultAsync(
+                new()
+                {
+                    Name = fixture.NewTopic(),
+                    NumPartitions = 0,
+                    ReplicationFactor = 1,
+                }
+            )
+        );
         var deletion = await Assert.ThrowsAsync<DeleteTopicsException>(() => admin.DeleteTopicsAsync(["absent"]));
         Assert.Equal(ErrorCode.UnknownTopicOrPart, deletion.Results.Single().Error.Code);
 
@@ -62,10 +120,20 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
     {
         var topic = fixture.NewTopic();
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await admin.CreateTopicsAsync([new() { Name = topic, NumPartitions = 1, ReplicationFactor = 1, Configs = new() { ["retention.ms"] = "1234567" } }]);
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = topic,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+                Configs = new() { ["retention.ms"] = "1234567" },
+            },
+        ]);
 
-        var described = await admin.DescribeConfigsAsync(
-            [new() { Type = ResourceType.Topic, Name = topic }, new() { Type = ResourceType.Broker, Name = "1" }]);
+        var described = await admin.DescribeConfigsAsync([
+            new() { Type = ResourceType.Topic, Name = topic },
+            new() { Type = ResourceType.Broker, Name = "1" },
+        ]);
 
         var ofTopic = described[0].Entries;
         Assert.Equal(("1234567", ConfigSource.DynamicTopicConfig), (ofTopic["retention.ms"].Value, ofTopic["retention.ms"].Source));
@@ -89,7 +157,8 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
         var range = consumer.QueryWatermarkOffsets(new TopicPartition(topic, 0), StockClient.Patience);
         Assert.Equal((0, 10), (range.Low.Value, range.High.Value));
 
-        long Find(Timestamp time) => consumer.OffsetsForTimes([new(new TopicPartition(topic, 0), time)], StockClient.Patience).Single().Offset.Value;
+        long Find(Timestamp time) =>
+            consumer.OffsetsForTimes([new(new TopicPartition(topic, 0), time)], StockClient.Patience).Single().Offset.Value;
         Timestamp At(int second) => new(first + 1_000 * second, TimestampType.CreateTime);
     }
 
@@ -105,7 +174,8 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
         await TopicsAsync("--delete", "--topic", topic);
         Assert.DoesNotContain(topic, (await TopicsAsync("--list")).Split('\n'));
 
-        Task<string> TopicsAsync(params string[] args) => KafkaTools.Run("topics", ["--bootstrap-server", fixture.Bootstrap, .. args]).OutputAsync();
+        Task<string> TopicsAsync(params string[] args) =>
+            KafkaTools.Run("topics", ["--bootstrap-server", fixture.Bootstrap, .. args]).OutputAsync();
     }
 
     [KafkaToolsFact]
@@ -118,8 +188,19 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
         var versions = await KafkaTools.Run("broker-api-versions", "--bootstrap-server", fixture.Bootstrap).OutputAsync();
         var clusterId = await KafkaTools.Run("cluster", "cluster-id", "--bootstrap-server", fixture.Bootstrap).OutputAsync();
         var offsets = await KafkaTools.Run("get-offsets", "--bootstrap-server", fixture.Bootstrap, "--topic", topic).OutputAsync();
-        var configs = await KafkaTools.Run(
-            "configs", "--bootstrap-server", fixture.Bootstrap, "--describe", "--all", "--entity-type", "topics", "--entity-name", topic).OutputAsync();
+        var configs = await KafkaTools
+            .Run(
+                "configs",
+                "--bootstrap-server",
+                fixture.Bootstrap,
+                "--describe",
+                "--all",
+                "--entity-type",
+                "topics",
+                "--entity-name",
+                topic
+            )
+            .OutputAsync();
 
         Assert.Contains($"127.0.0.1:{fixture.Broker.Port} (id: 1", versions, StringComparison.Ordinal);
         Assert.Matches(@"Cluster ID: \S{22}", clusterId);

@@ -34,7 +34,11 @@ public sealed class AdvertisedListenersTests
         {
             var refused = await Command.RunAsync([command, "--set", "advertised.listeners=PLAINTEXT://0.0.0.0:9092"]);
             Assert.Equal(1, refused.ExitCode);
-            Assert.StartsWith("advertised.listeners sends clients to 0.0.0.0:9092", Assert.Single(refused.Errors.Trim().Split('\n')), StringComparison.Ordinal);
+            Assert.StartsWith(
+                "advertised.listeners sends clients to 0.0.0.0:9092",
+                Assert.Single(refused.Errors.Trim().Split('\n')),
+                StringComparison.Ordinal
+            );
         }
     }
 

@@ -16,10 +16,23 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
         var (topic, other) = (fixture.NewTopic(), fixture.NewTopic());
         using var admin = StockClient.Admin(fixture.Bootstrap);
         var brokers = (await admin.DescribeClusterAsync()).Nodes.Select(node => node.Id).ToList();
-        var placed = Enumerable.Range(0, 3).ToDictionary(partition => partition, partition => new List<int> { brokers[partition % brokers.Count] });
+        var placed = Enumerable
+            .Range(0, 3)
+            .ToDictionary(partition => partition, partition => new List<int> { brokers[partition % brokers.Count] });
         await fixture.CreateAsync(
-            new TopicSpecification { Name = topic, NumPartitions = placed.Count, ReplicasAssignments = placed },
-            new TopicSpecification { Name = other, NumPartitions = 1, ReplicationFactor = 1 });
+            new TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = placed.Count,
+                ReplicasAssignments = placed,
+            },
+            new TopicSpecification
+            {
+                Name = other,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+            }
+        );
 
         var options = new DescribeTopicsOptions { IncludeAuthorizedOperations = true };
         var made = (await admin.DescribeTopicsAsync(TopicCollection.OfTopicNames([topic, other]), options)).TopicDescriptions;
@@ -39,8 +52,11 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
 
         // The library waits forever for a topic that is missing in the response.
         await admin.DeleteTopicsAsync([topic]).WaitAsync(StockClient.Patience);
-        await EventuallyAsync(async () => (await DescribeAsync(admin, topic, other)).Select(described => described.Error.Code)
-            .SequenceEqual([ErrorCode.UnknownTopicOrPart, ErrorCode.NoError]));
+        await EventuallyAsync(async () =>
+            (await DescribeAsync(admin, topic, other))
+                .Select(described => described.Error.Code)
+                .SequenceEqual([ErrorCode.UnknownTopicOrPart, ErrorCode.NoError])
+        );
     }
 
     [Fact]
@@ -63,13 +79,22 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
     {
         var topic = fixture.NewTopic();
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await fixture.CreateAsync(new TopicSpecification { Name = topic, NumPartitions = 1, ReplicationFactor = 1 });
+        await fixture.CreateAsync(
+            new TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+            }
+        );
 
         await admin.CreatePartitionsAsync([new() { Topic = topic, IncreaseTo = 9 }], new() { ValidateOnly = true });
         await admin.CreatePartitionsAsync([new() { Topic = topic, IncreaseTo = 4 }]);
         await EventuallyAsync(async () => (await DescribeAsync(admin, topic)).Single().Partitions.Count == 4);
 
-        var refused = await Assert.ThrowsAsync<CreatePartitionsException>(() => admin.CreatePartitionsAsync([new() { Topic = topic, IncreaseTo = 4 }]));
+        var refused = await Assert.ThrowsAsync<CreatePartitionsException>(() =>
+            admin.CreatePartitionsAsync([new() { Topic = topic, IncreaseTo = 4 }])
+        );
         Assert.Equal(ErrorCode.InvalidPartitions, refused.Results.Single().Error.Code);
     }
 
@@ -78,36 +103,60 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
     {
         var topic = fixture.NewTopic();
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await fixture.CreateAsync(new TopicSpecification { Name = topic, NumPartitions = 1, ReplicationFactor = 1, Configs = new() { ["segment.bytes"] = "2000000" } });
+        await fixture.CreateAsync(
+            new TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+                Configs = new() { ["segment.bytes"] = "2000000" },
+            }
+        );
         var resource = new ConfigResource { Type = ResourceType.Topic, Name = topic };
 
-        await AlterAsync(Entry("retention.ms", AlterConfigOpType.Set, "7654321"), Entry("cleanup.policy", AlterConfigOpType.Append, "compact"));
+        await AlterAsync(
+            Entry("retention.ms", AlterConfigOpType.Set, "7654321"),
+            Entry("cleanup.policy", AlterConfigOpType.Append, "compact")
+        );
         await AlteredAsync(
             ("retention.ms", "7654321", ConfigSource.DynamicTopicConfig),
             ("cleanup.policy", "delete,compact", ConfigSource.DynamicTopicConfig),
-            ("segment.bytes", "2000000", ConfigSource.DynamicTopicConfig));
+            ("segment.bytes", "2000000", ConfigSource.DynamicTopicConfig)
+        );
 
-        await AlterAsync(Entry("retention.ms", AlterConfigOpType.Delete, ""), Entry("cleanup.policy", AlterConfigOpType.Subtract, "delete"));
+        await AlterAsync(
+            Entry("retention.ms", AlterConfigOpType.Delete, ""),
+            Entry("cleanup.policy", AlterConfigOpType.Subtract, "delete")
+        );
         await AlteredAsync(
             ("retention.ms", "604800000", ConfigSource.DefaultConfig),
             ("cleanup.policy", "compact", ConfigSource.DynamicTopicConfig),
             ("segment.bytes", "2000000", ConfigSource.DynamicTopicConfig),
-            ("segment.ms", "604800000", ConfigSource.DefaultConfig));
+            ("segment.ms", "604800000", ConfigSource.DefaultConfig)
+        );
 
-        var refused = await Assert.ThrowsAsync<IncrementalAlterConfigsException>(() => AlterAsync(Entry("retention.ms", AlterConfigOpType.Append, "1")));
+        var refused = await Assert.ThrowsAsync<IncrementalAlterConfigsException>(() =>
+            AlterAsync(Entry("retention.ms", AlterConfigOpType.Append, "1"))
+        );
         Assert.Equal(ErrorCode.InvalidConfig, refused.Results.Single().Error.Code);
 
         async Task AlterAsync(params ConfigEntry[] entries)
         {
-            await admin.IncrementalAlterConfigsAsync(new() { [resource] = [Entry("segment.ms", AlterConfigOpType.Set, "1234567")] }, new() { ValidateOnly = true });
+            await admin.IncrementalAlterConfigsAsync(
+                new() { [resource] = [Entry("segment.ms", AlterConfigOpType.Set, "1234567")] },
+                new() { ValidateOnly = true }
+            );
             await admin.IncrementalAlterConfigsAsync(new() { [resource] = [.. entries] });
         }
 
-        Task AlteredAsync(params (string Name, string Value, ConfigSource Source)[] expected) => EventuallyAsync(async () =>
-        {
-            var entries = (await admin.DescribeConfigsAsync([resource])).Single().Entries;
-            return expected.All(expectation => expectation == (expectation.Name, entries[expectation.Name].Value, entries[expectation.Name].Source));
-        });
+        Task AlteredAsync(params (string Name, string Value, ConfigSource Source)[] expected) =>
+            EventuallyAsync(async () =>
+            {
+                var entries = (await admin.DescribeConfigsAsync([resource])).Single().Entries;
+                return expected.All(expectation =>
+                    expectation == (expectation.Name, entries[expectation.Name].Value, entries[expectation.Name].Source)
+                );
+            });
     }
 
     [Fact]
@@ -131,7 +180,15 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
     {
         var topic = fixture.NewTopic();
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await fixture.CreateAsync(new TopicSpecification { Name = topic, NumPartitions = 1, ReplicationFactor = 1, Configs = new() { ["segment.bytes"] = "2000000" } });
+        await fixture.CreateAsync(
+            new TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+                Configs = new() { ["segment.bytes"] = "2000000" },
+            }
+        );
         var resource = new ConfigResource { Type = ResourceType.Topic, Name = topic };
 
         await admin.AlterConfigsAsync(new() { [resource] = [new() { Name = "retention.ms", Value = "7654321" }] });
@@ -149,11 +206,21 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
         var topic = fixture.NewTopic();
         var first = DateTimeOffset.UtcNow.AddHours(-1).ToUnixTimeMilliseconds();
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await fixture.CreateAsync(new TopicSpecification { Name = topic, NumPartitions = 2, ReplicationFactor = 1 });
+        await fixture.CreateAsync(
+            new TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = 2,
+                ReplicationFactor = 1,
+            }
+        );
         using var producer = StockClient.Producer(fixture.Bootstrap);
         // The newest record is not the last one.
         foreach (var second in new[] { 0, 1, 2, 9, 4 })
-            await producer.ProduceAsync(new TopicPartition(topic, 0), new() { Value = "v", Timestamp = new(first + second * 1_000, TimestampType.CreateTime) });
+            await producer.ProduceAsync(
+                new TopicPartition(topic, 0),
+                new() { Value = "v", Timestamp = new(first + second * 1_000, TimestampType.CreateTime) }
+            );
 
         var deleted = await admin.DeleteRecordsAsync([new(topic, 0, 1), new(topic, 1, Offset.End)]);
         Assert.Equal([1, 0], deleted.OrderBy(result => result.Partition.Value).Select(result => result.Offset.Value));
@@ -171,7 +238,9 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
         async Task<(long Offset, long TimestampMs)> FindAsync(int partition, OffsetSpec wanted)
         {
             var listed = await admin.ListOffsetsAsync(
-                [new() { TopicPartition = new(topic, partition), OffsetSpec = wanted }], new() { IsolationLevel = IsolationLevel.ReadCommitted });
+                [new() { TopicPartition = new(topic, partition), OffsetSpec = wanted }],
+                new() { IsolationLevel = IsolationLevel.ReadCommitted }
+            );
             var found = listed.ResultInfos.Single();
             return (found.TopicPartitionOffsetError.Offset.Value, found.Timestamp);
         }
@@ -182,15 +251,24 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
     {
         var topic = fixture.NewTopic();
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await fixture.CreateAsync(new TopicSpecification { Name = topic, NumPartitions = 2, ReplicationFactor = 1 });
+        await fixture.CreateAsync(
+            new TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = 2,
+                ReplicationFactor = 1,
+            }
+        );
 
         foreach (var type in new[] { ElectionType.Preferred, ElectionType.Unclean })
         {
-            var refused = await Assert.ThrowsAsync<ElectLeadersException>(
-                () => admin.ElectLeadersAsync(type, [new(topic, 0), new(topic, 1), new(topic, 2)]));
+            var refused = await Assert.ThrowsAsync<ElectLeadersException>(() =>
+                admin.ElectLeadersAsync(type, [new(topic, 0), new(topic, 1), new(topic, 2)])
+            );
             Assert.Equal(
                 [(0, ErrorCode.ElectionNotNeeded), (1, ErrorCode.ElectionNotNeeded), (2, ErrorCode.UnknownTopicOrPart)],
-                refused.Results.TopicPartitions.Select(result => (result.Partition.Value, result.Error.Code)).Order());
+                refused.Results.TopicPartitions.Select(result => (result.Partition.Value, result.Error.Code)).Order()
+            );
         }
     }
 
@@ -198,8 +276,19 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
     public async Task Security_calls_fail_at_once()
     {
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        var pattern = new ResourcePattern { Type = ResourceType.Topic, Name = "t", ResourcePatternType = ResourcePatternType.Literal };
-        var entry = new AccessControlEntry { Principal = "User:u", Host = "*", Operation = AclOperation.Read, PermissionType = AclPermissionType.Allow };
+        var pattern = new ResourcePattern
+        {
+            Type = ResourceType.Topic,
+            Name = "t",
+            ResourcePatternType = ResourcePatternType.Literal,
+        };
+        var entry = new AccessControlEntry
+        {
+            Principal = "User:u",
+            Host = "*",
+            Operation = AclOperation.Read,
+            PermissionType = AclPermissionType.Allow,
+        };
         var acl = new AclBinding { Pattern = pattern, Entry = entry };
         var credential = new UserScramCredentialUpsertion
         {
@@ -223,7 +312,12 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
     }
 
     private static ConfigEntry Entry(string name, AlterConfigOpType operation, string value) =>
-        new() { Name = name, Value = value, IncrementalOperation = operation };
+        new()
+        {
+            Name = name,
+            Value = value,
+            IncrementalOperation = operation,
+        };
 
     /// <summary>The descriptions of the topics in this order, including their errors, from the node that the client asks.</summary>
     protected static async Task<IReadOnlyList<TopicDescription>> DescribeAsync(IAdminClient admin, params string[] topics)
@@ -258,15 +352,27 @@ public sealed class ClusterConfluentAdminTests(ClusterFixture fixture) : Conflue
     {
         var topic = fixture.NewTopic();
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await fixture.CreateAsync(new TopicSpecification { Name = topic, NumPartitions = 2, ReplicasAssignments = new() { [0] = [1, 2, 3], [1] = [2, 3, 1] } });
+        await fixture.CreateAsync(
+            new TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = 2,
+                ReplicasAssignments = new() { [0] = [1, 2, 3], [1] = [2, 3, 1] },
+            }
+        );
         await fixture.Nodes[0].RestartAsync(killed: false);
-        await EventuallyAsync(async () => (await DescribeAsync(admin, topic)).Single().Partitions is [{ Leader.Id: 2, ISR.Count: 3 }, { Leader.Id: 2, ISR.Count: 3 }]);
+        await EventuallyAsync(async () =>
+            (await DescribeAsync(admin, topic)).Single().Partitions is [{ Leader.Id: 2, ISR.Count: 3 }, { Leader.Id: 2, ISR.Count: 3 }]
+        );
 
-        var elected = await Assert.ThrowsAsync<ElectLeadersException>(() => admin.ElectLeadersAsync(ElectionType.Preferred, [new(topic, 0), new(topic, 1)]));
+        var elected = await Assert.ThrowsAsync<ElectLeadersException>(() =>
+            admin.ElectLeadersAsync(ElectionType.Preferred, [new(topic, 0), new(topic, 1)])
+        );
 
         Assert.Equal(
             [(0, ErrorCode.NoError), (1, ErrorCode.ElectionNotNeeded)],
-            elected.Results.TopicPartitions.Select(result => (result.Partition.Value, result.Error.Code)).Order());
+            elected.Results.TopicPartitions.Select(result => (result.Partition.Value, result.Error.Code)).Order()
+        );
         await EventuallyAsync(async () => (await DescribeAsync(admin, topic)).Single().Partitions is [{ Leader.Id: 1 }, { Leader.Id: 2 }]);
     }
 }

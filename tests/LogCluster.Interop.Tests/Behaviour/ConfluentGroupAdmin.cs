@@ -14,7 +14,14 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
         var topic = fixture.NewTopic();
         var group = $"group of {topic}";
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await fixture.CreateAsync(new TopicSpecification { Name = topic, NumPartitions = 2, ReplicationFactor = 1 });
+        await fixture.CreateAsync(
+            new TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = 2,
+                ReplicationFactor = 1,
+            }
+        );
 
         await BeginAsync(admin, group, new(topic, 0, 3), new(topic, 1, 4));
         Assert.Equal([3, 4], await CommittedAsync(admin, group, topic));
@@ -22,7 +29,10 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
         Assert.Equal([1, 4], await CommittedAsync(admin, group, topic));
 
         var listed = (await admin.ListConsumerGroupsAsync()).Valid.Single(listed => listed.GroupId == group);
-        Assert.Equal((ConsumerGroupState.Empty, ConsumerGroupType.Classic, true), (listed.State, listed.Type, listed.IsSimpleConsumerGroup));
+        Assert.Equal(
+            (ConsumerGroupState.Empty, ConsumerGroupType.Classic, true),
+            (listed.State, listed.Type, listed.IsSimpleConsumerGroup)
+        );
         var described = (await admin.DescribeConsumerGroupsAsync([group])).ConsumerGroupDescriptions.Single();
         Assert.Equal((group, ConsumerGroupState.Empty, 0), (described.GroupId, described.State, described.Members.Count));
 
@@ -40,18 +50,32 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
         var topic = fixture.NewTopic();
         var group = $"group of {topic}";
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await fixture.CreateAsync(new TopicSpecification { Name = topic, NumPartitions = 2, ReplicationFactor = 1 });
+        await fixture.CreateAsync(
+            new TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = 2,
+                ReplicationFactor = 1,
+            }
+        );
         using var consumer = Consumer(group);
         consumer.Subscribe(topic);
-        for (var end = DateTime.UtcNow + StockClient.Patience; consumer.Assignment.Count < 2 && DateTime.UtcNow < end;)
+        for (var end = DateTime.UtcNow + StockClient.Patience; consumer.Assignment.Count < 2 && DateTime.UtcNow < end; )
             consumer.Consume(TimeSpan.FromMilliseconds(100));
         consumer.Commit([new TopicPartitionOffset(topic, 0, 0)]);
 
-        var atWork = await admin.ListConsumerGroupsAsync(new() { MatchStates = [ConsumerGroupState.Stable], MatchTypes = [ConsumerGroupType.Classic] });
+        var atWork = await admin.ListConsumerGroupsAsync(
+            new() { MatchStates = [ConsumerGroupState.Stable], MatchTypes = [ConsumerGroupType.Classic] }
+        );
         Assert.Equal([group], atWork.Valid.Select(listed => listed.GroupId));
         Assert.Empty((await admin.ListConsumerGroupsAsync(new() { MatchTypes = [ConsumerGroupType.Consumer] })).Valid);
-        var described = (await admin.DescribeConsumerGroupsAsync([group], new() { IncludeAuthorizedOperations = true })).ConsumerGroupDescriptions.Single();
-        Assert.Equal((ConsumerGroupState.Stable, ConsumerGroupType.Classic, "roundrobin"), (described.State, described.GroupType, described.PartitionAssignor));
+        var described = (
+            await admin.DescribeConsumerGroupsAsync([group], new() { IncludeAuthorizedOperations = true })
+        ).ConsumerGroupDescriptions.Single();
+        Assert.Equal(
+            (ConsumerGroupState.Stable, ConsumerGroupType.Classic, "roundrobin"),
+            (described.State, described.GroupType, described.PartitionAssignor)
+        );
         Assert.False(described.IsSimpleConsumerGroup);
         Assert.Contains($"{described.Coordinator.Host}:{described.Coordinator.Port}", fixture.Bootstrap, StringComparison.Ordinal);
         Assert.Contains(AclOperation.Read, described.AuthorizedOperations);
@@ -64,14 +88,19 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
         var told = admin.ListGroup(group, StockClient.Patience);
         Assert.Equal(("Stable", "consumer", "roundrobin"), (told.State, told.ProtocolType, told.Protocol));
         Assert.Equal(consumer.MemberId, Assert.Single(told.Members).MemberId);
-        Assert.Contains(admin.ListGroups(StockClient.Patience), listed => listed.Group == group && listed.Broker.BrokerId == described.Coordinator.Id);
+        Assert.Contains(admin.ListGroups(StockClient.Patience), listed =>
+            listed.Group == group && listed.Broker.BrokerId == described.Coordinator.Id
+        );
 
         var kept = await Assert.ThrowsAsync<DeleteGroupsException>(() => admin.DeleteGroupsAsync([group]));
         Assert.Equal(ErrorCode.NonEmptyGroup, kept.Results.Single().Error.Code);
-        var notAltered = await Assert.ThrowsAsync<AlterConsumerGroupOffsetsException>(() => AlterAsync(admin, group, new TopicPartitionOffset(topic, 0, 1)));
+        var notAltered = await Assert.ThrowsAsync<AlterConsumerGroupOffsetsException>(() =>
+            AlterAsync(admin, group, new TopicPartitionOffset(topic, 0, 1))
+        );
         Assert.Equal(ErrorCode.UnknownMemberId, notAltered.Results.Single().Partitions.Single().Error.Code);
-        var notDeleted = await Assert.ThrowsAsync<DeleteConsumerGroupOffsetsException>(
-            () => admin.DeleteConsumerGroupOffsetsAsync(group, [new TopicPartition(topic, 0)]));
+        var notDeleted = await Assert.ThrowsAsync<DeleteConsumerGroupOffsetsException>(() =>
+            admin.DeleteConsumerGroupOffsetsAsync(group, [new TopicPartition(topic, 0)])
+        );
         Assert.Equal(ErrorCode.GroupSubscribedToTopic, notDeleted.Result.Partitions.Single().Error.Code);
         consumer.Close();
     }
@@ -101,8 +130,16 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
                 await AlterAsync(admin, group, offsets);
                 return;
             }
-            catch (AlterConsumerGroupOffsetsException e) when (e.Results.Single().Partitions.All(partition =>
-                partition.Error.Code is ErrorCode.NotCoordinatorForGroup or ErrorCode.GroupLoadInProgress or ErrorCode.GroupCoordinatorNotAvailable))
+            catch (AlterConsumerGroupOffsetsException e)
+                when (e
+                        .Results.Single()
+                        .Partitions.All(partition =>
+                            partition.Error.Code
+                                is ErrorCode.NotCoordinatorForGroup
+                                    or ErrorCode.GroupLoadInProgress
+                                    or ErrorCode.GroupCoordinatorNotAvailable
+                        )
+                )
             {
                 await Task.Delay(50, patience.Token);
             }

@@ -9,7 +9,9 @@ namespace LogCluster.Interop.Behaviour;
 /// <summary>Topics and records that are deleted while a consumer reads them.</summary>
 public sealed class DeletionTests
 {
-    /// <summary>Far more than the buffers of a connection hold, so most of the response is still in the files when they are deleted.</summary>
+    /// <summary>
+    /// Far more than the buffers of a connection hold, so most of the response is still in the files when they are deleted.
+    /// </summary>
     private const int ResponseBytes = 64 << 20;
 
     private const int ValueBytes = 512 << 10;
@@ -17,7 +19,12 @@ public sealed class DeletionTests
     [Fact]
     public async Task A_response_is_complete_although_its_files_are_deleted_meanwhile()
     {
-        await using var broker = await BrokerProcess.StartAsync("log.segment.delete.delay.ms=0", "log.initial.task.delay.ms=2000", "log.retention.check.interval.ms=500", "fetch.max.bytes=100000000");
+        await using var broker = await BrokerProcess.StartAsync(
+            "log.segment.delete.delay.ms=0",
+            "log.initial.task.delay.ms=2000",
+            "log.retention.check.interval.ms=500",
+            "fetch.max.bytes=100000000"
+        );
         await WriteAsync(broker.Bootstrap);
         using var before = await FetchAsync(broker.Port);
         var expected = await RestAsync(before, []);
@@ -77,12 +84,28 @@ public sealed class DeletionTests
     private static byte[] FetchRequest()
     {
         using var frame = new MemoryStream();
-        foreach (var part in new byte[][]
-        {
-            [0, 0, 0, 0], Int16(1), Int16(4), Int32(7), Int16(-1),
-            Int32(-1), Int32(500), Int32(1), Int32(ResponseBytes), [0],
-            Int32(1), Int16(7), Encoding.ASCII.GetBytes("deleted"), Int32(1), Int32(0), new byte[8], Int32(ResponseBytes),
-        })
+        foreach (
+            var part in new byte[][]
+            {
+                [0, 0, 0, 0],
+                Int16(1),
+                Int16(4),
+                Int32(7),
+                Int16(-1),
+                Int32(-1),
+                Int32(500),
+                Int32(1),
+                Int32(ResponseBytes),
+                [0],
+                Int32(1),
+                Int16(7),
+                Encoding.ASCII.GetBytes("deleted"),
+                Int32(1),
+                Int32(0),
+                new byte[8],
+                Int32(ResponseBytes),
+            }
+        )
         {
             frame.Write(part);
         }

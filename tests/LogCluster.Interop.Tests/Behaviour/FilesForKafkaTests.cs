@@ -20,7 +20,9 @@ public sealed class FilesForKafkaTests
         var running = await KafkaDump.ReadAsync(Codecs.Select(codec => FirstSegment(broker, codec) + ".log"));
         await broker.TerminateAsync();
         // The indexes of the active segment are in memory, and reach the disk when the node stops.
-        var stopped = await KafkaDump.ReadAsync(Codecs.SelectMany(codec => new[] { ".log", ".index", ".timeindex" }.Select(kind => FirstSegment(broker, codec) + kind)));
+        var stopped = await KafkaDump.ReadAsync(
+            Codecs.SelectMany(codec => new[] { ".log", ".index", ".timeindex" }.Select(kind => FirstSegment(broker, codec) + kind))
+        );
 
         Assert.Equal(RealText.Short.Lines * Codecs.Length, Occurrences(running, "| offset: "));
         Assert.Equal(RealText.Short.Lines * Codecs.Length, Occurrences(stopped, "| offset: "));
@@ -33,9 +35,20 @@ public sealed class FilesForKafkaTests
     {
         await using var broker = await BrokerProcess.StartAsync();
         using var admin = StockClient.Admin(broker.Bootstrap);
-        await admin.CreateTopicsAsync([new() { Name = "t", NumPartitions = 2, ReplicationFactor = 1, Configs = new() { ["retention.ms"] = "5" } }]);
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = "t",
+                NumPartitions = 2,
+                ReplicationFactor = 1,
+                Configs = new() { ["retention.ms"] = "5" },
+            },
+        ]);
 
-        var said = await KafkaDump.ReadAsync([Path.Combine(broker.DataDirectory, "__cluster_metadata-0", "00000000000000000000.log")], "--cluster-metadata-decoder");
+        var said = await KafkaDump.ReadAsync(
+            [Path.Combine(broker.DataDirectory, "__cluster_metadata-0", "00000000000000000000.log")],
+            "--cluster-metadata-decoder"
+        );
 
         Assert.Contains("REGISTER_BROKER_RECORD", said, StringComparison.Ordinal);
         Assert.Contains("\"type\":\"TOPIC_RECORD\",\"version\":0,\"data\":{\"name\":\"t\"", said, StringComparison.Ordinal);
@@ -47,7 +60,15 @@ public sealed class FilesForKafkaTests
     {
         await using var broker = await BrokerProcess.StartAsync("metadata.log.max.snapshot.interval.ms=500");
         using var admin = StockClient.Admin(broker.Bootstrap);
-        await admin.CreateTopicsAsync([new() { Name = "t", NumPartitions = 2, ReplicationFactor = 1, Configs = new() { ["retention.ms"] = "5" } }]);
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = "t",
+                NumPartitions = 2,
+                ReplicationFactor = 1,
+                Configs = new() { ["retention.ms"] = "5" },
+            },
+        ]);
         var snapshot = await SnapshotAsync(broker, "retention.ms");
 
         var said = await KafkaDump.ReadAsync([snapshot], "--cluster-metadata-decoder");
@@ -80,7 +101,8 @@ public sealed class FilesForKafkaTests
         return "";
     }
 
-    private static string FirstSegment(BrokerProcess broker, string topic) => Path.Combine(broker.DataDirectory, $"{topic}-0", "00000000000000000000");
+    private static string FirstSegment(BrokerProcess broker, string topic) =>
+        Path.Combine(broker.DataDirectory, $"{topic}-0", "00000000000000000000");
 
     private static int Occurrences(string text, string part) => text.Split(part).Length - 1;
 }

@@ -31,7 +31,15 @@ public sealed class KafkaAdminToolsTests(BrokerFixture fixture) : IClassFixture<
         var moved = await Run("consumer-groups", "--group", "moved", "--topic", topic, "--reset-offsets", "--to-latest", "--execute");
         Assert.Matches($@"moved\s+{topic}\s+0\s+3", moved);
         await Run("configs", "--alter", "--entity-type", "topics", "--entity-name", topic, "--add-config", "retention.ms=86400000");
-        Assert.Contains("retention.ms=86400000", await Run("configs", "--describe", "--entity-type", "topics", "--entity-name", topic), StringComparison.Ordinal);
-        Assert.Contains($"\"partition\":\"{topic}-0\"", await Run("log-dirs", "--describe", "--topic-list", topic), StringComparison.Ordinal);
+        Assert.Contains(
+            "retention.ms=86400000",
+            await Run("configs", "--describe", "--entity-type", "topics", "--entity-name", topic),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            $"\"partition\":\"{topic}-0\"",
+            await Run("log-dirs", "--describe", "--topic-list", topic),
+            StringComparison.Ordinal
+        );
     }
 }

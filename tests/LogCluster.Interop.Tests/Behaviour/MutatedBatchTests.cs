@@ -27,7 +27,8 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
     private const int AttributesAt = 21;
     private const int HeaderBytes = 61;
 
-    public static TheoryData<CompressionType> Codecs => [CompressionType.Gzip, CompressionType.Snappy, CompressionType.Lz4, CompressionType.Zstd];
+    public static TheoryData<CompressionType> Codecs =>
+        [CompressionType.Gzip, CompressionType.Snappy, CompressionType.Lz4, CompressionType.Zstd];
 
     [Theory]
     [MemberData(nameof(Codecs))]
@@ -45,22 +46,45 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
         var (topic, count) = (fixture.NewTopic(), 0);
         foreach (var codec in Codecs)
             (_, count) = await ProduceMutationsAsync(codec, topic);
-        var (_, _, errors) = await KafkaTools.Run(
-            "console-consumer", "--bootstrap-server", fixture.Bootstrap, "--topic", topic, "--partition", "0", "--offset", "earliest",
-            "--max-messages", $"{count}", "--timeout-ms", "60000", "--formatter-property", "print.value=false").TryAsync();
+        var (_, _, errors) = await KafkaTools
+            .Run(
+                "console-consumer",
+                "--bootstrap-server",
+                fixture.Bootstrap,
+                "--topic",
+                topic,
+                "--partition",
+                "0",
+                "--offset",
+                "earliest",
+                "--max-messages",
+                $"{count}",
+                "--timeout-ms",
+                "60000",
+                "--formatter-property",
+                "print.value=false"
+            )
+            .TryAsync();
         Assert.Contains($"Processed a total of {count} messages", errors, StringComparison.Ordinal);
     }
 
     /// <summary>Headers that announce a size, which librdkafka never does. One of the checksums is right.</summary>
-    private static IEnumerable<byte[]> UnfinishedLz4Frames() => Enumerable.Range(0, 256)
-        .Select(checksum => (byte[])[0x04, 0x22, 0x4d, 0x18, 0x68, 0x40, 0xff, 0x7f, 0, 0, 0, 0, 0, 0, (byte)checksum]);
+    private static IEnumerable<byte[]> UnfinishedLz4Frames() =>
+        Enumerable
+            .Range(0, 256)
+            .Select(checksum => (byte[])[0x04, 0x22, 0x4d, 0x18, 0x68, 0x40, 0xff, 0x7f, 0, 0, 0, 0, 0, 0, (byte)checksum]);
 
     /// <summary>Returns the topic and the number of its records.</summary>
     private async Task<(string Topic, int Count)> ProduceMutationsAsync(CompressionType codec, string? topic = null)
     {
         topic ??= fixture.NewTopic();
         using var client = await BrokerClient.ConnectAsync(
-            new TcpNetwork(new TcpNetworkOptions()), new PeerAddress("127.0.0.1", fixture.Broker.Port), "mutations", TimeProvider.System, StockClient.Patience);
+            new TcpNetwork(new TcpNetworkOptions()),
+            new PeerAddress("127.0.0.1", fixture.Broker.Port),
+            "mutations",
+            TimeProvider.System,
+            StockClient.Patience
+        );
         using (await client.SendAsync(new MetadataRequest { Topics = [new() { Name = topic }] }, 9, StockClient.Patience))
         {
             // The request creates the topic.
@@ -73,7 +97,9 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
         var accepted = 0;
         foreach (var some in payloads.Chunk(BrokerClient.InFlightMax / 2))
         {
-            accepted += (await Task.WhenAll(some.Select(payload => ProduceAsync(client, topic, [.. sound[..HeaderBytes], .. payload])))).Count(isAccepted => isAccepted);
+            accepted += (
+                await Task.WhenAll(some.Select(payload => ProduceAsync(client, topic, [.. sound[..HeaderBytes], .. payload])))
+            ).Count(isAccepted => isAccepted);
             Assert.True(await ProduceAsync(client, topic, [.. sound]), "A sound batch is refused after broken ones.");
         }
 
@@ -95,7 +121,9 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
         using (var producer = new ProducerBuilder<Null, string>(config).Build())
         {
             var values = Enumerable.Range(0, RecordsPerBatch).Select(number => $"record {number}, which repeats itself, repeats itself");
-            await Task.WhenAll(values.Select(value => producer.ProduceAsync(new Confluent.Kafka.TopicPartition(topic, 0), new() { Value = value })));
+            await Task.WhenAll(
+                values.Select(value => producer.ProduceAsync(new Confluent.Kafka.TopicPartition(topic, 0), new() { Value = value }))
+            );
         }
 
         var request = new FetchRequest { Topics = [new() { Topic = topic, Partitions = [new() { PartitionMaxBytes = 1 }] }] };
@@ -134,7 +162,11 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
     {
         BinaryPrimitives.WriteInt32BigEndian(batch.AsSpan(LengthAt), batch.Length - LengthAt - sizeof(int));
         BinaryPrimitives.WriteUInt32BigEndian(batch.AsSpan(CrcAt), Crc32C.Compute(batch.AsSpan(AttributesAt)));
-        var request = new ProduceRequest { Acks = 1, TopicData = [new() { Name = topic, PartitionData = [new() { Records = new RecordData(batch) }] }] };
+        var request = new ProduceRequest
+        {
+            Acks = 1,
+            TopicData = [new() { Name = topic, PartitionData = [new() { Records = new RecordData(batch) }] }],
+        };
         using var response = await client.SendAsync(request, 9, StockClient.Patience);
         return response.Body.Responses[0].PartitionResponses[0].ErrorCode == ErrorCode.None;
     }

@@ -19,11 +19,20 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
     {
         var topic = fixture.NewTopic();
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        await admin.CreateTopicsAsync([new() { Name = topic, NumPartitions = 1, ReplicationFactor = 1 }]);
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = topic,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+            },
+        ]);
         var values = Enumerable.Range(0, Records).Select(number => $"record {number}").ToArray();
         using var producer = StockClient.Producer(fixture.Bootstrap, acks);
 
-        var reports = await Task.WhenAll(values.Select(value => producer.ProduceAsync(new TopicPartition(topic, 0), new() { Value = value })));
+        var reports = await Task.WhenAll(
+            values.Select(value => producer.ProduceAsync(new TopicPartition(topic, 0), new() { Value = value }))
+        );
 
         Assert.Equal(values, StockClient.Values(fixture.Bootstrap, topic, Records));
         if (acks != Acks.None)
@@ -47,12 +56,22 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
     public async Task No_topic_is_created_if_auto_creation_is_disabled()
     {
         await using var broker = await BrokerProcess.StartAsync("auto.create.topics.enable=false");
-        var config = new ProducerConfig { BootstrapServers = broker.Bootstrap, MessageTimeoutMs = 30_000, TopicMetadataPropagationMaxMs = 100 };
+        var config = new ProducerConfig
+        {
+            BootstrapServers = broker.Bootstrap,
+            MessageTimeoutMs = 30_000,
+            TopicMetadataPropagationMaxMs = 100,
+        };
         using var producer = new ProducerBuilder<Null, string>(config).SetLogHandler((_, _) => { }).Build();
 
-        var refused = await Assert.ThrowsAsync<ProduceException<Null, string>>(() => producer.ProduceAsync("absent", new() { Value = "lost" }));
+        var refused = await Assert.ThrowsAsync<ProduceException<Null, string>>(() =>
+            producer.ProduceAsync("absent", new() { Value = "lost" })
+        );
 
-        Assert.Contains(refused.Error.Code, new[] { ErrorCode.Local_UnknownTopic, ErrorCode.Local_UnknownPartition, ErrorCode.UnknownTopicOrPart });
+        Assert.Contains(
+            refused.Error.Code,
+            new[] { ErrorCode.Local_UnknownTopic, ErrorCode.Local_UnknownPartition, ErrorCode.UnknownTopicOrPart }
+        );
         using var admin = StockClient.Admin(broker.Bootstrap);
         Assert.Empty(admin.GetMetadata(StockClient.Patience).Topics);
     }
@@ -75,7 +94,15 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
         var config = new ProducerConfig { BootstrapServers = fixture.Bootstrap };
         using var producer = new ProducerBuilder<byte[]?, byte[]?>(config).Build();
         foreach (var (key, value) in new (byte[]?, byte[]?)[] { (null, null), ([], []), ([1], null), (null, [2]) })
-            await producer.ProduceAsync(topic, new() { Key = key, Value = value, Headers = [new Header("null", null), new Header("empty", [])] });
+            await producer.ProduceAsync(
+                topic,
+                new()
+                {
+                    Key = key,
+                    Value = value,
+                    Headers = [new Header("null", null), new Header("empty", [])],
+                }
+            );
 
         using var consumer = StockClient.Consumer(fixture.Bootstrap, topic);
         var read = Enumerable.Range(0, 4).Select(_ => consumer.Consume(StockClient.Patience).Message).ToArray();
@@ -92,8 +119,9 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
         var config = new ProducerConfig { BootstrapServers = fixture.Bootstrap, MessageMaxBytes = 10_000_000 };
         using var producer = new ProducerBuilder<Null, byte[]>(config).Build();
 
-        var refused = await Assert.ThrowsAsync<ProduceException<Null, byte[]>>(
-            () => producer.ProduceAsync(topic, new() { Value = new byte[2_000_000] }));
+        var refused = await Assert.ThrowsAsync<ProduceException<Null, byte[]>>(() =>
+            producer.ProduceAsync(topic, new() { Value = new byte[2_000_000] })
+        );
 
         Assert.Equal(ErrorCode.MsgSizeTooLarge, refused.Error.Code);
         Assert.Equal(0, (await producer.ProduceAsync(topic, new() { Value = [1] })).Offset.Value);
@@ -103,9 +131,21 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
     public async Task Kafkas_performance_programs_run()
     {
         var topic = fixture.NewTopic();
-        var said = await KafkaTools.Run(
-            "producer-perf", "--topic", topic, "--num-records", "20000", "--record-size", "200", "--throughput", "-1",
-            "--producer-props", $"bootstrap.servers={fixture.Bootstrap}").OutputAsync();
+        var said = await KafkaTools
+            .Run(
+                "producer-perf",
+                "--topic",
+                topic,
+                "--num-records",
+                "20000",
+                "--record-size",
+                "200",
+                "--throughput",
+                "-1",
+                "--producer-props",
+                $"bootstrap.servers={fixture.Bootstrap}"
+            )
+            .OutputAsync();
 
         Assert.Contains("20000 records sent", said, StringComparison.Ordinal);
         Assert.Equal(20_000, StockClient.EndOffset(fixture.Bootstrap, topic));

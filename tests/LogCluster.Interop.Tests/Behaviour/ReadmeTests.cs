@@ -40,13 +40,21 @@ public sealed class ReadmeTests
         var start = text.IndexOf(begin, StringComparison.Ordinal);
         Assert.True(start >= 0, $"the README has no example in {language}");
         start += begin.Length;
-        return text[start..text.IndexOf("```", start, StringComparison.Ordinal)].Replace("localhost:9092", broker.Bootstrap, StringComparison.Ordinal);
+        return text[start..text.IndexOf("```", start, StringComparison.Ordinal)]
+            .Replace("localhost:9092", broker.Bootstrap, StringComparison.Ordinal);
     }
 
     private static Assembly Compile(string code)
     {
-        var references = ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(':').Select(path => MetadataReference.CreateFromFile(path));
-        var compilation = CSharpCompilation.Create("example", [CSharpSyntaxTree.ParseText(code)], references, new CSharpCompilationOptions(OutputKind.ConsoleApplication));
+        var references = ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!)
+            .Split(':')
+            .Select(path => MetadataReference.CreateFromFile(path));
+        var compilation = CSharpCompilation.Create(
+            "example",
+            [CSharpSyntaxTree.ParseText(code)],
+            references,
+            new CSharpCompilationOptions(OutputKind.ConsoleApplication)
+        );
         using var output = new MemoryStream();
         var result = compilation.Emit(output);
         Assert.True(result.Success, string.Join('\n', result.Diagnostics));
@@ -56,7 +64,12 @@ public sealed class ReadmeTests
     /// <summary>The examples go on reading, so the program is killed after its first line.</summary>
     private static async Task<string?> FirstLineAsync(string program, params string[] arguments)
     {
-        var start = new ProcessStartInfo(program, arguments) { WorkingDirectory = Repository.Clients, UseShellExecute = false, RedirectStandardOutput = true };
+        var start = new ProcessStartInfo(program, arguments)
+        {
+            WorkingDirectory = Repository.Clients,
+            UseShellExecute = false,
+            RedirectStandardOutput = true,
+        };
         using var process = Process.Start(start)!;
         try
         {

@@ -16,8 +16,12 @@ public sealed class RealSizeTests : IAsyncLifetime
 
     private BrokerProcess _node = null!;
 
-    public async Task InitializeAsync() => _node = await BrokerProcess.StartAsync(
-        "log.initial.task.delay.ms=100", "log.cleaner.backoff.ms=200", "log.retention.check.interval.ms=200");
+    public async Task InitializeAsync() =>
+        _node = await BrokerProcess.StartAsync(
+            "log.initial.task.delay.ms=100",
+            "log.cleaner.backoff.ms=200",
+            "log.retention.check.interval.ms=200"
+        );
 
     public async Task DisposeAsync() => await _node.DisposeAsync();
 
@@ -98,7 +102,15 @@ public sealed class RealSizeTests : IAsyncLifetime
 
     /// <summary>With a timestamp that is older than the default of segment.ms and retention.ms.</summary>
     private static void Send(IProducer<string, string> producer, string key, string value) =>
-        producer.Produce(Topic, new() { Key = key, Value = value, Timestamp = new Timestamp(DateTimeOffset.UtcNow.AddDays(-8)) });
+        producer.Produce(
+            Topic,
+            new()
+            {
+                Key = key,
+                Value = value,
+                Timestamp = new Timestamp(DateTimeOffset.UtcNow.AddDays(-8)),
+            }
+        );
 
     private IProducer<string, string> Producer(ProducerConfig config)
     {
@@ -110,7 +122,15 @@ public sealed class RealSizeTests : IAsyncLifetime
     {
         using var admin = StockClient.Admin(_node.Bootstrap);
         var configs = settings.ToDictionary(setting => setting.Key, setting => setting.Value);
-        await admin.CreateTopicsAsync([new TopicSpecification { Name = Topic, NumPartitions = 1, ReplicationFactor = 1, Configs = configs }]);
+        await admin.CreateTopicsAsync([
+            new TopicSpecification
+            {
+                Name = Topic,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+                Configs = configs,
+            },
+        ]);
     }
 
     /// <summary>What a read_committed consumer gets.</summary>
@@ -128,7 +148,9 @@ public sealed class RealSizeTests : IAsyncLifetime
         using var consumer = new ConsumerBuilder<string, string>(config).SetLogHandler((_, _) => { }).Build();
         consumer.Assign(new TopicPartitionOffset(Topic, 0, Offset.Beginning));
         var records = new List<Message<string, string>>();
-        while ((consumer.Consume(StockClient.Patience) ?? throw new TimeoutException("the consumer stopped")) is { IsPartitionEOF: false } read)
+        while (
+            (consumer.Consume(StockClient.Patience) ?? throw new TimeoutException("the consumer stopped")) is { IsPartitionEOF: false } read
+        )
             records.Add(read.Message);
         return records;
     }

@@ -12,7 +12,12 @@ public sealed class UnservedClientsTests(BrokerFixture fixture) : IClassFixture<
     public void A_consumer_of_the_new_group_protocol_fails_at_once()
     {
         var errors = new List<Error>();
-        var config = new ConsumerConfig { BootstrapServers = fixture.Bootstrap, GroupId = "new", GroupProtocol = GroupProtocol.Consumer };
+        var config = new ConsumerConfig
+        {
+            BootstrapServers = fixture.Bootstrap,
+            GroupId = "new",
+            GroupProtocol = GroupProtocol.Consumer,
+        };
         using var consumer = new ConsumerBuilder<Null, string>(config).SetErrorHandler((_, error) => errors.Add(error)).Build();
         consumer.Subscribe("t");
         var until = DateTime.UtcNow + Patience;

@@ -44,7 +44,10 @@ internal sealed class BrokerCluster : IBrokers
         var cluster = new BrokerCluster(settingsOf, settings);
         for (var id = 1; id <= count; id++)
             cluster.Reserve();
-        var voters = string.Join(',', Enumerable.Range(1, count).Select(id => $"{id}@{cluster.ControllerOf(id)}:{cluster.DirectoryIdOf(id)}"));
+        var voters = string.Join(
+            ',',
+            Enumerable.Range(1, count).Select(id => $"{id}@{cluster.ControllerOf(id)}:{cluster.DirectoryIdOf(id)}")
+        );
         for (var id = 1; id <= count; id++)
             await cluster.FormatAsync(id, [], "--initial-controllers", voters);
         await Task.WhenAll(cluster.Nodes.Select(node => node.StartAgainAsync()));
@@ -84,17 +87,25 @@ internal sealed class BrokerCluster : IBrokers
         while (true)
         {
             using var metadata = JsonDocument.Parse(await new Tool("kcat", "-b", node.Bootstrap, "-L", "-J").OutputAsync());
-            var lagging = metadata.RootElement.GetProperty("topics").EnumerateArray()
-                .Where(topic => topic.GetProperty("partitions").EnumerateArray().Any(partition => !IsInSync(partition))).Select(topic => topic.ToString()).ToList();
+            var lagging = metadata
+                .RootElement.GetProperty("topics")
+                .EnumerateArray()
+                .Where(topic => topic.GetProperty("partitions").EnumerateArray().Any(partition => !IsInSync(partition)))
+                .Select(topic => topic.ToString())
+                .ToList();
             if (lagging.Count == 0)
                 return;
-            Assert.False(patience.IsCancellationRequested, $"not in sync after a minute: {string.Join('\n', lagging)}\n{string.Join('\n', node.Lines.TakeLast(40))}");
+            Assert.False(
+                patience.IsCancellationRequested,
+                $"not in sync after a minute: {string.Join('\n', lagging)}\n{string.Join('\n', node.Lines.TakeLast(40))}"
+            );
             await Task.Delay(100);
         }
     }
 
     private static bool IsInSync(JsonElement partition) =>
-        partition.GetProperty("leader").GetInt32() > 0 && partition.GetProperty("isrs").GetArrayLength() == partition.GetProperty("replicas").GetArrayLength();
+        partition.GetProperty("leader").GetInt32() > 0
+        && partition.GetProperty("isrs").GetArrayLength() == partition.GetProperty("replicas").GetArrayLength();
 
     private int Reserve()
     {
@@ -128,7 +139,8 @@ internal sealed class BrokerCluster : IBrokers
     }
 
     /// <summary>An id in the format of Kafka, without a leading dash, which Kafka's programs would read as an option.</summary>
-    private static string NewId() => Convert.ToBase64String(RandomNumberGenerator.GetBytes(16)).TrimEnd('=').Replace('+', 'A').Replace('/', 'B');
+    private static string NewId() =>
+        Convert.ToBase64String(RandomNumberGenerator.GetBytes(16)).TrimEnd('=').Replace('+', 'A').Replace('/', 'B');
 
     public async ValueTask DisposeAsync()
     {

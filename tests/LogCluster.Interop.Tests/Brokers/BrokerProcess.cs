@@ -83,7 +83,9 @@ internal sealed partial class BrokerProcess : IBrokers
     public async Task<string> FormatAsync(string clusterId, params string[] options)
     {
         await RunOfflineAsync(["format", "--cluster-id", clusterId, .. options]);
-        var line = (await File.ReadAllLinesAsync(Path.Combine(DataDirectory, "meta.properties"))).Single(line => line.StartsWith(DirectoryIdKey, StringComparison.Ordinal));
+        var line = (await File.ReadAllLinesAsync(Path.Combine(DataDirectory, "meta.properties"))).Single(line =>
+            line.StartsWith(DirectoryIdKey, StringComparison.Ordinal)
+        );
         return line[DirectoryIdKey.Length..];
     }
 
@@ -95,7 +97,12 @@ internal sealed partial class BrokerProcess : IBrokers
         return done.Output;
     }
 
-    private string[] Settings => [$"listeners=PLAINTEXT://{Host}:{Port}", $"log.dirs={DataDirectory}", .. _settings.Select(setting => setting.Replace("{data}", DataDirectory, StringComparison.Ordinal))];
+    private string[] Settings =>
+        [
+            $"listeners=PLAINTEXT://{Host}:{Port}",
+            $"log.dirs={DataDirectory}",
+            .. _settings.Select(setting => setting.Replace("{data}", DataDirectory, StringComparison.Ordinal)),
+        ];
 
     /// <summary>
     /// A port below the range for outgoing connections. Otherwise a client that reconnects while the node is down could get the node's own
@@ -215,6 +222,9 @@ internal sealed partial class BrokerProcess : IBrokers
             ready.TrySetResult(match);
     }
 
-    [GeneratedRegex(@"^LogCluster \S+ is ready on PLAINTEXT://(?<host>\S+):(?<port>\d+) \(node \d+, data in \S+\)$", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(
+        @"^LogCluster \S+ is ready on PLAINTEXT://(?<host>\S+):(?<port>\d+) \(node \d+, data in \S+\)$",
+        RegexOptions.ExplicitCapture
+    )]
     public static partial Regex ReadyLine();
 }

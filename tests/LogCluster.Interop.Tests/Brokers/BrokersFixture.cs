@@ -57,6 +57,9 @@ internal interface IBrokers : IAsyncDisposable
     /// <summary>The replication factor of new topics: the number of nodes.</summary>
     short ReplicationFactor { get; }
 
-    /// <summary>Stops every node with SIGTERM or SIGKILL, and restarts it. With several nodes it restarts the next one when all replicas are in sync.</summary>
+    /// <summary>
+    /// Stops every node with SIGTERM or SIGKILL, and restarts it. With several nodes it restarts the next one when all replicas are in
+    /// sync.
+    /// </summary>
     Task RestartAsync(bool killed);
 }

@@ -10,7 +10,12 @@ internal sealed record Command(int ExitCode, string Output, string Errors)
 
     public static async Task<Command> RunAsync(string[] args, params (string Name, string Value)[] environment)
     {
-        var start = new ProcessStartInfo(ServerExecutable.Path, args) { UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true };
+        var start = new ProcessStartInfo(ServerExecutable.Path, args)
+        {
+            UseShellExecute = false,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
         foreach (var (name, value) in environment)
             start.Environment[name] = value;
         using var process = Process.Start(start)!;
@@ -25,7 +30,10 @@ internal sealed record Command(int ExitCode, string Output, string Errors)
 
     /// <param name="through">A command that runs the node with other limits or variables, such as <c>prlimit --nofile=1024</c>.</param>
     public static ProcessStartInfo StartInfo(IEnumerable<string> settings, params string[] through) =>
-        new(through.Append(ServerExecutable.Path).First(), [.. through.Append(ServerExecutable.Path).Skip(1), .. settings.SelectMany(setting => new[] { "--set", setting })])
+        new(
+            through.Append(ServerExecutable.Path).First(),
+            [.. through.Append(ServerExecutable.Path).Skip(1), .. settings.SelectMany(setting => new[] { "--set", setting })]
+        )
         {
             UseShellExecute = false,
             RedirectStandardOutput = true,

@@ -10,7 +10,14 @@ internal sealed class KafkaProcess : IAsyncDisposable
 
     /// <summary>In a mixed cluster, features that LogCluster does not support must stay off.</summary>
     private static readonly string[] NoOtherFeatures =
-        ["--feature", "group.version=0", "--feature", "share.version=0", "--feature", "streams.version=0"];
+    [
+        "--feature",
+        "group.version=0",
+        "--feature",
+        "share.version=0",
+        "--feature",
+        "streams.version=0",
+    ];
 
     private static readonly TimeSpan StartPatience = TimeSpan.FromMinutes(3);
 
@@ -43,23 +50,32 @@ internal sealed class KafkaProcess : IAsyncDisposable
     /// </summary>
     public Task ConfigureAsync(string roles, string controllers, params string[] settings)
     {
-        var (isBroker, isController) = (roles.Contains("broker", StringComparison.Ordinal), roles.Contains("controller", StringComparison.Ordinal));
-        string[] listeners = [.. isBroker ? [$"PLAINTEXT://{Bootstrap}"] : Array.Empty<string>(), .. isController ? [$"CONTROLLER://{Controller}"] : Array.Empty<string>()];
-        return File.WriteAllLinesAsync(Properties,
+        var (isBroker, isController) = (
+            roles.Contains("broker", StringComparison.Ordinal),
+            roles.Contains("controller", StringComparison.Ordinal)
+        );
+        string[] listeners =
         [
-            $"process.roles={roles}",
-            $"node.id={Id}",
-            $"controller.quorum.bootstrap.servers={controllers}",
-            "controller.listener.names=CONTROLLER",
-            $"listeners={string.Join(',', listeners)}",
-            $"advertised.listeners={string.Join(',', listeners)}",
-            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-            $"log.dirs={DataDirectory}",
-            "default.replication.factor=3",
-            "offsets.topic.replication.factor=3",
-            "min.insync.replicas=2",
-            .. settings,
-        ]);
+            .. isBroker ? [$"PLAINTEXT://{Bootstrap}"] : Array.Empty<string>(),
+            .. isController ? [$"CONTROLLER://{Controller}"] : Array.Empty<string>(),
+        ];
+        return File.WriteAllLinesAsync(
+            Properties,
+            [
+                $"process.roles={roles}",
+                $"node.id={Id}",
+                $"controller.quorum.bootstrap.servers={controllers}",
+                "controller.listener.names=CONTROLLER",
+                $"listeners={string.Join(',', listeners)}",
+                $"advertised.listeners={string.Join(',', listeners)}",
+                "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+                $"log.dirs={DataDirectory}",
+                "default.replication.factor=3",
+                "offsets.topic.replication.factor=3",
+                "min.insync.replicas=2",
+                .. settings,
+            ]
+        );
     }
 
     /// <summary>Runs <c>kafka-storage format</c>. Features that LogCluster does not support stay off.</summary>

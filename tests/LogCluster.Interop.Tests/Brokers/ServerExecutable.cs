@@ -2,7 +2,9 @@ using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Brokers;
 
-/// <summary>The program under test: the one that <c>make server</c> published, if it is newer than the sources, otherwise the one of this build.</summary>
+/// <summary>
+/// The program under test: the one that <c>make server</c> published, if it is newer than the sources, otherwise the one of this build.
+/// </summary>
 internal static class ServerExecutable
 {
     public static string Path { get; } = Find();
@@ -17,5 +19,7 @@ internal static class ServerExecutable
     }
 
     private static DateTime NewestSource() =>
-        Directory.EnumerateFiles(System.IO.Path.Combine(Repository.Root, "src"), "*.cs", SearchOption.AllDirectories).Max(File.GetLastWriteTimeUtc);
+        Directory
+            .EnumerateFiles(System.IO.Path.Combine(Repository.Root, "src"), "*.cs", SearchOption.AllDirectories)
+            .Max(File.GetLastWriteTimeUtc);
 }

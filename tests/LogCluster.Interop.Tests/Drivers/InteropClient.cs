@@ -9,8 +9,9 @@ internal abstract class InteropClient
     private const int OutputBufferBytes = 1024 * 1024;
 
     public static IReadOnlyDictionary<string, InteropClient> All { get; } =
-        new InteropClient[] { new ConfluentClient(), new KcatClient(), new KafkaJsClient(), new KafkaConsoleClient() }
-            .ToDictionary(client => client.Name);
+        new InteropClient[] { new ConfluentClient(), new KcatClient(), new KafkaJsClient(), new KafkaConsoleClient() }.ToDictionary(
+            client => client.Name
+        );
 
     public abstract string Name { get; }
 

@@ -11,17 +11,50 @@ internal sealed class KafkaConsoleClient : InteropClient
     public override bool SetsTimestamps => false;
 
     public override Task WriteAsync(string bootstrap, string topic, string codec, RealText text) =>
-        KafkaTools.Run(
-            "console-producer", "--bootstrap-server", bootstrap, "--topic", topic, "--compression-codec", codec, "--batch-size", "100000",
-            "--timeout", "5", "--reader-property", "parse.key=true", "--reader-property", "parse.headers=true")
+        KafkaTools
+            .Run(
+                "console-producer",
+                "--bootstrap-server",
+                bootstrap,
+                "--topic",
+                topic,
+                "--compression-codec",
+                codec,
+                "--batch-size",
+                "100000",
+                "--timeout",
+                "5",
+                "--reader-property",
+                "parse.key=true",
+                "--reader-property",
+                "parse.headers=true"
+            )
             .RunAsync(write: stream => WriteLinesAsync(stream, text, timestamps: false, headers: true));
 
     public override async Task ReadAsync(string bootstrap, string topic, RecordCheck check)
     {
-        await KafkaTools.Run(
-            "console-consumer", "--bootstrap-server", bootstrap, "--topic", topic, "--partition", "0", "--offset", "earliest",
-            "--max-messages", check.Count.ToString(), "--timeout-ms", "30000", "--formatter-property", "print.timestamp=true",
-            "--formatter-property", "print.headers=true", "--formatter-property", "print.key=true")
+        await KafkaTools
+            .Run(
+                "console-consumer",
+                "--bootstrap-server",
+                bootstrap,
+                "--topic",
+                topic,
+                "--partition",
+                "0",
+                "--offset",
+                "earliest",
+                "--max-messages",
+                check.Count.ToString(),
+                "--timeout-ms",
+                "30000",
+                "--formatter-property",
+                "print.timestamp=true",
+                "--formatter-property",
+                "print.headers=true",
+                "--formatter-property",
+                "print.key=true"
+            )
             .RunAsync(read: stream => ByteLines.ReadAsync(stream, check.NextPrinted));
         check.Complete();
     }

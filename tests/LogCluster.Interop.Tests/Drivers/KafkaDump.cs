@@ -7,7 +7,16 @@ internal static class KafkaDump
 {
     private const int ShellAttemptsMax = 10;
 
-    private static readonly string[] Faults = ["isvalid: false", "Mismatches", "Non-consecutive", "timestamp mismatch", "Exception", "out of order", "corrupt"];
+    private static readonly string[] Faults =
+    [
+        "isvalid: false",
+        "Mismatches",
+        "Non-consecutive",
+        "timestamp mismatch",
+        "Exception",
+        "out of order",
+        "corrupt",
+    ];
 
     /// <summary>Runs <c>kafka-dump-log</c>, which must not find a fault.</summary>
     public static async Task<string> ReadAsync(IEnumerable<string> files, params string[] options)

@@ -8,14 +8,16 @@ internal sealed class KafkaJsClient : InteropClient
 {
     public override string Name => "kafkajs";
 
-    public override Task WriteAsync(string bootstrap, string topic, string codec, RealText text) => WriteAsync(bootstrap, topic, codec, text, "produce");
+    public override Task WriteAsync(string bootstrap, string topic, string codec, RealText text) =>
+        WriteAsync(bootstrap, topic, codec, text, "produce");
 
     public Task WriteIdempotentlyAsync(string bootstrap, string topic, string codec, RealText text) =>
         WriteAsync(bootstrap, topic, codec, text, "idempotent");
 
     public override async Task ReadAsync(string bootstrap, string topic, RecordCheck check)
     {
-        await Script(bootstrap, "consume", topic, check.Count.ToString()).RunAsync(read: stream => ByteLines.ReadAsync(stream, check.NextPrinted));
+        await Script(bootstrap, "consume", topic, check.Count.ToString())
+            .RunAsync(read: stream => ByteLines.ReadAsync(stream, check.NextPrinted));
         check.Complete();
     }
 
@@ -24,7 +26,10 @@ internal sealed class KafkaJsClient : InteropClient
 
     private static Tool Script(params string[] args)
     {
-        Assert.True(Directory.Exists(Path.Combine(Repository.Clients, "node_modules")), "kafkajs is not installed: make setup-test installs it");
+        Assert.True(
+            Directory.Exists(Path.Combine(Repository.Clients, "node_modules")),
+            "kafkajs is not installed: make setup-test installs it"
+        );
         return new Tool("node", [Path.Combine(Repository.Clients, "kafkajs.cjs"), .. args]);
     }
 }

@@ -44,7 +44,9 @@ internal sealed class LeaderProbe
     /// <summary>The node that accepted the last record; -1 if there is none.</summary>
     public int Leader => _leader;
 
-    /// <summary>Returns the longest time without an acknowledgement since the last call, how often a node was not the leader, and all other errors.</summary>
+    /// <summary>
+    /// Returns the longest time without an acknowledgement since the last call, how often a node was not the leader, and all other errors.
+    /// </summary>
     public (TimeSpan LongestGap, int Refusals, string[] Faults) Take()
     {
         lock (_lock)
@@ -69,7 +71,10 @@ internal sealed class LeaderProbe
         var leader = -1;
         while (!_isStopping)
         {
-            var error = leader < 0 ? NotLeaderOrFollower : Call(leader, apiKey: 0, version: 7, ProduceBody(), response => ReadError(response, _topic));
+            var error =
+                leader < 0
+                    ? NotLeaderOrFollower
+                    : Call(leader, apiKey: 0, version: 7, ProduceBody(), response => ReadError(response, _topic));
             lock (_lock)
             {
                 if (error == 0)
@@ -106,7 +111,9 @@ internal sealed class LeaderProbe
         }
 
         var own = told.Where(response => response.Key == response.Value).Select(response => response.Key).ToList();
-        return own.Count == 1 ? own[0] : told.Values.CountBy(leader => leader).OrderByDescending(votes => votes.Value).Select(votes => votes.Key).FirstOrDefault(-1);
+        return own.Count == 1
+            ? own[0]
+            : told.Values.CountBy(leader => leader).OrderByDescending(votes => votes.Value).Select(votes => votes.Key).FirstOrDefault(-1);
     }
 
     /// <summary>Null if the node cannot be reached, or closes the connection.</summary>
@@ -114,7 +121,11 @@ internal sealed class LeaderProbe
     {
         try
         {
-            var connection = _connections[id - 1] ??= new TcpClient("127.0.0.1", _ports[id - 1]) { NoDelay = true, ReceiveTimeout = 10_000 };
+            var connection = _connections[id - 1] ??= new TcpClient("127.0.0.1", _ports[id - 1])
+            {
+                NoDelay = true,
+                ReceiveTimeout = 10_000,
+            };
             var frame = new Bytes().Int32(2 + 2 + 4 + 2 + body.Length).Int16(apiKey).Int16(version).Int32(1).Int16(-1).Raw(body).ToArray();
             connection.GetStream().Write(frame);
             var size = new byte[4];
@@ -137,9 +148,12 @@ internal sealed class LeaderProbe
 
     private byte[] MetadataBody() => new Bytes().Int32(1).Text(_topic).ToArray();
 
-    private static int ReadError(byte[] response, string topic) => BinaryPrimitives.ReadInt16BigEndian(response.AsSpan(4 + 2 + topic.Length + 4 + 4));
+    private static int ReadError(byte[] response, string topic) =>
+        BinaryPrimitives.ReadInt16BigEndian(response.AsSpan(4 + 2 + topic.Length + 4 + 4));
 
-    /// <summary>Skips brokers (id, host, port, rack) and the controller, and reads the leader of the only partition; 0 if there is none.</summary>
+    /// <summary>
+    /// Skips brokers (id, host, port, rack) and the controller, and reads the leader of the only partition; 0 if there is none.
+    /// </summary>
     private static int ReadLeader(byte[] response)
     {
         var at = 4;
@@ -164,9 +178,26 @@ internal sealed class LeaderProbe
         // Lengths and deltas are small zigzag numbers. The order is: attributes, deltas, no key, the value, no headers.
         byte[] record = [0, 0, 0, 1, (byte)(value.Length * 2), .. value, 0];
         var now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
-        var checkedPart = new Bytes().Int16(0).Int32(0).Int64(now).Int64(now).Int64(-1).Int16(-1).Int32(-1).Int32(1).Raw([(byte)(record.Length * 2), .. record]).ToArray();
+        var checkedPart = new Bytes()
+            .Int16(0)
+            .Int32(0)
+            .Int64(now)
+            .Int64(now)
+            .Int64(-1)
+            .Int16(-1)
+            .Int32(-1)
+            .Int32(1)
+            .Raw([(byte)(record.Length * 2), .. record])
+            .ToArray();
         var checksum = ~checkedPart.Aggregate(uint.MaxValue, BitOperations.Crc32C);
-        return new Bytes().Int64(0).Int32(4 + 1 + 4 + checkedPart.Length).Int32(-1).Raw([2]).Int32((int)checksum).Raw(checkedPart).ToArray();
+        return new Bytes()
+            .Int64(0)
+            .Int32(4 + 1 + 4 + checkedPart.Length)
+            .Int32(-1)
+            .Raw([2])
+            .Int32((int)checksum)
+            .Raw(checkedPart)
+            .ToArray();
     }
 
     private sealed class Bytes

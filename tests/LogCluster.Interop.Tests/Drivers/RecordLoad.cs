@@ -32,11 +32,20 @@ internal sealed class RecordLoad : IDisposable
     public static async Task<RecordLoad> StartAsync(string bootstrap, string topic, params int[] replicas)
     {
         using var admin = StockClient.Admin(bootstrap);
-        await admin.CreateTopicsAsync(
-        [
+        await admin.CreateTopicsAsync([
             replicas.Length > 0
-                ? new TopicSpecification { Name = topic, NumPartitions = 1, ReplicasAssignments = new() { [0] = [.. replicas] } }
-                : new TopicSpecification { Name = topic, NumPartitions = 1, ReplicationFactor = 3 },
+                ? new TopicSpecification
+                {
+                    Name = topic,
+                    NumPartitions = 1,
+                    ReplicasAssignments = new() { [0] = [.. replicas] },
+                }
+                : new TopicSpecification
+                {
+                    Name = topic,
+                    NumPartitions = 1,
+                    ReplicationFactor = 3,
+                },
         ]);
         return new RecordLoad(bootstrap, topic);
     }
@@ -55,13 +64,21 @@ internal sealed class RecordLoad : IDisposable
     {
         using var admin = StockClient.Admin(_bootstrap);
         using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (!(admin.GetMetadata(_topic, StockClient.Patience).Topics.Single().Partitions is [var only] && only.InSyncReplicas.Length == only.Replicas.Length))
+        while (
+            !(
+                admin.GetMetadata(_topic, StockClient.Patience).Topics.Single().Partitions is [var only]
+                && only.InSyncReplicas.Length == only.Replicas.Length
+            )
+        )
             await Task.Delay(100, patience.Token);
     }
 
     /// <summary>Completes when more records are acknowledged, so the cluster works.</summary>
-    /// <param name="patienceMax">Null for the usual time. A machine that vanishes closes no connection, and librdkafka waits a minute for its response.</param>
-    public Task WaitForProgressAsync(TimeSpan? patienceMax = null) => WaitForAsync(AcknowledgedCount + 20, patienceMax ?? StockClient.Patience);
+    /// <param name="patienceMax">
+    /// Null for the usual time. A machine that vanishes closes no connection, and librdkafka waits a minute for its response.
+    /// </param>
+    public Task WaitForProgressAsync(TimeSpan? patienceMax = null) =>
+        WaitForAsync(AcknowledgedCount + 20, patienceMax ?? StockClient.Patience);
 
     private async Task WaitForAsync(int acknowledgedCount, TimeSpan patienceMax)
     {

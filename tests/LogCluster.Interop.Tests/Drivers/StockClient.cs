@@ -9,16 +9,18 @@ internal static class StockClient
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     public static IProducer<string?, string> Producer(string bootstrap, Acks acks = Acks.All, bool idempotent = false) =>
-        new ProducerBuilder<string?, string>(new ProducerConfig
-        {
-            BootstrapServers = bootstrap,
-            Acks = acks,
-            EnableIdempotence = idempotent,
-            LingerMs = 2,
-            MessageTimeoutMs = 60_000,
-            ReconnectBackoffMs = 20,
-            ReconnectBackoffMaxMs = 200,
-        }).SetLogHandler((_, _) => { }).Build();
+        new ProducerBuilder<string?, string>(
+            new ProducerConfig
+            {
+                BootstrapServers = bootstrap,
+                Acks = acks,
+                EnableIdempotence = idempotent,
+                LingerMs = 2,
+                MessageTimeoutMs = 60_000,
+                ReconnectBackoffMs = 20,
+                ReconnectBackoffMaxMs = 200,
+            }
+        ).SetLogHandler((_, _) => { }).Build();
 
     /// <summary>Reads partition 0 without a group, from <paramref name="offset"/> or the start.</summary>
     /// <param name="reportsEnds">True to get a result also when the consumer reaches the end of a partition.</param>

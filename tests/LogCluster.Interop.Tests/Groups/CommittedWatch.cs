@@ -20,8 +20,17 @@ internal sealed class CommittedWatch : IAsyncDisposable
 
     public CommittedWatch(string bootstrap, string topic, int partitions, string group)
     {
-        var config = new ConsumerConfig { BootstrapServers = bootstrap, GroupId = group, EnableAutoCommit = false, ReconnectBackoffMs = 20, ReconnectBackoffMaxMs = 500 };
-        _run = Task.Run(() => RunAsync(config, [.. Enumerable.Range(0, partitions).Select(partition => new TopicPartition(topic, partition))]));
+        var config = new ConsumerConfig
+        {
+            BootstrapServers = bootstrap,
+            GroupId = group,
+            EnableAutoCommit = false,
+            ReconnectBackoffMs = 20,
+            ReconnectBackoffMaxMs = 500,
+        };
+        _run = Task.Run(() =>
+            RunAsync(config, [.. Enumerable.Range(0, partitions).Select(partition => new TopicPartition(topic, partition))])
+        );
     }
 
     /// <summary>The sum of the committed offsets.</summary>
@@ -45,7 +54,10 @@ internal sealed class CommittedWatch : IAsyncDisposable
 
     private async Task RunAsync(ConsumerConfig config, TopicPartition[] partitions)
     {
-        using var consumer = new ConsumerBuilder<Ignore, Ignore>(config).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
+        using var consumer = new ConsumerBuilder<Ignore, Ignore>(config)
+            .SetLogHandler((_, _) => { })
+            .SetErrorHandler((_, _) => { })
+            .Build();
         while (!_stop.IsCancellationRequested)
         {
             try
@@ -66,7 +78,9 @@ internal sealed class CommittedWatch : IAsyncDisposable
         lock (_lock)
         {
             _answers++;
-            foreach (var (partition, offset) in response.Select(one => (one.Partition.Value, one.Offset == Offset.Unset ? 0 : one.Offset.Value)))
+            foreach (
+                var (partition, offset) in response.Select(one => (one.Partition.Value, one.Offset == Offset.Unset ? 0 : one.Offset.Value))
+            )
             {
                 if (offset < _offsets.GetValueOrDefault(partition))
                     _setbacks.Add((partition, _offsets[partition], offset));

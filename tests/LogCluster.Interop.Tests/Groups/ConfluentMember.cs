@@ -31,7 +31,10 @@ internal sealed class ConfluentMember : IAsyncDisposable
 
     private void Run(ConsumerConfig config, string topic, string name, GroupLog log)
     {
-        using var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
+        using var consumer = new ConsumerBuilder<Ignore, string>(config)
+            .SetLogHandler((_, _) => { })
+            .SetErrorHandler((_, _) => { })
+            .Build();
         consumer.Subscribe(topic);
         while (!_stop.IsCancellationRequested)
         {

@@ -44,7 +44,15 @@ public abstract class ConsumerGroups : IAsyncLifetime
         await ProduceAsync(0);
         Assert.Equal(Expected(0), (await Reader("mixed", "confluent", Records)).Order(StringComparer.Ordinal));
         await ProduceAsync(1);
-        var output = await new Tool("node", Path.Combine(Repository.Clients, "kafkajs.cjs"), Brokers.Bootstrap, "group", "t", "mixed", $"{Records}").OutputAsync();
+        var output = await new Tool(
+            "node",
+            Path.Combine(Repository.Clients, "kafkajs.cjs"),
+            Brokers.Bootstrap,
+            "group",
+            "t",
+            "mixed",
+            $"{Records}"
+        ).OutputAsync();
         Assert.Equal(Expected(1), output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Order(StringComparer.Ordinal));
         await ProduceAsync(2);
         Assert.Equal(Expected(2), (await Reader("mixed", "confluent", Records)).Order(StringComparer.Ordinal));
@@ -76,44 +84,52 @@ public abstract class ConsumerGroups : IAsyncLifetime
     }
 
     private static string[] Expected(int round) =>
-        [.. from partition in Enumerable.Range(0, Partitions) from number in Enumerable.Range(0, RecordsPerPartition) select $"{round}-{partition}-{number:000}"];
+        [
+            .. from partition in Enumerable.Range(0, Partitions)
+            from number in Enumerable.Range(0, RecordsPerPartition)
+            select $"{round}-{partition}-{number:000}",
+        ];
 
     protected async Task ProduceAsync(int round)
     {
         using var producer = StockClient.Producer(Brokers.Bootstrap);
-        var sends = Expected(round).Select(value => producer.ProduceAsync(new TopicPartition("t", value[2] - '0'), new() { Value = value }));
+        var sends = Expected(round)
+            .Select(value => producer.ProduceAsync(new TopicPartition("t", value[2] - '0'), new() { Value = value }));
         await Task.WhenAll(sends);
     }
 
-    /// <summary>A member that reads some records, commits, and leaves. If other members get the records, it stops after a few seconds.</summary>
-    protected Task<string[]> Reader(string group, string client, int count) => Task.Run(() =>
-    {
-        var config = new ConsumerConfig
+    /// <summary>
+    /// A member that reads some records, commits, and leaves. If other members get the records, it stops after a few seconds.
+    /// </summary>
+    protected Task<string[]> Reader(string group, string client, int count) =>
+        Task.Run(() =>
         {
-            BootstrapServers = Brokers.Bootstrap,
-            GroupId = group,
-            ClientId = client,
-            AutoOffsetReset = AutoOffsetReset.Earliest,
-            EnableAutoCommit = false,
-            EnableAutoOffsetStore = true,
-            SessionTimeoutMs = 10_000,
-        };
-        using var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).Build();
-        consumer.Subscribe("t");
-        var values = new List<string>();
-        var clock = System.Diagnostics.Stopwatch.StartNew();
-        while (values.Count < count && clock.Elapsed < StockClient.Patience)
-        {
-            if (consumer.Consume(TimeSpan.FromSeconds(1)) is { } result)
+            var config = new ConsumerConfig
             {
-                values.Add(result.Message.Value);
-                consumer.Commit(result);
+                BootstrapServers = Brokers.Bootstrap,
+                GroupId = group,
+                ClientId = client,
+                AutoOffsetReset = AutoOffsetReset.Earliest,
+                EnableAutoCommit = false,
+                EnableAutoOffsetStore = true,
+                SessionTimeoutMs = 10_000,
+            };
+            using var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).Build();
+            consumer.Subscribe("t");
+            var values = new List<string>();
+            var clock = System.Diagnostics.Stopwatch.StartNew();
+            while (values.Count < count && clock.Elapsed < StockClient.Patience)
+            {
+                if (consumer.Consume(TimeSpan.FromSeconds(1)) is { } result)
+                {
+                    values.Add(result.Message.Value);
+                    consumer.Commit(result);
+                }
             }
-        }
 
-        consumer.Close();
-        return values.ToArray();
-    });
+            consumer.Close();
+            return values.ToArray();
+        });
 }
 
 /// <summary>Runs on one node, and reads its files with Kafka's programs.</summary>
@@ -128,12 +144,18 @@ public sealed class ConsumerGroupTests : ConsumerGroups
     {
         await ProduceAsync(0);
         Assert.Equal(Records, (await Reader("told", "confluent", Records)).Length);
-        var described = await KafkaTools.Run("consumer-groups", "--bootstrap-server", _broker!.Bootstrap, "--describe", "--group", "told").OutputAsync();
+        var described = await KafkaTools
+            .Run("consumer-groups", "--bootstrap-server", _broker!.Bootstrap, "--describe", "--group", "told")
+            .OutputAsync();
         Assert.Matches($@"told\s+t\s+0\s+{RecordsPerPartition}\s+{RecordsPerPartition}\s+0\s", described);
         await _broker.TerminateAsync();
 
-        var files = Directory.EnumerateDirectories(_broker.DataDirectory, "__consumer_offsets-*").Select(folder => Path.Combine(folder, "00000000000000000000.log"));
-        var dumped = await KafkaTools.Run("dump-log", "--offsets-decoder", "--files", string.Join(',', files.Where(file => new FileInfo(file).Length > 0))).OutputAsync();
+        var files = Directory
+            .EnumerateDirectories(_broker.DataDirectory, "__consumer_offsets-*")
+            .Select(folder => Path.Combine(folder, "00000000000000000000.log"));
+        var dumped = await KafkaTools
+            .Run("dump-log", "--offsets-decoder", "--files", string.Join(',', files.Where(file => new FileInfo(file).Length > 0)))
+            .OutputAsync();
         Assert.Contains("\"group\":\"told\",\"topic\":\"t\",\"partition\":0", dumped, StringComparison.Ordinal);
         Assert.Contains($"\"offset\":{RecordsPerPartition}", dumped, StringComparison.Ordinal);
         Assert.Contains("\"protocolType\":\"consumer\"", dumped, StringComparison.Ordinal);

@@ -2,7 +2,9 @@ using Confluent.Kafka;
 
 namespace LogCluster.Interop.Groups;
 
-/// <summary>A member with Confluent.Kafka that rebalances cooperatively (KIP-429), on its own thread. It stores which partitions it got and lost.</summary>
+/// <summary>
+/// A member with Confluent.Kafka that rebalances cooperatively (KIP-429), on its own thread. It stores which partitions it got and lost.
+/// </summary>
 internal sealed class CooperativeMember : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stop = new();
@@ -51,12 +53,17 @@ internal sealed class CooperativeMember : IAsyncDisposable
         using var consumer = new ConsumerBuilder<Ignore, string>(config)
             .SetLogHandler((_, _) => { })
             .SetErrorHandler((_, _) => { })
-            .SetPartitionsAssignedHandler((_, partitions) => Note(() => _owned.UnionWith(partitions.Select(partition => partition.Partition.Value))))
-            .SetPartitionsRevokedHandler((_, partitions) => Note(() =>
-            {
-                _owned.ExceptWith(partitions.Select(partition => partition.Partition.Value));
-                _taken.AddRange(partitions.Select(partition => partition.Partition.Value));
-            }))
+            .SetPartitionsAssignedHandler(
+                (_, partitions) => Note(() => _owned.UnionWith(partitions.Select(partition => partition.Partition.Value)))
+            )
+            .SetPartitionsRevokedHandler(
+                (_, partitions) =>
+                    Note(() =>
+                    {
+                        _owned.ExceptWith(partitions.Select(partition => partition.Partition.Value));
+                        _taken.AddRange(partitions.Select(partition => partition.Partition.Value));
+                    })
+            )
             .Build();
         consumer.Subscribe(topic);
         while (!_stop.IsCancellationRequested)

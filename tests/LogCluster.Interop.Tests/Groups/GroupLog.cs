@@ -78,7 +78,10 @@ internal sealed class GroupLog(int partitionCount)
                 (long TimeMs, string Member, int Partition, long Offset) furthest = default;
                 foreach (var commit in _commits.Where(commit => commit.Partition == partition).OrderBy(commit => commit.TimeMs))
                 {
-                    var isAhead = commit.Offset > furthest.Offset || commit.Member == furthest.Member || commit.TimeMs - furthest.TimeMs <= ToleranceMs;
+                    var isAhead =
+                        commit.Offset > furthest.Offset
+                        || commit.Member == furthest.Member
+                        || commit.TimeMs - furthest.TimeMs <= ToleranceMs;
                     Assert.True(isAhead, $"{commit} was committed after {furthest}");
                     if (commit.Offset > furthest.Offset)
                         furthest = commit;

@@ -14,7 +14,12 @@ internal sealed class MemberProcess : IAsyncDisposable
     /// <param name="onLine">Called with each line that it prints.</param>
     public MemberProcess(Action<string> onLine, string file, params string[] args)
     {
-        var start = new ProcessStartInfo(file, args) { UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true };
+        var start = new ProcessStartInfo(file, args)
+        {
+            UseShellExecute = false,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
         start.Environment["JAVA_TOOL_OPTIONS"] = KafkaTools.QuickStart;
         _process = Process.Start(start)!;
         _process.OutputDataReceived += (_, line) =>

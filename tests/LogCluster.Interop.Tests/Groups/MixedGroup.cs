@@ -41,7 +41,14 @@ public abstract class MixedGroup : IAsyncLifetime
     public async Task Every_record_is_read_and_none_again_after_its_commit()
     {
         using (var admin = StockClient.Admin(Bootstrap))
-            await admin.CreateTopicsAsync([new() { Name = Topic, NumPartitions = Partitions, ReplicationFactor = Brokers.ReplicationFactor }]);
+            await admin.CreateTopicsAsync([
+                new()
+                {
+                    Name = Topic,
+                    NumPartitions = Partitions,
+                    ReplicationFactor = Brokers.ReplicationFactor,
+                },
+            ]);
         var sending = Task.Run(SendAsync);
         await using var committed = new CommittedWatch(Bootstrap, Topic, Partitions, Group);
 
@@ -79,8 +86,14 @@ public abstract class MixedGroup : IAsyncLifetime
     /// <summary>Sends the records to the partitions in turn. The client retries batches without an acknowledgement.</summary>
     private async Task SendAsync()
     {
-        using var producer = new ProducerBuilder<Null, string>(new ProducerConfig { BootstrapServers = Bootstrap, EnableIdempotence = true, LingerMs = 5 })
-            .SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
+        using var producer = new ProducerBuilder<Null, string>(
+            new ProducerConfig
+            {
+                BootstrapServers = Bootstrap,
+                EnableIdempotence = true,
+                LingerMs = 5,
+            }
+        ).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
         for (var number = 0; !_stopsSending; number++)
         {
             var value = number.ToString(CultureInfo.InvariantCulture);
@@ -96,22 +109,53 @@ public abstract class MixedGroup : IAsyncLifetime
         new(line => _log.OnLine(name, line), interpreter, Path.Combine(Repository.Clients, file), Bootstrap, Topic, Group);
 
     private string[] KcatArguments() =>
-    [
-        "-b", Bootstrap, "-u", "-q", "-f", "%p %o %s\n", "-X", "auto.offset.reset=earliest", "-X", "session.timeout.ms=10000",
-        "-X", "partition.assignment.strategy=roundrobin", "-X", "auto.commit.interval.ms=500", "-G", Group, Topic,
-    ];
+        [
+            "-b",
+            Bootstrap,
+            "-u",
+            "-q",
+            "-f",
+            "%p %o %s\n",
+            "-X",
+            "auto.offset.reset=earliest",
+            "-X",
+            "session.timeout.ms=10000",
+            "-X",
+            "partition.assignment.strategy=roundrobin",
+            "-X",
+            "auto.commit.interval.ms=500",
+            "-G",
+            Group,
+            Topic,
+        ];
 
     private void OnKcatLine(string line) => _log.OnRead("kcat", line.Split(' ')[2]);
 
     private MemberProcess JavaMember()
     {
         var tool = KafkaTools.Find("console-consumer")!.Value;
-        return new MemberProcess(OnJavaLine, tool.File,
-        [
-            .. tool.FirstArguments, "--bootstrap-server", Bootstrap, "--topic", Topic, "--group", Group, "--from-beginning",
-            "--command-property", "partition.assignment.strategy=org.apache.kafka.clients.consumer.RoundRobinAssignor",
-            "--command-property", "auto.commit.interval.ms=500", "--formatter-property", "print.partition=true", "--formatter-property", "print.offset=true",
-        ]);
+        return new MemberProcess(
+            OnJavaLine,
+            tool.File,
+            [
+                .. tool.FirstArguments,
+                "--bootstrap-server",
+                Bootstrap,
+                "--topic",
+                Topic,
+                "--group",
+                Group,
+                "--from-beginning",
+                "--command-property",
+                "partition.assignment.strategy=org.apache.kafka.clients.consumer.RoundRobinAssignor",
+                "--command-property",
+                "auto.commit.interval.ms=500",
+                "--formatter-property",
+                "print.partition=true",
+                "--formatter-property",
+                "print.offset=true",
+            ]
+        );
     }
 
     private void OnJavaLine(string line)
@@ -122,7 +166,10 @@ public abstract class MixedGroup : IAsyncLifetime
     }
 
     private Task UntilReadAsync(MemberProcess newest, params string[] members) =>
-        UntilAsync(() => _log.Readers.IsSupersetOf(members), () => $"{string.Join(", ", members.Except(_log.Readers))} read nothing; the newest said: {newest.Errors}");
+        UntilAsync(
+            () => _log.Readers.IsSupersetOf(members),
+            () => $"{string.Join(", ", members.Except(_log.Readers))} read nothing; the newest said: {newest.Errors}"
+        );
 
     private static async Task UntilAsync(Func<bool> condition, Func<string> otherwise)
     {

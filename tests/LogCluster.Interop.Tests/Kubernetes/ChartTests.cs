@@ -16,8 +16,14 @@ public sealed class ChartTests
     [InlineData("persistence.size=big", "/persistence/size")]
     [InlineData("listeners[0].name=a,listeners[0].port=1,listeners[0].type=internal", "/listeners/0/name")]
     [InlineData("listeners[0].name=out,listeners[0].port=9092,listeners[0].type=nodePort", "nodePort")]
-    [InlineData("listeners[0].name=out,listeners[0].port=9092,listeners[0].type=loadBalancer,listeners[0].host=one.example.com", "/listeners/0/host")]
-    [InlineData("listeners[0].name=out,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100", "one of the type internal")]
+    [InlineData(
+        "listeners[0].name=out,listeners[0].port=9092,listeners[0].type=loadBalancer,listeners[0].host=one.example.com",
+        "/listeners/0/host"
+    )]
+    [InlineData(
+        "listeners[0].name=out,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100",
+        "one of the type internal"
+    )]
     [InlineData("config.min\\.insync\\.replicas=5", "min.insync.replicas=5, but a topic cannot have so many")]
     [InlineData("resources.limits.memory=512m", "Write Mi instead of m")]
     [InlineData("topics[0].name=wide,topics[0].replicas=5", "Topic wide cannot have 5 replicas on 3 nodes")]
@@ -29,7 +35,8 @@ public sealed class ChartTests
     [InlineData("listeners[0].name=tls,listeners[0].port=9093,listeners[0].type=internal", "9093 for controllers")]
     [InlineData(
         "listeners[0].name=one,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100,listeners[1].name=two,listeners[1].port=9095,listeners[1].type=nodePort,listeners[1].nodePort=32103",
-        "another listener has 32103")]
+        "another listener has 32103"
+    )]
     public async Task A_wrong_value_is_rejected_by_name(string value, string mentioned)
     {
         var (exitCode, _, errors) = await Helm.Run("template", "mine", Helm.Chart, "--set", value).TryAsync();
@@ -44,13 +51,23 @@ public sealed class ChartTests
     [InlineData("persistence.restoreBackup=true")]
     [InlineData("controllers.replicas=3")]
     [InlineData("networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true")]
-    [InlineData("listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100")]
-    [InlineData("listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9094,listeners[1].type=loadBalancer,listeners[1].host=k{id}.example.com")]
-    [InlineData("listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9200,listeners[1].type=ingress,listeners[1].host=k.example.com")]
+    [InlineData(
+        "listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100"
+    )]
+    [InlineData(
+        "listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9094,listeners[1].type=loadBalancer,listeners[1].host=k{id}.example.com"
+    )]
+    [InlineData(
+        "listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9200,listeners[1].type=ingress,listeners[1].host=k.example.com"
+    )]
     public async Task Every_node_gets_a_configuration_that_it_accepts(string values)
     {
         var manifest = await Helm.TemplateAsync("--show-only", "templates/configmap.yaml", "--set", values);
-        var files = manifest.Split('\n').SkipWhile(line => line != "data:").Skip(1).TakeWhile(line => !line.StartsWith("  topics.json", StringComparison.Ordinal));
+        var files = manifest
+            .Split('\n')
+            .SkipWhile(line => line != "data:")
+            .Skip(1)
+            .TakeWhile(line => !line.StartsWith("  topics.json", StringComparison.Ordinal));
         var nodes = new List<List<string>>();
         foreach (var line in files.Where(line => line.Length > 0))
         {
@@ -95,7 +112,8 @@ public sealed class ChartTests
         Assert.DoesNotContain("logcluster.restore", await Helm.TemplateAsync(values), StringComparison.Ordinal);
         Assert.Equal(
             await Helm.TemplateAsync([.. values, "--show-only", "templates/nodes.yaml"]),
-            await Helm.TemplateAsync([.. restoring, "--show-only", "templates/nodes.yaml"]));
+            await Helm.TemplateAsync([.. restoring, "--show-only", "templates/nodes.yaml"])
+        );
     }
 
     [HelmFact]
@@ -104,39 +122,64 @@ public sealed class ChartTests
         var lines = (await Helm.TemplateAsync("--show-only", "templates/hooks.yaml", "--set", "controllers.replicas=3")).Split('\n');
         Assert.Equal(
             Enumerable.Repeat("helm.sh/hook: pre-install,pre-upgrade,pre-rollback", 3),
-            lines.Select(line => line.Trim()).Where(line => line.StartsWith("helm.sh/hook:", StringComparison.Ordinal)));
+            lines.Select(line => line.Trim()).Where(line => line.StartsWith("helm.sh/hook:", StringComparison.Ordinal))
+        );
     }
 
     [HelmFact]
     public async Task No_container_has_more_rights_than_it_needs()
     {
-        var lines = (await Helm.TemplateAsync("--set", "controllers.replicas=3,topics[0].name=orders")).Split('\n').Select(line => line.Trim()).ToList();
+        var lines = (await Helm.TemplateAsync("--set", "controllers.replicas=3,topics[0].name=orders"))
+            .Split('\n')
+            .Select(line => line.Trim())
+            .ToList();
         int Count(params string[] wanted) => lines.Count(wanted.Contains);
         var pods = Count("kind: StatefulSet", "kind: Job", "kind: Pod");
         Assert.Equal((pods, pods), (Count("runAsNonRoot: true"), Count("type: RuntimeDefault")));
         var containers = Count("imagePullPolicy: IfNotPresent");
         Assert.True(containers >= pods);
-        Assert.Equal((containers, containers, containers), (Count("allowPrivilegeEscalation: false"), Count("readOnlyRootFilesystem: true"), Count("capabilities: {drop: [ALL]}")));
+        Assert.Equal(
+            (containers, containers, containers),
+            (Count("allowPrivilegeEscalation: false"), Count("readOnlyRootFilesystem: true"), Count("capabilities: {drop: [ALL]}"))
+        );
     }
 
     [HelmFact]
-    public async Task A_value_of_the_config_cannot_change_another_line() => Assert.Contains(
-        @" some.key=a\nnode.id=7\\" + "\n", await Helm.TemplateAsync("--set-json", """config={"some.key": "a\nnode.id=7\\"}"""), StringComparison.Ordinal);
+    public async Task A_value_of_the_config_cannot_change_another_line() =>
+        Assert.Contains(
+            @" some.key=a\nnode.id=7\\" + "\n",
+            await Helm.TemplateAsync("--set-json", """config={"some.key": "a\nnode.id=7\\"}"""),
+            StringComparison.Ordinal
+        );
 
     [HelmFact]
     public async Task Helm_test_uses_the_address_of_applications() =>
-        Assert.Contains("- mine.shop.svc:9092", await Helm.TemplateAsync("--namespace", "shop", "--show-only", "templates/tests/records.yaml"), StringComparison.Ordinal);
+        Assert.Contains(
+            "- mine.shop.svc:9092",
+            await Helm.TemplateAsync("--namespace", "shop", "--show-only", "templates/tests/records.yaml"),
+            StringComparison.Ordinal
+        );
 
     /// <summary>logctl waits an hour at most.</summary>
     [HelmFact]
     public async Task A_node_may_take_longer_to_stop_than_logctl_waits() =>
-        Assert.Contains("- \"3600\"", await Helm.TemplateAsync("--show-only", "templates/leaving.yaml", "--set", "terminationGracePeriodSeconds=7200"), StringComparison.Ordinal);
+        Assert.Contains(
+            "- \"3600\"",
+            await Helm.TemplateAsync("--show-only", "templates/leaving.yaml", "--set", "terminationGracePeriodSeconds=7200"),
+            StringComparison.Ordinal
+        );
 
     /// <summary>Scaling must not restart the nodes that are there.</summary>
     [HelmFact]
     public async Task More_nodes_change_nothing_of_the_others()
     {
-        static string Pod(string manifest) => manifest[manifest.IndexOf("  template:", StringComparison.Ordinal)..manifest.IndexOf("  persistentVolumeClaimRetentionPolicy", StringComparison.Ordinal)];
+        static string Pod(string manifest) =>
+            manifest[
+                manifest.IndexOf("  template:", StringComparison.Ordinal)..manifest.IndexOf(
+                    "  persistentVolumeClaimRetentionPolicy",
+                    StringComparison.Ordinal
+                )
+            ];
         var three = await Helm.TemplateAsync("--show-only", "templates/nodes.yaml", "--set", "replicas=3");
         var five = await Helm.TemplateAsync("--show-only", "templates/nodes.yaml", "--set", "replicas=5");
         Assert.Equal(Pod(three), Pod(five));
@@ -144,5 +187,8 @@ public sealed class ChartTests
 
     [Fact]
     public async Task The_table_of_all_values_is_up_to_date() =>
-        Assert.Equal(await File.ReadAllTextAsync(Path.Combine(Helm.Chart, "README.md")), await new Tool(Path.Combine(Repository.Root, "tests/setup/chart-values"), Helm.Chart).OutputAsync());
+        Assert.Equal(
+            await File.ReadAllTextAsync(Path.Combine(Helm.Chart, "README.md")),
+            await new Tool(Path.Combine(Repository.Root, "tests/setup/chart-values"), Helm.Chart).OutputAsync()
+        );
 }

@@ -7,12 +7,18 @@ namespace LogCluster.Interop.Kubernetes;
 internal static class Helm
 {
     private static readonly string[] Places =
-        [Path.Combine(Repository.Root, "artifacts/helm/bin"), .. (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')];
+    [
+        Path.Combine(Repository.Root, "artifacts/helm/bin"),
+        .. (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':'),
+    ];
 
     public static string Chart { get; } = Path.Combine(Repository.Root, "helm/logcluster");
 
     /// <summary>The reason why the programs cannot run; null if they can.</summary>
-    public static string? Missing { get; } = Find("helm") is null ? "helm was not found." : Find("kubectl") is null ? "kubectl was not found." : null;
+    public static string? Missing { get; } =
+        Find("helm") is null ? "helm was not found."
+        : Find("kubectl") is null ? "kubectl was not found."
+        : null;
 
     public static Tool Run(params string[] args) => new(Find("helm")!, args);
 
@@ -24,7 +30,13 @@ internal static class Helm
     /// <summary>Passes connections to this port of the machine on to a service, until the process is killed.</summary>
     public static async Task<Process> ForwardAsync(string service, int port)
     {
-        var forward = Process.Start(new ProcessStartInfo(Find("kubectl")!, ["port-forward", $"service/{service}", $"{port}"]) { UseShellExecute = false, RedirectStandardOutput = true })!;
+        var forward = Process.Start(
+            new ProcessStartInfo(Find("kubectl")!, ["port-forward", $"service/{service}", $"{port}"])
+            {
+                UseShellExecute = false,
+                RedirectStandardOutput = true,
+            }
+        )!;
         // The first line says that it listens.
         await forward.StandardOutput.ReadLineAsync();
         return forward;

@@ -4,8 +4,8 @@ using LogCluster.Interop.Processes;
 namespace LogCluster.Interop.Kubernetes;
 
 /// <summary>
-/// A real Kubernetes with three machines in three zones, on this machine: its control plane is Kubernetes' own, and its kubelet runs containers as plain
-/// processes. It runs the published programs. Disposing ends it.
+/// A real Kubernetes with three machines in three zones, on this machine: its control plane is Kubernetes' own, and its kubelet runs
+/// containers as plain processes. It runs the published programs. Disposing ends it.
 /// </summary>
 public sealed class KubernetesCluster : IAsyncLifetime
 {
@@ -22,8 +22,14 @@ public sealed class KubernetesCluster : IAsyncLifetime
 
     /// <summary>The reason why it cannot run; null if it can.</summary>
     public static string? Missing { get; } =
-        Environment.GetEnvironmentVariable("KUBERNETES_TESTS") is null ? "make helm-test runs it"
-        : Helm.Missing ?? (Environment.UserName != "root" ? "it needs root" : Archive is null ? "../shared/peers/kubernetes was not found" : null);
+        Environment.GetEnvironmentVariable("KUBERNETES_TESTS") is null
+            ? "make helm-test runs it"
+            : Helm.Missing
+                ?? (
+                    Environment.UserName != "root" ? "it needs root"
+                    : Archive is null ? "../shared/peers/kubernetes was not found"
+                    : null
+                );
 
     private static string? Archive
     {
@@ -38,11 +44,16 @@ public sealed class KubernetesCluster : IAsyncLifetime
     internal async Task<Release> ReleaseAsync()
     {
         _release ??= await Release.InstallAsync(
-            ReleaseName, 32100,
-            "--set", $"listeners[2].name=balanced,listeners[2].port=9095,listeners[2].type=loadBalancer,listeners[2].host={BalancedHost}",
+            ReleaseName,
+            32100,
+            "--set",
+            $"listeners[2].name=balanced,listeners[2].port=9095,listeners[2].type=loadBalancer,listeners[2].host={BalancedHost}",
             // A node port by chance could be one of those that the tests choose.
-            "--set", "listeners[2].service.allocateLoadBalancerNodePorts=false",
-            "--set", $"listeners[3].name=single,listeners[3].port={IngressPort},listeners[3].type=ingress,listeners[3].host=localhost");
+            "--set",
+            "listeners[2].service.allocateLoadBalancerNodePorts=false",
+            "--set",
+            $"listeners[3].name=single,listeners[3].port={IngressPort},listeners[3].type=ingress,listeners[3].host=localhost"
+        );
         await _release.HealthyAsync();
         return _release;
     }
@@ -59,14 +70,17 @@ public sealed class KubernetesCluster : IAsyncLifetime
         File.Copy(Path.Combine(Repository.Root, "artifacts/server/logcluster"), Path.Combine(programs, "logcluster"));
         File.Copy(Path.Combine(Repository.Root, "artifacts/logctl/logctl"), Path.Combine(programs, "logctl"));
         await new Tool("chmod", "-R", "a+rX", _directory).RunAsync();
-        await File.WriteAllTextAsync(Path.Combine(_directory, "images.yaml"), """
+        await File.WriteAllTextAsync(
+            Path.Combine(_directory, "images.yaml"),
+            """
             logcluster:
               dir: programs
               mount: /usr/local/logcluster
               entrypoint: [/usr/local/logcluster/logcluster]
               user: "1654:1654"
               env: {DOTNET_EnableDiagnostics: "0"}
-            """);
+            """
+        );
         await MachinesAsync("up", "--images", Path.Combine(_directory, "images.yaml"));
         Environment.SetEnvironmentVariable("KUBECONFIG", Path.Combine(_directory, "kubernetes", "kubeconfig"));
     }
@@ -75,7 +89,19 @@ public sealed class KubernetesCluster : IAsyncLifetime
     public async Task MachinesAsync(string command, params string[] args)
     {
         // The program may leave processes behind that keep its outputs open, so nothing reads those.
-        var start = new ProcessStartInfo("bash", ["-c", "exec \"$@\" >\"$0\" 2>&1 </dev/null", Path.Combine(_directory, "log"), Program, command, "--dir", Path.Combine(_directory, "kubernetes"), .. args]);
+        var start = new ProcessStartInfo(
+            "bash",
+            [
+                "-c",
+                "exec \"$@\" >\"$0\" 2>&1 </dev/null",
+                Path.Combine(_directory, "log"),
+                Program,
+                command,
+                "--dir",
+                Path.Combine(_directory, "kubernetes"),
+                .. args,
+            ]
+        );
         using var process = Process.Start(start)!;
         await process.WaitForExitAsync();
         Assert.True(process.ExitCode == 0, await File.ReadAllTextAsync(Path.Combine(_directory, "log")));

@@ -17,7 +17,10 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         var release = await kubernetes.ReleaseAsync();
         for (var id = 0; id < 3; id++)
             Assert.True(Release.IsReady(await release.PodAsync(id)));
-        var racks = JsonDocument.Parse(await release.LogctlAsync("cluster", "describe", "-o", "json")).RootElement.EnumerateArray().Select(node => node.GetProperty("rack").GetString());
+        var racks = JsonDocument
+            .Parse(await release.LogctlAsync("cluster", "describe", "-o", "json"))
+            .RootElement.EnumerateArray()
+            .Select(node => node.GetProperty("rack").GetString());
         Assert.Equal(["a", "b", "c"], racks.Order());
     }
 
@@ -28,7 +31,11 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         for (var offset = 0; offset < 2; offset++)
         {
             await Helm.Run("test", KubernetesCluster.ReleaseName).RunAsync();
-            Assert.StartsWith($"record {offset}: ", await Release.KubectlAsync("logs", $"{KubernetesCluster.ReleaseName}-test"), StringComparison.Ordinal);
+            Assert.StartsWith(
+                $"record {offset}: ",
+                await Release.KubectlAsync("logs", $"{KubernetesCluster.ReleaseName}-test"),
+                StringComparison.Ordinal
+            );
         }
     }
 
@@ -48,12 +55,27 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         var hosts = Path.GetTempFileName();
         foreach (var (id, suffix) in new[] { ("bootstrap", ""), ("0", "-0"), ("1", "-1"), ("2", "-2") })
         {
-            var address = await Release.KubectlAsync("get", "service", $"{KubernetesCluster.ReleaseName}-balanced{suffix}", "-o", "jsonpath={.status.loadBalancer.ingress[0].ip}");
+            var address = await Release.KubectlAsync(
+                "get",
+                "service",
+                $"{KubernetesCluster.ReleaseName}-balanced{suffix}",
+                "-o",
+                "jsonpath={.status.loadBalancer.ingress[0].ip}"
+            );
             await File.AppendAllTextAsync(hosts, $"{address} {NameOf(id)}\n");
         }
 
         // Only this client sees the names.
-        var names = await ReachEachNodeAsync(release, $"{NameOf("bootstrap")}:9095", "unshare", "--mount", "bash", "-c", "mount --bind \"$0\" /etc/hosts && exec \"$@\"", hosts);
+        var names = await ReachEachNodeAsync(
+            release,
+            $"{NameOf("bootstrap")}:9095",
+            "unshare",
+            "--mount",
+            "bash",
+            "-c",
+            "mount --bind \"$0\" /etc/hosts && exec \"$@\"",
+            hosts
+        );
         Assert.Equal(Enumerable.Range(0, 3).Select(id => $"{NameOf($"{id}")}:9095"), names);
         File.Delete(hosts);
     }
@@ -63,7 +85,12 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
     {
         var release = await kubernetes.ReleaseAsync();
         // These play the ingress.
-        var forwards = await Task.WhenAll(new[] { "", "-0", "-1", "-2" }.Select((suffix, index) => Helm.ForwardAsync($"{KubernetesCluster.ReleaseName}-single{suffix}", KubernetesCluster.IngressPort + index)));
+        var forwards = await Task.WhenAll(
+            new[] { "", "-0", "-1", "-2" }.Select(
+                (suffix, index) =>
+                    Helm.ForwardAsync($"{KubernetesCluster.ReleaseName}-single{suffix}", KubernetesCluster.IngressPort + index)
+            )
+        );
         try
         {
             var names = await ReachEachNodeAsync(release, $"localhost:{KubernetesCluster.IngressPort}");
@@ -79,7 +106,10 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         }
     }
 
-    /// <summary>Writes a record to each node and reads it, as a client outside. Returns the addresses that the client got for the nodes, in their order.</summary>
+    /// <summary>
+    /// Writes a record to each node and reads it, as a client outside. Returns the addresses that the client got for the nodes, in their
+    /// order.
+    /// </summary>
     /// <param name="through">A command that runs the client.</param>
     private static async Task<IEnumerable<string>> ReachEachNodeAsync(Release release, string bootstrap, params string[] through)
     {
@@ -93,12 +123,17 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         for (var partition = 0; partition < 3; partition++)
         {
             var sent = $"{Guid.NewGuid()}\n";
-            await Kcat("-P", "-t", "orders", "-p", $"{partition}").RunAsync(async input => await input.WriteAsync(Encoding.UTF8.GetBytes(sent)));
+            await Kcat("-P", "-t", "orders", "-p", $"{partition}")
+                .RunAsync(async input => await input.WriteAsync(Encoding.UTF8.GetBytes(sent)));
             Assert.Equal(sent, await Kcat("-C", "-t", "orders", "-p", $"{partition}", "-o", "-1", "-e", "-q").OutputAsync());
         }
 
-        return JsonDocument.Parse(await Kcat("-L", "-J").OutputAsync()).RootElement.GetProperty("brokers").EnumerateArray()
-            .OrderBy(broker => broker.GetProperty("id").GetInt32()).Select(broker => broker.GetProperty("name").GetString()!);
+        return JsonDocument
+            .Parse(await Kcat("-L", "-J").OutputAsync())
+            .RootElement.GetProperty("brokers")
+            .EnumerateArray()
+            .OrderBy(broker => broker.GetProperty("id").GetInt32())
+            .Select(broker => broker.GetProperty("name").GetString()!);
     }
 
     [KubernetesFact]
@@ -106,14 +141,25 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
     {
         var release = await kubernetes.ReleaseAsync();
         var before = await release.PodIdsAsync();
-        Assert.Contains("num.partitions", await release.FailToUpgradeAsync("--set", "config.num\\.partitions=none"), StringComparison.Ordinal);
+        Assert.Contains(
+            "num.partitions",
+            await release.FailToUpgradeAsync("--set", "config.num\\.partitions=none"),
+            StringComparison.Ordinal
+        );
         Assert.Equal(before, await release.PodIdsAsync());
 
         // Helm keeps the refused revision.
         var status = JsonDocument.Parse(await Helm.Run("status", KubernetesCluster.ReleaseName, "-o", "json").OutputAsync());
         var refused = status.RootElement.GetProperty("version").GetInt32();
-        var (exitCode, output, errors) =
-            await Helm.Run("rollback", KubernetesCluster.ReleaseName, $"{refused}", "--wait", "--timeout", "110s").TryAsync();
+        var (exitCode, output, errors) = await Helm.Run(
+                "rollback",
+                KubernetesCluster.ReleaseName,
+                $"{refused}",
+                "--wait",
+                "--timeout",
+                "110s"
+            )
+            .TryAsync();
         Assert.NotEqual(0, exitCode);
         Assert.Contains("check-config", output + errors, StringComparison.Ordinal);
         Assert.Equal(before, await release.PodIdsAsync());
@@ -123,32 +169,62 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
     public async Task Volumes_that_Kubernetes_cannot_change_are_refused_before_any_change()
     {
         var release = await kubernetes.ReleaseAsync();
-        Assert.Contains("The volumes of shared have 1Gi", await release.FailToUpgradeAsync("--set", "persistence.size=2Gi"), StringComparison.Ordinal);
-        Assert.Contains("have another storage class", await release.FailToUpgradeAsync("--set", "persistence.storageClass=fast"), StringComparison.Ordinal);
+        Assert.Contains(
+            "The volumes of shared have 1Gi",
+            await release.FailToUpgradeAsync("--set", "persistence.size=2Gi"),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "have another storage class",
+            await release.FailToUpgradeAsync("--set", "persistence.storageClass=fast"),
+            StringComparison.Ordinal
+        );
     }
 
-    /// <summary>A change of the configuration, of the resources and of the listeners, while an application with a consumer group runs.</summary>
+    /// <summary>
+    /// A change of the configuration, of the resources and of the listeners, while an application with a consumer group runs.
+    /// </summary>
     [KubernetesFact]
     public async Task Changed_values_roll_through_all_nodes_under_load()
     {
-        await using var release = await Release.InstallAsync("rolled", 32110, "--set-json", $$$"""topics=[{"name": "{{{MixedCluster.Topic}}}", "partitions": {{{MixedCluster.Partitions}}}}]""");
+        await using var release = await Release.InstallAsync(
+            "rolled",
+            32110,
+            "--set-json",
+            $$$"""topics=[{"name": "{{{MixedCluster.Topic}}}", "partitions": {{{MixedCluster.Partitions}}}}]"""
+        );
         await using var application = new RunningApplication(release.Bootstrap);
         var before = await release.PodIdsAsync();
-        await release.UpgradeAsync("--set", "config.num\\.partitions=6", "--set", "resources.limits.memory=700Mi", "--set", "listeners[2].name=more,listeners[2].port=9095,listeners[2].type=internal");
+        await release.UpgradeAsync(
+            "--set",
+            "config.num\\.partitions=6",
+            "--set",
+            "resources.limits.memory=700Mi",
+            "--set",
+            "listeners[2].name=more,listeners[2].port=9095,listeners[2].type=internal"
+        );
         Assert.Empty(before.Intersect(await release.PodIdsAsync()));
         await application.CompleteAsync();
         var container = (await release.PodAsync(0)).GetProperty("spec").GetProperty("containers")[0];
         Assert.Equal("700Mi", container.GetProperty("resources").GetProperty("limits").GetProperty("memory").GetString());
         // Through the new listener, with the new default.
         await Release.KubectlAsync("exec", "rolled-0", "--", "logctl", "--bootstrap", "rolled:9095", "topics", "create", "six");
-        Assert.Equal(6, JsonDocument.Parse(await release.LogctlAsync("topics", "describe", "six", "-o", "json")).RootElement.GetArrayLength());
+        Assert.Equal(
+            6,
+            JsonDocument.Parse(await release.LogctlAsync("topics", "describe", "six", "-o", "json")).RootElement.GetArrayLength()
+        );
     }
 
     /// <summary>Both tags have the same programs. A first start has no order, because no node is ready before a majority runs.</summary>
     [KubernetesFact]
     public async Task Pods_become_ready_in_order_in_a_rolling_upgrade_under_load()
     {
-        await using var release = await Release.InstallAsync("newer", 32130, "--set-json", $$$"""topics=[{"name": "{{{MixedCluster.Topic}}}", "partitions": {{{MixedCluster.Partitions}}}}]""");
+        await using var release = await Release.InstallAsync(
+            "newer",
+            32130,
+            "--set-json",
+            $$$"""topics=[{"name": "{{{MixedCluster.Topic}}}", "partitions": {{{MixedCluster.Partitions}}}}]"""
+        );
         await using var application = new RunningApplication(release.Bootstrap);
         await release.UpgradeAsync("--set", "image.tag=next");
         await application.CompleteAsync();
@@ -157,8 +233,14 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         {
             var pod = await release.PodAsync(id);
             Assert.Equal("logcluster:next", pod.GetProperty("spec").GetProperty("containers")[0].GetProperty("image").GetString());
-            var ready = pod.GetProperty("status").GetProperty("conditions").EnumerateArray().Single(condition => condition.GetProperty("type").GetString() == "Ready");
-            times.AddRange(pod.GetProperty("metadata").GetProperty("creationTimestamp").GetDateTimeOffset(), ready.GetProperty("lastTransitionTime").GetDateTimeOffset());
+            var ready = pod.GetProperty("status")
+                .GetProperty("conditions")
+                .EnumerateArray()
+                .Single(condition => condition.GetProperty("type").GetString() == "Ready");
+            times.AddRange(
+                pod.GetProperty("metadata").GetProperty("creationTimestamp").GetDateTimeOffset(),
+                ready.GetProperty("lastTransitionTime").GetDateTimeOffset()
+            );
         }
 
         Assert.Equal(times.Order(), times);
@@ -168,7 +250,12 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
     [KubernetesFact]
     public async Task A_rollback_of_five_nodes_to_three_disturbs_no_application()
     {
-        await using var release = await Release.InstallAsync("back", 32170, "--set-json", $$$"""topics=[{"name": "{{{MixedCluster.Topic}}}", "partitions": {{{MixedCluster.Partitions}}}}]""");
+        await using var release = await Release.InstallAsync(
+            "back",
+            32170,
+            "--set-json",
+            $$$"""topics=[{"name": "{{{MixedCluster.Topic}}}", "partitions": {{{MixedCluster.Partitions}}}}]"""
+        );
         await using var application = new RunningApplication(release.Bootstrap);
         await release.UpgradeAsync("--set", "replicas=5", "--set", "config.num\\.partitions=6");
         await release.LogctlAsync("rebalance", "--execute");
@@ -192,7 +279,9 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
     [KubernetesFact]
     public async Task Every_earlier_chart_is_upgraded_in_place()
     {
-        foreach (var chart in Directory.GetFiles(Path.Combine(Repository.Root, "tests/LogCluster.Interop.Tests/Kubernetes/releases"), "*.tgz"))
+        foreach (
+            var chart in Directory.GetFiles(Path.Combine(Repository.Root, "tests/LogCluster.Interop.Tests/Kubernetes/releases"), "*.tgz")
+        )
         {
             await using var release = await Release.InstallAsync(chart, "earlier", 32150, []);
             using var load = await RecordLoad.StartAsync(release.Bootstrap, Topic);
@@ -213,35 +302,56 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         Assert.Equal(before.Order(), before.Intersect(await release.PodIdsAsync()).Order());
         await release.LogctlAsync("topics", "create", "spread", "--partitions", "10");
         await release.LogctlAsync("topics", "create", "wide", "--replicas", "5");
-        Assert.Contains("too few for the 5 replicas of wide", await release.FailToUpgradeAsync("--set", "replicas=3"), StringComparison.Ordinal);
+        Assert.Contains(
+            "too few for the 5 replicas of wide",
+            await release.FailToUpgradeAsync("--set", "replicas=3"),
+            StringComparison.Ordinal
+        );
         await release.LogctlAsync("topics", "delete", "wide", "--execute");
         // The nodes that stay restart at the same time.
         await release.UpgradeAsync("--set", "replicas=3", "--set", "config.num\\.partitions=6");
         await VotersAsync(release, 0, 1, 2);
         await release.HealthyAsync();
-        var replicas = JsonDocument.Parse(await release.LogctlAsync("topics", "describe", "spread", "-o", "json")).RootElement.EnumerateArray()
+        var replicas = JsonDocument
+            .Parse(await release.LogctlAsync("topics", "describe", "spread", "-o", "json"))
+            .RootElement.EnumerateArray()
             .SelectMany(partition => partition.GetProperty("replicas").EnumerateArray().Select(replica => replica.GetInt32()));
         Assert.Equal([0, 1, 2], replicas.Distinct().Order());
         await load.VerifyAsync();
         Assert.Contains("replicas", await release.FailToUpgradeAsync("--set", "replicas=1"), StringComparison.Ordinal);
         await release.UninstallAsync();
-        Assert.Contains("No node uses the volume data-scaled-3", await Helm.Run("install", "scaled", Helm.Chart, "--dry-run=server").OutputAsync(), StringComparison.Ordinal);
+        Assert.Contains(
+            "No node uses the volume data-scaled-3",
+            await Helm.Run("install", "scaled", Helm.Chart, "--dry-run=server").OutputAsync(),
+            StringComparison.Ordinal
+        );
     }
 
     [KubernetesFact]
-    public Task A_killed_pod_costs_no_record() => BreakAsync(1, async _ => await Release.KubectlAsync("delete", "pod", $"{KubernetesCluster.ReleaseName}-1", "--force", "--grace-period=0"));
+    public Task A_killed_pod_costs_no_record() =>
+        BreakAsync(1, async _ =>
+            await Release.KubectlAsync("delete", "pod", $"{KubernetesCluster.ReleaseName}-1", "--force", "--grace-period=0")
+        );
 
     [KubernetesFact]
-    public Task A_drained_machine_costs_no_record() => BreakAsync(
-        2,
-        machine => Release.KubectlAsync("drain", machine, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=100s"),
-        machine => Release.KubectlAsync("uncordon", machine));
+    public Task A_drained_machine_costs_no_record() =>
+        BreakAsync(
+            2,
+            machine => Release.KubectlAsync("drain", machine, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=100s"),
+            machine => Release.KubectlAsync("uncordon", machine)
+        );
 
     [KubernetesFact]
-    public Task A_lost_machine_costs_no_record() => BreakAsync(
-        1, machine => kubernetes.MachinesAsync("node", "stop", machine), machine => kubernetes.MachinesAsync("node", "start", machine));
+    public Task A_lost_machine_costs_no_record() =>
+        BreakAsync(
+            1,
+            machine => kubernetes.MachinesAsync("node", "stop", machine),
+            machine => kubernetes.MachinesAsync("node", "start", machine)
+        );
 
-    /// <summary>Does something to a pod or its machine under load, and undoes it. In the end the cluster is healthy, and every record is there once.</summary>
+    /// <summary>
+    /// Does something to a pod or its machine under load, and undoes it. In the end the cluster is healthy, and every record is there once.
+    /// </summary>
     private async Task BreakAsync(int pod, Func<string, Task> breaks, Func<string, Task>? repairs = null)
     {
         var release = await kubernetes.ReleaseAsync();
@@ -270,12 +380,17 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
     public async Task A_new_installation_finds_the_data_of_the_former_one()
     {
         await using var release = await Release.InstallAsync("former", 32140, "--set-json", """topics=[{"name": "orders"}]""");
-        await new Tool("kcat", "-b", release.Bootstrap, "-P", "-t", "orders").RunAsync(async input => await input.WriteAsync("kept\n"u8.ToArray()));
+        await new Tool("kcat", "-b", release.Bootstrap, "-P", "-t", "orders").RunAsync(async input =>
+            await input.WriteAsync("kept\n"u8.ToArray())
+        );
         await release.UninstallAsync();
         var (_, _, errors) = await Helm.Run("install", "former", Helm.Chart, "--set", "replicas=1").TryAsync();
         Assert.Contains("this cluster had more nodes", errors, StringComparison.Ordinal);
         await release.InstallAsync();
-        Assert.Equal("kept\n", await new Tool("kcat", "-b", release.Bootstrap, "-C", "-t", "orders", "-o", "beginning", "-e", "-q").OutputAsync());
+        Assert.Equal(
+            "kept\n",
+            await new Tool("kcat", "-b", release.Bootstrap, "-C", "-t", "orders", "-o", "beginning", "-e", "-q").OutputAsync()
+        );
     }
 
     [KubernetesFact]
@@ -314,24 +429,37 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
         await original.HealthyAsync();
         Assert.Equal(("saved\n", "saved\nrestored\n"), (await ConsumeAsync(original), await ConsumeAsync(copy)));
 
-        static Task ProduceAsync(Release release, string value) => new Tool("kcat", "-b", release.Bootstrap, "-P", "-t", "orders")
-            .RunAsync(async input => await input.WriteAsync(Encoding.UTF8.GetBytes(value + "\n")));
+        static Task ProduceAsync(Release release, string value) =>
+            new Tool("kcat", "-b", release.Bootstrap, "-P", "-t", "orders").RunAsync(async input =>
+                await input.WriteAsync(Encoding.UTF8.GetBytes(value + "\n"))
+            );
 
         static Task<string> ConsumeAsync(Release release) =>
             new Tool("kcat", "-b", release.Bootstrap, "-C", "-t", "orders", "-o", "beginning", "-e", "-q").OutputAsync();
     }
 
     /// <summary>The directory of a claim on this machine.</summary>
-    private static async Task<string> VolumeAsync(string claim) => await Release.KubectlAsync(
-        "get", "pv", await Release.KubectlAsync("get", "pvc", claim, "-o", "jsonpath={.spec.volumeName}"), "-o", "jsonpath={.spec.hostPath.path}");
+    private static async Task<string> VolumeAsync(string claim) =>
+        await Release.KubectlAsync(
+            "get",
+            "pv",
+            await Release.KubectlAsync("get", "pvc", claim, "-o", "jsonpath={.spec.volumeName}"),
+            "-o",
+            "jsonpath={.spec.hostPath.path}"
+        );
 
     private static async Task VotersAsync(Release release, params int[] expected)
     {
         using var patience = new CancellationTokenSource(StockClient.Patience);
         while (true)
         {
-            var quorum = JsonDocument.Parse(await release.LogctlAsync("quorum", "describe", "-o", "json")).RootElement.EnumerateArray()
-                .Where(node => node.GetProperty("role").GetString() != "observer").Select(node => node.GetProperty("node").GetInt32()).Order().ToList();
+            var quorum = JsonDocument
+                .Parse(await release.LogctlAsync("quorum", "describe", "-o", "json"))
+                .RootElement.EnumerateArray()
+                .Where(node => node.GetProperty("role").GetString() != "observer")
+                .Select(node => node.GetProperty("node").GetInt32())
+                .Order()
+                .ToList();
             if (quorum.SequenceEqual(expected))
                 return;
             await Task.Delay(500, patience.Token);

@@ -14,14 +14,22 @@ internal sealed class Release : IAsyncDisposable
         (_name, NodePort) = (name, nodePort);
         string[] listeners = ["name=inside,port=9092,type=internal", $"name=outside,port=9094,type=nodePort,nodePort={nodePort}"];
         // Kubernetes calls this size 1Gi, which must not keep a later upgrade from being accepted.
-        _values = ["--set", "persistence.size=1024Mi", .. listeners.SelectMany((listener, index) => listener.Split(',').SelectMany(field => new[] { "--set", $"listeners[{index}].{field}" }))];
+        _values =
+        [
+            "--set",
+            "persistence.size=1024Mi",
+            .. listeners.SelectMany(
+                (listener, index) => listener.Split(',').SelectMany(field => new[] { "--set", $"listeners[{index}].{field}" })
+            ),
+        ];
     }
 
     public int NodePort { get; }
 
     public string Bootstrap => $"127.0.0.1:{NodePort}";
 
-    public static Task<Release> InstallAsync(string name, int nodePort, params string[] args) => InstallAsync(Helm.Chart, name, nodePort, args);
+    public static Task<Release> InstallAsync(string name, int nodePort, params string[] args) =>
+        InstallAsync(Helm.Chart, name, nodePort, args);
 
     /// <param name="chart">A packed chart of an earlier release, or the present one. Upgrades use the present one.</param>
     public static async Task<Release> InstallAsync(string chart, string name, int nodePort, string[] args)
@@ -55,21 +63,38 @@ internal sealed class Release : IAsyncDisposable
         return output + errors;
     }
 
-    private Tool Run(string command, string chart, string[] args) => Helm.Run([command, _name, chart, "--wait", "--timeout", "110s", .. _values, .. args]);
+    private Tool Run(string command, string chart, string[] args) =>
+        Helm.Run([command, _name, chart, "--wait", "--timeout", "110s", .. _values, .. args]);
 
     /// <summary>Runs logctl in one of the pods.</summary>
-    public Task<string> LogctlAsync(params string[] args) => KubectlAsync(["exec", $"{_name}-0", "--", "logctl", "--bootstrap", $"{_name}:9092", .. args]);
+    public Task<string> LogctlAsync(params string[] args) =>
+        KubectlAsync(["exec", $"{_name}-0", "--", "logctl", "--bootstrap", $"{_name}:9092", .. args]);
 
     /// <summary>Completes when nothing is wrong in the cluster.</summary>
     public Task HealthyAsync() => LogctlAsync("health", "--wait", "100s");
 
-    public async Task<JsonElement> PodAsync(int id) => JsonDocument.Parse(await KubectlAsync("get", "pod", $"{_name}-{id}", "-o", "json")).RootElement;
+    public async Task<JsonElement> PodAsync(int id) =>
+        JsonDocument.Parse(await KubectlAsync("get", "pod", $"{_name}-{id}", "-o", "json")).RootElement;
 
-    public static bool IsReady(JsonElement pod) => pod.GetProperty("status").GetProperty("conditions").EnumerateArray()
-        .Any(condition => condition.GetProperty("type").GetString() == "Ready" && condition.GetProperty("status").GetString() == "True");
+    public static bool IsReady(JsonElement pod) =>
+        pod.GetProperty("status")
+            .GetProperty("conditions")
+            .EnumerateArray()
+            .Any(condition =>
+                condition.GetProperty("type").GetString() == "Ready" && condition.GetProperty("status").GetString() == "True"
+            );
 
     public async Task<string[]> PodIdsAsync() =>
-        (await KubectlAsync("get", "pods", "-l", $"app.kubernetes.io/name=logcluster,app.kubernetes.io/instance={_name}", "-o", "jsonpath={.items[*].metadata.uid}")).Split(' ');
+        (
+            await KubectlAsync(
+                "get",
+                "pods",
+                "-l",
+                $"app.kubernetes.io/name=logcluster,app.kubernetes.io/instance={_name}",
+                "-o",
+                "jsonpath={.items[*].metadata.uid}"
+            )
+        ).Split(' ');
 
     /// <summary>Completes when the nodes have stopped: they must not wait for each other.</summary>
     public async Task UninstallAsync()

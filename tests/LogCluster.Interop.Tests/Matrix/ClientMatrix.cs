@@ -41,9 +41,11 @@ public sealed class EveryClientReadsEveryOtherTests(MatrixFixture fixture) : Cli
 {
     private static readonly string[] Codecs = ["none", "gzip", "snappy", "lz4", "zstd"];
 
-    public static TheoryData<string, string, string> OtherClients => Cases(_ => Codecs, (writer, reader) => writer != Java && reader != Java);
+    public static TheoryData<string, string, string> OtherClients =>
+        Cases(_ => Codecs, (writer, reader) => writer != Java && reader != Java);
 
-    public static TheoryData<string, string, string> KafkaConsole => Cases(_ => Codecs, (writer, reader) => writer == Java || reader == Java);
+    public static TheoryData<string, string, string> KafkaConsole =>
+        Cases(_ => Codecs, (writer, reader) => writer == Java || reader == Java);
 
     protected override int BytesMin => 10_000_000;
 
@@ -58,7 +60,9 @@ public sealed class EveryClientReadsEveryOtherTests(MatrixFixture fixture) : Cli
 }
 
 /// <summary>Runs on three nodes, which all restart between writing and reading.</summary>
-public sealed class EveryClientReadsAfterARollTests(ClusterMatrixFixture fixture) : ClientMatrix(fixture), IClassFixture<ClusterMatrixFixture>
+public sealed class EveryClientReadsAfterARollTests(ClusterMatrixFixture fixture)
+    : ClientMatrix(fixture),
+        IClassFixture<ClusterMatrixFixture>
 {
     public static TheoryData<string, string, string> OtherClients => Of((writer, reader) => writer != Java && reader != Java);
 
@@ -75,5 +79,6 @@ public sealed class EveryClientReadsAfterARollTests(ClusterMatrixFixture fixture
     public Task Kafkas_console_tools_and_the_clients_read_each_other_unchanged(string writer, string codec, string reader) =>
         ReadAsync(writer, codec, reader);
 
-    private static TheoryData<string, string, string> Of(Func<string, string, bool> wanted) => Cases(writer => [ClusterMatrixFixture.CodecOf(writer)], wanted);
+    private static TheoryData<string, string, string> Of(Func<string, string, bool> wanted) =>
+        Cases(writer => [ClusterMatrixFixture.CodecOf(writer)], wanted);
 }

@@ -40,7 +40,8 @@ public sealed class ClusterMatrixFixture : MatrixFixture
 
     private protected override RealText Text => RealText.Short;
 
-    internal static string CodecOf(string writer) => Codecs[InteropClient.All.Keys.Order(StringComparer.Ordinal).ToList().IndexOf(writer) % Codecs.Length];
+    internal static string CodecOf(string writer) =>
+        Codecs[InteropClient.All.Keys.Order(StringComparer.Ordinal).ToList().IndexOf(writer) % Codecs.Length];
 
     private protected override async Task<IBrokers> StartAsync() => await BrokerCluster.StartAsync();
 

@@ -56,7 +56,9 @@ internal sealed class RealText
                 return gathered.ToArray();
         }
 
-        throw new InvalidOperationException($"this machine has only {gathered.Length} bytes of text but a Debian machine has at least {BytesMin}");
+        throw new InvalidOperationException(
+            $"this machine has only {gathered.Length} bytes of text but a Debian machine has at least {BytesMin}"
+        );
     }
 
     private static IEnumerable<string> Files() =>
@@ -68,10 +70,12 @@ internal sealed class RealText
             .Concat(Below("/usr/include", "*.h"));
 
     private static IEnumerable<string> Below(string directory, string pattern) =>
-        !Directory.Exists(directory) ? []
-        : Directory.EnumerateFiles(directory, pattern, SearchOption.AllDirectories)
-            .Where(file => System.IO.File.ResolveLinkTarget(file, returnFinalTarget: true) is null)
-            .Order(StringComparer.Ordinal);
+        !Directory.Exists(directory)
+            ? []
+            : Directory
+                .EnumerateFiles(directory, pattern, SearchOption.AllDirectories)
+                .Where(file => System.IO.File.ResolveLinkTarget(file, returnFinalTarget: true) is null)
+                .Order(StringComparer.Ordinal);
 
     private static bool IsPlain(ReadOnlySpan<byte> line)
     {

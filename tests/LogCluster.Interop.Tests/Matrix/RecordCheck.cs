@@ -22,7 +22,9 @@ internal sealed class RecordCheck(WrittenTopic topic, InteropClient writer)
         var line = _next++;
         Assert.True(line < Count, $"the reader returned more than {Count} records");
         if (!value.SequenceEqual(topic.Text.Line(line).Span))
-            Assert.Fail($"record {line} is '{Encoding.UTF8.GetString(value)}' and was '{Encoding.UTF8.GetString(topic.Text.Line(line).Span)}'");
+            Assert.Fail(
+                $"record {line} is '{Encoding.UTF8.GetString(value)}' and was '{Encoding.UTF8.GetString(topic.Text.Line(line).Span)}'"
+            );
         if (!key.SequenceEqual(WrittenTopic.Key(line)))
             Assert.Fail($"the key of record {line} is '{Encoding.UTF8.GetString(key)}'");
         if (!headers.SequenceEqual(writer.HeadersOf(line)))
@@ -31,7 +33,9 @@ internal sealed class RecordCheck(WrittenTopic topic, InteropClient writer)
         _timestamps[line] = timestampMs;
     }
 
-    /// <summary>Checks a line <c>CreateTime:TIMESTAMP tab HEADERS tab KEY tab VALUE</c>, with headers as <c>name:value</c> or <c>name=value</c>.</summary>
+    /// <summary>
+    /// Checks a line <c>CreateTime:TIMESTAMP tab HEADERS tab KEY tab VALUE</c>, with headers as <c>name:value</c> or <c>name=value</c>.
+    /// </summary>
     public void NextPrinted(Memory<byte> printed)
     {
         var line = printed.Span;

@@ -35,9 +35,14 @@ internal sealed class MixedCluster : IAsyncDisposable
     {
         var directory = Directory.CreateTempSubdirectory("logcluster-mixed-").FullName;
         int[] controllers = [.. Enumerable.Range(0, Count).Select(_ => BrokerProcess.FreePort())];
-        var voters = string.Join(',', controllers.Select((port, i) => string.Create(CultureInfo.InvariantCulture, $"{i + 1}@127.0.0.1:{port}")));
+        var voters = string.Join(
+            ',',
+            controllers.Select((port, i) => string.Create(CultureInfo.InvariantCulture, $"{i + 1}@127.0.0.1:{port}"))
+        );
         var cluster = new MixedCluster(
-            directory, [.. Enumerable.Range(1, Count).Select(id => new MixedNode(id, BrokerProcess.FreePort(), Path.Combine(directory, $"{id}")))]);
+            directory,
+            [.. Enumerable.Range(1, Count).Select(id => new MixedNode(id, BrokerProcess.FreePort(), Path.Combine(directory, $"{id}")))]
+        );
         try
         {
             foreach (var (node, controllerPort) in cluster.Nodes.Zip(controllers))
@@ -58,7 +63,14 @@ internal sealed class MixedCluster : IAsyncDisposable
         using var admin = StockClient.Admin(Bootstrap);
         while (admin.GetMetadata(StockClient.Patience).Brokers.Count < Count)
             await Task.Delay(100);
-        await admin.CreateTopicsAsync([new TopicSpecification { Name = Topic, NumPartitions = Partitions, ReplicationFactor = Count }]);
+        await admin.CreateTopicsAsync([
+            new TopicSpecification
+            {
+                Name = Topic,
+                NumPartitions = Partitions,
+                ReplicationFactor = Count,
+            },
+        ]);
         await AllInSyncAsync();
     }
 
@@ -67,7 +79,11 @@ internal sealed class MixedCluster : IAsyncDisposable
     {
         using var admin = StockClient.Admin(Nodes.First(node => node != except).Bootstrap);
         using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(2));
-        while (!admin.GetMetadata(StockClient.Patience).Topics.All(topic => topic.Partitions.All(partition => partition.InSyncReplicas.Length == partition.Replicas.Length)))
+        while (
+            !admin
+                .GetMetadata(StockClient.Patience)
+                .Topics.All(topic => topic.Partitions.All(partition => partition.InSyncReplicas.Length == partition.Replicas.Length))
+        )
             await Task.Delay(200, patience.Token);
     }
 
@@ -76,17 +92,26 @@ internal sealed class MixedCluster : IAsyncDisposable
     {
         int[] replicas = [.. Nodes.OrderBy(node => node != leader).Select(node => node.Id)];
         await MoveAsync([.. Enumerable.Range(0, Partitions).Select(index => (Topic, index, replicas))]);
-        await KafkaTools.Run("leader-election", "--bootstrap-server", Bootstrap, "--election-type", "preferred", "--all-topic-partitions").RunAsync();
+        await KafkaTools
+            .Run("leader-election", "--bootstrap-server", Bootstrap, "--election-type", "preferred", "--all-topic-partitions")
+            .RunAsync();
         await LedByAsync(Topic, leader);
     }
 
     /// <summary>Assigns replicas with Kafka's own program. They may still have to copy the log.</summary>
     public async Task MoveAsync(params (string Topic, int Partition, int[] Replicas)[] moves)
     {
-        var assigned = string.Join(',', moves.Select(move => $$"""{"topic":"{{move.Topic}}","partition":{{move.Partition}},"replicas":[{{string.Join(',', move.Replicas)}}]}"""));
+        var assigned = string.Join(
+            ',',
+            moves.Select(move =>
+                $$"""{"topic":"{{move.Topic}}","partition":{{move.Partition}},"replicas":[{{string.Join(',', move.Replicas)}}]}"""
+            )
+        );
         var file = Path.Combine(_directory, "moves.json");
         await File.WriteAllTextAsync(file, $$"""{"version":1,"partitions":[{{assigned}}]}""");
-        await KafkaTools.Run("reassign-partitions", "--bootstrap-server", Bootstrap, "--reassignment-json-file", file, "--execute").RunAsync();
+        await KafkaTools
+            .Run("reassign-partitions", "--bootstrap-server", Bootstrap, "--reassignment-json-file", file, "--execute")
+            .RunAsync();
     }
 
     /// <summary>Completes when the node leads every partition of the topic.</summary>
@@ -102,9 +127,11 @@ internal sealed class MixedCluster : IAsyncDisposable
     public async Task UpgradeQuorumAsync()
     {
         var said = "";
-        for (var end = DateTime.UtcNow + StockClient.Patience; DateTime.UtcNow < end;)
+        for (var end = DateTime.UtcNow + StockClient.Patience; DateTime.UtcNow < end; )
         {
-            var (exitCode, output, errors) = await KafkaTools.Run("features", "--bootstrap-server", Bootstrap, "upgrade", "--feature", "kraft.version=1").TryAsync();
+            var (exitCode, output, errors) = await KafkaTools
+                .Run("features", "--bootstrap-server", Bootstrap, "upgrade", "--feature", "kraft.version=1")
+                .TryAsync();
             if (exitCode == 0)
                 return;
             said = output + errors;
@@ -122,7 +149,10 @@ internal sealed class MixedCluster : IAsyncDisposable
         foreach (var line in lines.Split('\n', StringSplitOptions.RemoveEmptyEntries))
         {
             using var row = JsonDocument.Parse(line);
-            if (row.RootElement.GetProperty("role").GetString() != "observer" && row.RootElement.GetProperty("directory").GetString() is { } directory)
+            if (
+                row.RootElement.GetProperty("role").GetString() != "observer"
+                && row.RootElement.GetProperty("directory").GetString() is { } directory
+            )
                 directories.Add(directory);
         }
 
@@ -131,16 +161,20 @@ internal sealed class MixedCluster : IAsyncDisposable
 
     /// <summary>The bytes of a partition's segments on the disk of a node.</summary>
     public static byte[] LogOf(MixedNode node, int partition) =>
-    [
-        .. Directory.GetFiles(Path.Combine(node.DataDirectory, string.Create(CultureInfo.InvariantCulture, $"{Topic}-{partition}")), "*.log")
-            .Order(StringComparer.Ordinal).SelectMany(File.ReadAllBytes),
-    ];
+        [
+            .. Directory
+                .GetFiles(Path.Combine(node.DataDirectory, string.Create(CultureInfo.InvariantCulture, $"{Topic}-{partition}")), "*.log")
+                .Order(StringComparer.Ordinal)
+                .SelectMany(File.ReadAllBytes),
+        ];
 
     /// <summary>The sum over all partitions.</summary>
     public long EndOffset()
     {
         using var consumer = StockClient.Consumer(Bootstrap, Topic);
-        return Enumerable.Range(0, Partitions).Sum(index => consumer.QueryWatermarkOffsets(new TopicPartition(Topic, index), StockClient.Patience).High.Value);
+        return Enumerable
+            .Range(0, Partitions)
+            .Sum(index => consumer.QueryWatermarkOffsets(new TopicPartition(Topic, index), StockClient.Patience).High.Value);
     }
 
     public async ValueTask DisposeAsync()

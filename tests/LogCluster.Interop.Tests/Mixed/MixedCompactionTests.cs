@@ -36,32 +36,42 @@ public sealed class MixedCompactionTests
             await cluster.LedByAsync(topic, to);
             var records = Read(cluster.Bootstrap, topic);
             Assert.InRange(records.Count, Keys, CompactedMax);
-            Assert.Equal(Enumerable.Range(0, Keys).Select(key => $"{Rounds - 1}"), Enumerable.Range(0, Keys).Select(key => records.Last(record => record.Key == $"{key}").Round));
+            Assert.Equal(
+                Enumerable.Range(0, Keys).Select(key => $"{Rounds - 1}"),
+                Enumerable.Range(0, Keys).Select(key => records.Last(record => record.Key == $"{key}").Round)
+            );
             await KafkaDump.ReadAsync(Directory.GetFiles(Path.Combine(to.DataDirectory, $"{topic}-0"), "*.log"));
         }
     }
 
-    private static TopicSpecification Compacted(string topic, MixedNode node) => new()
-    {
-        Name = topic,
-        NumPartitions = 1,
-        ReplicasAssignments = new() { [0] = [node.Id] },
-        Configs = new()
+    private static TopicSpecification Compacted(string topic, MixedNode node) =>
+        new()
         {
-            ["cleanup.policy"] = "compact",
-            ["segment.bytes"] = $"{SegmentBytes}",
-            ["min.cleanable.dirty.ratio"] = "0.01",
-            ["min.insync.replicas"] = "1",
-        },
-    };
+            Name = topic,
+            NumPartitions = 1,
+            ReplicasAssignments = new() { [0] = [node.Id] },
+            Configs = new()
+            {
+                ["cleanup.policy"] = "compact",
+                ["segment.bytes"] = $"{SegmentBytes}",
+                ["min.cleanable.dirty.ratio"] = "0.01",
+                ["min.insync.replicas"] = "1",
+            },
+        };
 
-    /// <summary>One round after the other. A new leader may refuse the first batch, and its retry must not follow later values of the same keys.</summary>
+    /// <summary>
+    /// One round after the other. A new leader may refuse the first batch, and its retry must not follow later values of the same keys.
+    /// </summary>
     private static async Task WriteAsync(string bootstrap, string topic)
     {
         using var producer = StockClient.Producer(bootstrap);
         var padding = new string('.', ValueBytes);
         for (var round = 0; round < Rounds; round++)
-            await Task.WhenAll(Enumerable.Range(0, Keys).Select(key => producer.ProduceAsync(topic, new() { Key = $"{key}", Value = $"{round} {padding}" })));
+            await Task.WhenAll(
+                Enumerable
+                    .Range(0, Keys)
+                    .Select(key => producer.ProduceAsync(topic, new() { Key = $"{key}", Value = $"{round} {padding}" }))
+            );
     }
 
     private static async Task CompactedAsync(string bootstrap, string topic)

@@ -25,7 +25,9 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     public string DataDirectory { get; } = Path.Combine(directory, "data");
 
     /// <summary>The id from the formatting of the node.</summary>
-    public string DirectoryId => File.ReadLines(Path.Combine(DataDirectory, "meta.properties")).Single(line => line.StartsWith(DirectoryIdKey, StringComparison.Ordinal))[DirectoryIdKey.Length..];
+    public string DirectoryId =>
+        File.ReadLines(Path.Combine(DataDirectory, "meta.properties"))
+            .Single(line => line.StartsWith(DirectoryIdKey, StringComparison.Ordinal))[DirectoryIdKey.Length..];
 
     private string PropertiesFile => Path.Combine(directory, "server.properties");
 
@@ -33,28 +35,41 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     public async Task FormatAsync(string clusterId, string voters, int controllerPort)
     {
         Directory.CreateDirectory(directory);
-        await File.WriteAllLinesAsync(PropertiesFile,
-        [
-            "process.roles=broker,controller",
-            $"node.id={id}",
-            $"controller.quorum.voters={voters}",
-            "controller.listener.names=CONTROLLER",
-            "inter.broker.listener.name=PLAINTEXT",
-            $"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controllerPort}",
-            $"advertised.listeners=PLAINTEXT://127.0.0.1:{port}",
-            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-            $"log.dirs={DataDirectory}",
-            "offsets.topic.replication.factor=3",
-            "offsets.topic.num.partitions=3",
-            "transaction.state.log.num.partitions=3",
-            "default.replication.factor=3",
-            "min.insync.replicas=2",
-            "group.initial.rebalance.delay.ms=0",
-        ]);
+        await File.WriteAllLinesAsync(
+            PropertiesFile,
+            [
+                "process.roles=broker,controller",
+                $"node.id={id}",
+                $"controller.quorum.voters={voters}",
+                "controller.listener.names=CONTROLLER",
+                "inter.broker.listener.name=PLAINTEXT",
+                $"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controllerPort}",
+                $"advertised.listeners=PLAINTEXT://127.0.0.1:{port}",
+                "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+                $"log.dirs={DataDirectory}",
+                "offsets.topic.replication.factor=3",
+                "offsets.topic.num.partitions=3",
+                "transaction.state.log.num.partitions=3",
+                "default.replication.factor=3",
+                "min.insync.replicas=2",
+                "group.initial.rebalance.delay.ms=0",
+            ]
+        );
         // The cluster must not finalize features that a node does not support: see the compatibility page.
         string[] features = ["group", "share", "streams"];
-        await KafkaTools.Run(
-            "storage", ["format", "-t", clusterId, "-c", PropertiesFile, .. features.SelectMany(name => new[] { "--feature", $"{name}.version=0" })]).RunAsync();
+        await KafkaTools
+            .Run(
+                "storage",
+                [
+                    "format",
+                    "-t",
+                    clusterId,
+                    "-c",
+                    PropertiesFile,
+                    .. features.SelectMany(name => new[] { "--feature", $"{name}.version=0" }),
+                ]
+            )
+            .RunAsync();
     }
 
     /// <summary>Completes when the node is ready.</summary>
@@ -73,9 +88,15 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
 
     private ProcessStartInfo StartInfo(NodeProgram program)
     {
-        var start = program == NodeProgram.Kafka
-            ? KafkaTools.Server(PropertiesFile)
-            : new ProcessStartInfo(ServerExecutable.Path, ["--config", PropertiesFile]) { UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true };
+        var start =
+            program == NodeProgram.Kafka
+                ? KafkaTools.Server(PropertiesFile)
+                : new ProcessStartInfo(ServerExecutable.Path, ["--config", PropertiesFile])
+                {
+                    UseShellExecute = false,
+                    RedirectStandardOutput = true,
+                    RedirectStandardError = true,
+                };
         start.Environment["KAFKA_HEAP_OPTS"] = "-Xmx256m";
         return start;
     }

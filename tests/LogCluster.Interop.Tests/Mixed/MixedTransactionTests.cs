@@ -5,7 +5,9 @@ using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Mixed;
 
-/// <summary>Coordinators of Apache Kafka and LogCluster end transactions in each other's partitions, with the protocol of KIP-890.</summary>
+/// <summary>
+/// Coordinators of Apache Kafka and LogCluster end transactions in each other's partitions, with the protocol of KIP-890.
+/// </summary>
 public sealed class MixedTransactionTests
 {
     private const int Producers = 3;
@@ -20,11 +22,26 @@ public sealed class MixedTransactionTests
 
         var coordinators = (await RowsAsync(cluster, "list")).ConvertAll(row => row.GetProperty("coordinator").GetInt32());
         Assert.Equal(cluster.Nodes.Select(node => node.Id), coordinators.Order());
-        var read = await new Tool("kcat", "-b", cluster.Bootstrap, "-C", "-t", MixedCluster.Topic, "-e", "-q", "-f", "%p\n", "-X", "isolation.level=read_committed").OutputAsync();
+        var read = await new Tool(
+            "kcat",
+            "-b",
+            cluster.Bootstrap,
+            "-C",
+            "-t",
+            MixedCluster.Topic,
+            "-e",
+            "-q",
+            "-f",
+            "%p\n",
+            "-X",
+            "isolation.level=read_committed"
+        ).OutputAsync();
         Assert.Equal(Producers * Records, read.Count(letter => letter == '\n'));
         Assert.Empty(await RowsAsync(cluster, "find-hanging"));
 
-        var logs = Directory.GetDirectories(cluster.Nodes[1].DataDirectory, "__transaction_state-*").SelectMany(directory => Directory.GetFiles(directory, "*.log"));
+        var logs = Directory
+            .GetDirectories(cluster.Nodes[1].DataDirectory, "__transaction_state-*")
+            .SelectMany(directory => Directory.GetFiles(directory, "*.log"));
         var decoded = await KafkaDump.ReadAsync(logs, "--transaction-log-decoder");
         Assert.All(Enumerable.Range(0, Producers), id => Assert.Contains($"producer-{id}", decoded, StringComparison.Ordinal));
     }
@@ -33,8 +50,22 @@ public sealed class MixedTransactionTests
     private static async Task ProduceAsync(string bootstrap, string id)
     {
         var (file, arguments) = KafkaTools.Class(
-            "org.apache.kafka.tools.ProducerPerformance", "--bootstrap-server", bootstrap, "--topic", MixedCluster.Topic, "--num-records", $"{Records}", "--record-size", "100",
-            "--throughput", "1000", "--transactional-id", id, "--transaction-duration-ms", "50");
+            "org.apache.kafka.tools.ProducerPerformance",
+            "--bootstrap-server",
+            bootstrap,
+            "--topic",
+            MixedCluster.Topic,
+            "--num-records",
+            $"{Records}",
+            "--record-size",
+            "100",
+            "--throughput",
+            "1000",
+            "--transactional-id",
+            id,
+            "--transaction-duration-ms",
+            "50"
+        );
         await new Tool(file, arguments).RunAsync();
     }
 

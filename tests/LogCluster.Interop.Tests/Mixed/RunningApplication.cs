@@ -36,8 +36,8 @@ internal sealed class RunningApplication : IAsyncDisposable
     public int Read => _offsetsOfRecords.Values.Sum(offsets => offsets.Count);
 
     /// <summary>
-    /// A leader of Kafka that stops responds NOT_LEADER_OR_FOLLOWER to a batch that it has appended, and librdkafka may then write its records again. So records
-    /// that are in flight during such a stop may be in the log twice.
+    /// A leader of Kafka that stops responds NOT_LEADER_OR_FOLLOWER to a batch that it has appended, and librdkafka may then write its
+    /// records again. So records that are in flight during such a stop may be in the log twice.
     /// </summary>
     public async Task WhileKafkaStopsAsync(Func<Task> stop)
     {
@@ -97,8 +97,10 @@ internal sealed class RunningApplication : IAsyncDisposable
             ReconnectBackoffMs = 20,
             ReconnectBackoffMaxMs = 200,
         };
-        using var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { })
-            .SetErrorHandler((_, error) => NoteFatal(error)).Build();
+        using var consumer = new ConsumerBuilder<Ignore, string>(config)
+            .SetLogHandler((_, _) => { })
+            .SetErrorHandler((_, error) => NoteFatal(error))
+            .Build();
         consumer.Subscribe(MixedCluster.Topic);
         while (!_stopConsuming.IsCancellationRequested)
         {
@@ -144,7 +146,9 @@ internal sealed class RunningApplication : IAsyncDisposable
         }
     }
 
-    /// <summary>Stops the producer, lets the consumer read the rest, and checks that there was no error, no lost record and no duplicate.</summary>
+    /// <summary>
+    /// Stops the producer, lets the consumer read the rest, and checks that there was no error, no lost record and no duplicate.
+    /// </summary>
     public async Task CompleteAsync()
     {
         await _stopProducing.CancelAsync();

@@ -17,7 +17,8 @@ public sealed partial class AlertTests
     private static readonly string Files = Path.Combine(Repository.Root, "helm/logcluster/files");
 
     [Fact]
-    public async Task Promtool_accepts_the_alerts() => await new Tool("promtool", "check", "rules", Path.Combine(Files, "alerts.yaml")).RunAsync();
+    public async Task Promtool_accepts_the_alerts() =>
+        await new Tool("promtool", "check", "rules", Path.Combine(Files, "alerts.yaml")).RunAsync();
 
     [Fact]
     public async Task Every_panel_has_data_and_every_alert_fires_for_its_fault()
@@ -26,7 +27,12 @@ public sealed partial class AlertTests
         using var disk = new GrowingDirectory();
         int[] ports = [BrokerProcess.FreePort(), BrokerProcess.FreePort(), BrokerProcess.FreePort()];
         await using var cluster = await BrokerCluster.StartAsync(3, id =>
-            [$"logcluster.http.listener=127.0.0.1:{ports[id - 1]}", "group.initial.rebalance.delay.ms=0", .. id == Survivor ? [$"log.dirs={{data}},{disk.Path}"] : Array.Empty<string>()]);
+            [
+                $"logcluster.http.listener=127.0.0.1:{ports[id - 1]}",
+                "group.initial.rebalance.delay.ms=0",
+                .. id == Survivor ? [$"log.dirs={{data}},{disk.Path}"] : Array.Empty<string>(),
+            ]
+        );
         await using var certificates = new CertificateMetrics();
         await using var prometheus = await PrometheusProcess.StartAsync([.. ports, certificates.Port], Shorten(rules));
         await CreateTopicsAsync(cluster);
@@ -47,10 +53,17 @@ public sealed partial class AlertTests
         using var again = new CancellationTokenSource();
         using var stuck = Consumer(cluster.Bootstrap, commits: false);
         Task[] running = [ProduceAsync(cluster.Bootstrap, again.Token), ConsumeAsync(stuck, again.Token), disk.GrowAsync(again.Token)];
-        await prometheus.UntilDataAsync([Fired("LogClusterConsumerStuck", $"group=\"{Group}\""), Fired("LogClusterDiskFullSoon", $"directory=\"{disk.Path}\"")]);
+        await prometheus.UntilDataAsync([
+            Fired("LogClusterConsumerStuck", $"group=\"{Group}\""),
+            Fired("LogClusterDiskFullSoon", $"directory=\"{disk.Path}\""),
+        ]);
         await FailPartitionAsync(cluster.Nodes[Survivor - 1], disk.Path);
         await cluster.Nodes[2].KillAsync();
-        await prometheus.UntilDataAsync([Fired("LogClusterPartitionsOffline"), Fired("LogClusterPartitionsUnderMinIsr"), Fired("LogClusterBrokerFenced")]);
+        await prometheus.UntilDataAsync([
+            Fired("LogClusterPartitionsOffline"),
+            Fired("LogClusterPartitionsUnderMinIsr"),
+            Fired("LogClusterBrokerFenced"),
+        ]);
         await cluster.Nodes[1].KillAsync();
         certificates.Add("logcluster-gateway", expiresInDays: 10, renewsInDays: -20);
         await prometheus.UntilDataAsync(AlertName().Matches(rules).Select(alert => Fired(alert.Groups["name"].Value)));
@@ -61,7 +74,14 @@ public sealed partial class AlertTests
     [HelmFact]
     public async Task The_alerts_of_a_release_look_only_at_its_own_nodes_and_certificates()
     {
-        var manifest = await Helm.TemplateAsync("--namespace", "shop", "--show-only", "templates/monitoring.yaml", "--set", "metrics.serviceMonitor=true,metrics.prometheusRule=true");
+        var manifest = await Helm.TemplateAsync(
+            "--namespace",
+            "shop",
+            "--show-only",
+            "templates/monitoring.yaml",
+            "--set",
+            "metrics.serviceMonitor=true,metrics.prometheusRule=true"
+        );
         Assert.Contains("targetLabel: job, replacement: shop/mine", manifest, StringComparison.Ordinal);
         var rules = manifest[manifest.IndexOf("  groups:", StringComparison.Ordinal)..].Split("\n---")[0];
         await using var certificates = new CertificateMetrics();
@@ -75,67 +95,126 @@ public sealed partial class AlertTests
         await using var otherCluster = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}");
         await using var prometheus = await PrometheusProcess.StartAsync([port, certificates.Port], Shorten(rules));
 
-        await prometheus.UntilDataAsync(["logcluster_controller_active == 1", Fired("LogClusterNoController", "job=\"shop/mine\""), Fired("LogClusterCertificateExpiring")]);
+        await prometheus.UntilDataAsync([
+            "logcluster_controller_active == 1",
+            Fired("LogClusterNoController", "job=\"shop/mine\""),
+            Fired("LogClusterCertificateExpiring"),
+        ]);
         var expiring = await prometheus.QueryAsync(Fired("LogClusterCertificateExpiring"));
-        Assert.Equal(["mine", "mine-overdue"], expiring.Select(alert => alert.GetProperty("metric").GetProperty("name").GetString()).Order());
+        Assert.Equal(
+            ["mine", "mine-overdue"],
+            expiring.Select(alert => alert.GetProperty("metric").GetProperty("name").GetString()).Order()
+        );
     }
 
     /// <summary>Waits and ranges of seconds instead of minutes and hours.</summary>
     private static string Shorten(string rules) => Range().Replace(Wait().Replace(rules, "for: 1s"), "[5s]");
 
-    private static string Fired(string alert, string labels = "") => $"last_over_time(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\",{labels}}}[5m])";
+    private static string Fired(string alert, string labels = "") =>
+        $"last_over_time(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\",{labels}}}[5m])";
 
     private static async Task<List<string>> DashboardQueriesAsync()
     {
         using var dashboard = JsonDocument.Parse(await File.ReadAllTextAsync(Path.Combine(Files, "dashboard.json")));
-        return [.. dashboard.RootElement.GetProperty("panels").EnumerateArray().SelectMany(panel => panel.GetProperty("targets").EnumerateArray())
-            .Select(target => target.GetProperty("expr").GetString()!.Replace("$job", "logcluster", StringComparison.Ordinal).Replace("$__rate_interval", "10s", StringComparison.Ordinal))];
+        return
+        [
+            .. dashboard
+                .RootElement.GetProperty("panels")
+                .EnumerateArray()
+                .SelectMany(panel => panel.GetProperty("targets").EnumerateArray())
+                .Select(target =>
+                    target
+                        .GetProperty("expr")
+                        .GetString()!
+                        .Replace("$job", "logcluster", StringComparison.Ordinal)
+                        .Replace("$__rate_interval", "10s", StringComparison.Ordinal)
+                ),
+        ];
     }
 
     private static async Task CreateTopicsAsync(BrokerCluster cluster)
     {
         using var admin = StockClient.Admin(cluster.Bootstrap);
-        await admin.CreateTopicsAsync(
-        [
-            new() { Name = "orders", NumPartitions = 1, ReplicationFactor = 3 },
-            new() { Name = "strict", NumPartitions = 1, ReplicationFactor = 3, Configs = new() { ["min.insync.replicas"] = "3" } },
-            new() { Name = "single", NumPartitions = 1, ReplicasAssignments = new() { [0] = [3] } },
-            new() { Name = "damaged", NumPartitions = 1, ReplicasAssignments = new() { [0] = [Survivor] }, Configs = new() { ["segment.bytes"] = "1048576" } },
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = "orders",
+                NumPartitions = 1,
+                ReplicationFactor = 3,
+            },
+            new()
+            {
+                Name = "strict",
+                NumPartitions = 1,
+                ReplicationFactor = 3,
+                Configs = new() { ["min.insync.replicas"] = "3" },
+            },
+            new()
+            {
+                Name = "single",
+                NumPartitions = 1,
+                ReplicasAssignments = new() { [0] = [3] },
+            },
+            new()
+            {
+                Name = "damaged",
+                NumPartitions = 1,
+                ReplicasAssignments = new() { [0] = [Survivor] },
+                Configs = new() { ["segment.bytes"] = "1048576" },
+            },
         ]);
     }
 
-    private static Task ProduceAsync(string bootstrap, CancellationToken stop) => Task.Run(async () =>
-    {
-        using var producer = StockClient.Producer(bootstrap, Acks.Leader);
-        while (!stop.IsCancellationRequested)
-        {
-            producer.Produce("orders", new() { Value = "an order" });
-            await Task.Delay(20, CancellationToken.None);
-        }
-    }, CancellationToken.None);
+    private static Task ProduceAsync(string bootstrap, CancellationToken stop) =>
+        Task.Run(
+            async () =>
+            {
+                using var producer = StockClient.Producer(bootstrap, Acks.Leader);
+                while (!stop.IsCancellationRequested)
+                {
+                    producer.Produce("orders", new() { Value = "an order" });
+                    await Task.Delay(20, CancellationToken.None);
+                }
+            },
+            CancellationToken.None
+        );
 
     private static IConsumer<Ignore, string> Consumer(string bootstrap, bool commits)
     {
-        var config = new ConsumerConfig { BootstrapServers = bootstrap, GroupId = Group, AutoOffsetReset = AutoOffsetReset.Earliest, EnableAutoCommit = commits, AutoCommitIntervalMs = 500 };
+        var config = new ConsumerConfig
+        {
+            BootstrapServers = bootstrap,
+            GroupId = Group,
+            AutoOffsetReset = AutoOffsetReset.Earliest,
+            EnableAutoCommit = commits,
+            AutoCommitIntervalMs = 500,
+        };
         var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).Build();
         consumer.Subscribe("orders");
         return consumer;
     }
 
-    private static Task ConsumeAsync(IConsumer<Ignore, string> consumer, CancellationToken stop) => Task.Run(() =>
-    {
-        while (!stop.IsCancellationRequested)
-            consumer.Consume(TimeSpan.FromMilliseconds(100));
-        // Otherwise the group waits for this member until its session times out.
-        consumer.Close();
-    }, CancellationToken.None);
+    private static Task ConsumeAsync(IConsumer<Ignore, string> consumer, CancellationToken stop) =>
+        Task.Run(
+            () =>
+            {
+                while (!stop.IsCancellationRequested)
+                    consumer.Consume(TimeSpan.FromMilliseconds(100));
+                // Otherwise the group waits for this member until its session times out.
+                consumer.Close();
+            },
+            CancellationToken.None
+        );
 
     /// <summary>Removes the directory of a partition under a running node, which fails when it begins the next segment.</summary>
     private static async Task FailPartitionAsync(BrokerProcess node, string otherDirectory)
     {
         using var producer = StockClient.Producer(node.Bootstrap, Acks.Leader);
         await producer.ProduceAsync("damaged", new() { Value = new string('a', 600_000) });
-        Directory.Delete(new[] { node.DataDirectory, otherDirectory }.Select(directory => Path.Combine(directory, "damaged-0")).Single(Directory.Exists), recursive: true);
+        Directory.Delete(
+            new[] { node.DataDirectory, otherDirectory }.Select(directory => Path.Combine(directory, "damaged-0")).Single(Directory.Exists),
+            recursive: true
+        );
         producer.Produce("damaged", new() { Value = new string('b', 600_000) });
         producer.Flush(TimeSpan.FromSeconds(4));
     }
@@ -160,16 +239,20 @@ public sealed partial class AlertTests
         public GrowingDirectory() => Directory.CreateDirectory(Path);
 
         /// <summary>At 4 MB/s, 57 GB are full within four hours.</summary>
-        public Task GrowAsync(CancellationToken stop) => Task.Run(async () =>
-        {
-            await using var file = File.Create(System.IO.Path.Combine(Path, "ballast"));
-            while (!stop.IsCancellationRequested)
-            {
-                await file.WriteAsync(new byte[BytesPerStep], CancellationToken.None);
-                await file.FlushAsync(CancellationToken.None);
-                await Task.Delay(250, CancellationToken.None);
-            }
-        }, CancellationToken.None);
+        public Task GrowAsync(CancellationToken stop) =>
+            Task.Run(
+                async () =>
+                {
+                    await using var file = File.Create(System.IO.Path.Combine(Path, "ballast"));
+                    while (!stop.IsCancellationRequested)
+                    {
+                        await file.WriteAsync(new byte[BytesPerStep], CancellationToken.None);
+                        await file.FlushAsync(CancellationToken.None);
+                        await Task.Delay(250, CancellationToken.None);
+                    }
+                },
+                CancellationToken.None
+            );
 
         public void Dispose() => Directory.Delete(Path, recursive: true);
     }

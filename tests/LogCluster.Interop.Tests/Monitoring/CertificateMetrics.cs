@@ -4,7 +4,9 @@ using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Interop.Monitoring;
 
-/// <summary>Plays cert-manager for Prometheus: serves the times at which certificates expire and are due for renewal. Disposing stops it.</summary>
+/// <summary>
+/// Plays cert-manager for Prometheus: serves the times at which certificates expire and are due for renewal. Disposing stops it.
+/// </summary>
 internal sealed class CertificateMetrics : IAsyncDisposable
 {
     private readonly HttpListener _listener = new();
@@ -21,10 +23,12 @@ internal sealed class CertificateMetrics : IAsyncDisposable
     public int Port { get; } = BrokerProcess.FreePort();
 
     /// <summary>Both times are null for a certificate that was never issued.</summary>
-    public void Add(string name, int? expiresInDays, int? renewsInDays) => _text += Sample("expiration", name, expiresInDays) + Sample("renewal", name, renewsInDays);
+    public void Add(string name, int? expiresInDays, int? renewsInDays) =>
+        _text += Sample("expiration", name, expiresInDays) + Sample("renewal", name, renewsInDays);
 
     private static string Sample(string kind, string name, int? days) =>
-        $"certmanager_certificate_{kind}_timestamp_seconds{{name=\"{name}\",namespace=\"edge\"}} {(days is null ? 0 : DateTimeOffset.UtcNow.AddDays(days.Value).ToUnixTimeSeconds())}\n";
+        $"certmanager_certificate_{kind}_timestamp_seconds{{name=\"{name}\",namespace=\"edge\"}} "
+        + $"{(days is null ? 0 : DateTimeOffset.UtcNow.AddDays(days.Value).ToUnixTimeSeconds())}\n";
 
     private async Task ServeAsync()
     {

@@ -15,9 +15,7 @@ internal sealed class PrometheusProcess : IAsyncDisposable
     private readonly int _port = BrokerProcess.FreePort();
     private Process? _process;
 
-    private PrometheusProcess()
-    {
-    }
+    private PrometheusProcess() { }
 
     /// <param name="rules">The content of a rule file.</param>
     public static async Task<PrometheusProcess> StartAsync(IEnumerable<int> ports, string rules)
@@ -33,10 +31,19 @@ internal sealed class PrometheusProcess : IAsyncDisposable
             scrape_configs:
               - job_name: logcluster
                 static_configs: [{targets: [{{string.Join(", ", ports.Select(port => $"'127.0.0.1:{port}'"))}}]}]
-            """);
-        prometheus._process = Process.Start(new ProcessStartInfo(
-            "prometheus",
-            [$"--config.file={prometheus._directory}/prometheus.yaml", $"--storage.tsdb.path={prometheus._directory}/data", $"--web.listen-address=127.0.0.1:{prometheus._port}", "--log.level=error"]))!;
+            """
+        );
+        prometheus._process = Process.Start(
+            new ProcessStartInfo(
+                "prometheus",
+                [
+                    $"--config.file={prometheus._directory}/prometheus.yaml",
+                    $"--storage.tsdb.path={prometheus._directory}/data",
+                    $"--web.listen-address=127.0.0.1:{prometheus._port}",
+                    "--log.level=error",
+                ]
+            )
+        )!;
         return prometheus;
     }
 
@@ -46,7 +53,15 @@ internal sealed class PrometheusProcess : IAsyncDisposable
         using var response = await Http.GetAsync($"http://127.0.0.1:{_port}/api/v1/query?query={Uri.EscapeDataString(query)}");
         using var result = JsonDocument.Parse(await response.Content.ReadAsStringAsync());
         Assert.True(response.IsSuccessStatusCode, $"{query}: {result.RootElement}");
-        return [.. result.RootElement.GetProperty("data").GetProperty("result").EnumerateArray().Where(series => series.GetProperty("value")[1].GetString() != "NaN").Select(series => series.Clone())];
+        return
+        [
+            .. result
+                .RootElement.GetProperty("data")
+                .GetProperty("result")
+                .EnumerateArray()
+                .Where(series => series.GetProperty("value")[1].GetString() != "NaN")
+                .Select(series => series.Clone()),
+        ];
     }
 
     /// <summary>Completes when each query returns something.</summary>

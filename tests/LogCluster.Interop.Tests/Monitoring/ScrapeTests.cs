@@ -6,7 +6,10 @@ using Xunit.Abstractions;
 
 namespace LogCluster.Interop.Monitoring;
 
-/// <summary>The cost of a scrape when every topic has series of its own. The test prints the figures of bench/RESULTS.md. Creating the topics may take minutes.</summary>
+/// <summary>
+/// The cost of a scrape when every topic has series of its own. The test prints the figures of bench/RESULTS.md. Creating the topics may
+/// take minutes.
+/// </summary>
 [Trait("Category", "Long")]
 public sealed class ScrapeTests(ITestOutputHelper output)
 {
@@ -18,10 +21,20 @@ public sealed class ScrapeTests(ITestOutputHelper output)
     public async Task A_scrape_with_ten_thousand_partitions_takes_less_than_100_ms_and_5_MB()
     {
         var port = BrokerProcess.FreePort();
-        await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}", $"logcluster.metrics.topics.max={Topics}");
+        await using var broker = await BrokerProcess.StartAsync(
+            $"logcluster.http.listener=127.0.0.1:{port}",
+            $"logcluster.metrics.topics.max={Topics}"
+        );
         using var admin = StockClient.Admin(broker.Bootstrap);
         foreach (var some in Enumerable.Range(0, Topics).Chunk(TopicsPerRequest))
-            await admin.CreateTopicsAsync(some.Select(index => new TopicSpecification { Name = $"topic-{index}", NumPartitions = 2, ReplicationFactor = 1 }));
+            await admin.CreateTopicsAsync(
+                some.Select(index => new TopicSpecification
+                {
+                    Name = $"topic-{index}",
+                    NumPartitions = 2,
+                    ReplicationFactor = 1,
+                })
+            );
 
         using var http = new HttpClient();
         using var node = Process.GetProcessById(broker.ProcessId);

@@ -38,13 +38,19 @@ public sealed class ClusterTests
     {
         int[] ports = [BrokerProcess.FreePort(), BrokerProcess.FreePort(), BrokerProcess.FreePort()];
         var controllers = string.Join(',', ports.Select(port => $"127.0.0.1:{port}"));
-        var nodes = ports.Select((port, index) => BrokerProcess.Create(
-            $"node.id={index + 1}",
-            $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{port}",
-            "controller.listener.names=CONTROLLER",
-            $"controller.quorum.bootstrap.servers={controllers}",
-            "controller.quorum.auto.join.enable=true",
-            "default.replication.factor=3")).ToList();
+        var nodes = ports
+            .Select(
+                (port, index) =>
+                    BrokerProcess.Create(
+                        $"node.id={index + 1}",
+                        $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{port}",
+                        "controller.listener.names=CONTROLLER",
+                        $"controller.quorum.bootstrap.servers={controllers}",
+                        "controller.quorum.auto.join.enable=true",
+                        "default.replication.factor=3"
+                    )
+            )
+            .ToList();
         try
         {
             await Task.WhenAll(nodes.Select(node => node.StartAgainAsync()));
@@ -66,7 +72,14 @@ public sealed class ClusterTests
         foreach (var node in cluster.Nodes)
         {
             using var admin = StockClient.Admin(node.Bootstrap);
-            await admin.CreateTopicsAsync([new TopicSpecification { Name = $"by-{node.Port}", NumPartitions = 3, ReplicationFactor = 3 }]);
+            await admin.CreateTopicsAsync([
+                new TopicSpecification
+                {
+                    Name = $"by-{node.Port}",
+                    NumPartitions = 3,
+                    ReplicationFactor = 3,
+                },
+            ]);
             var topic = admin.GetMetadata($"by-{node.Port}", StockClient.Patience).Topics.Single();
             Assert.All(topic.Partitions, partition => Assert.Equal([1, 2, 3], partition.Replicas.Order()));
         }
@@ -76,7 +89,11 @@ public sealed class ClusterTests
     public async Task Kafkas_tools_describe_the_quorum_through_brokers_and_controllers()
     {
         await using var cluster = await BrokerCluster.StartAsync();
-        string[][] entrances = [["--bootstrap-server", cluster.Nodes[1].Bootstrap], ["--bootstrap-controller", cluster.Controllers]];
+        string[][] entrances =
+        [
+            ["--bootstrap-server", cluster.Nodes[1].Bootstrap],
+            ["--bootstrap-controller", cluster.Controllers],
+        ];
         foreach (var entrance in entrances)
         {
             var replicas = await KafkaTools.Run("metadata-quorum", [.. entrance, "describe", "--replication"]).OutputAsync();

@@ -45,7 +45,10 @@ public sealed class ConfigurationTests : IDisposable
         await File.WriteAllTextAsync(_file, "# ours\nlog.retention.ms=1000\nnum.partitions = 3\nlog.segment.bytes: 2000000\n");
 
         var shown = await Command.RunAsync(
-            ["config", "--config", _file, "--set", "num.partitions=5"], ("LOGCLUSTER_LOG_RETENTION_MS", "7000"), ("LOGCLUSTER_NUM_PARTITIONS", "4"));
+            ["config", "--config", _file, "--set", "num.partitions=5"],
+            ("LOGCLUSTER_LOG_RETENTION_MS", "7000"),
+            ("LOGCLUSTER_NUM_PARTITIONS", "4")
+        );
 
         Assert.Equal((0, ""), (shown.ExitCode, shown.Errors));
         Assert.Equal("7000  # LOGCLUSTER_LOG_RETENTION_MS", Shown(shown, "log.retention.ms"));
@@ -70,8 +73,10 @@ public sealed class ConfigurationTests : IDisposable
         await using var node = await BrokerProcess.StartAsync("logcluster.log.format=systemd", "inter.broker.protocol.version=3.7");
         await node.TerminateAsync();
 
-        Assert.Contains(node.Lines, line => line.StartsWith("<4>WARN", StringComparison.Ordinal)
-            && line.EndsWith(": inter.broker.protocol.version", StringComparison.Ordinal));
+        Assert.Contains(node.Lines, line =>
+            line.StartsWith("<4>WARN", StringComparison.Ordinal)
+            && line.EndsWith(": inter.broker.protocol.version", StringComparison.Ordinal)
+        );
     }
 
     [Fact]

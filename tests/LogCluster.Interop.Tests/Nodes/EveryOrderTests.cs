@@ -11,7 +11,15 @@ public sealed class EveryOrderTests
     /// <summary>Longer than an election takes, and shorter than the session of a broker.</summary>
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(4);
 
-    private static readonly int[][] Orders = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
+    private static readonly int[][] Orders =
+    [
+        [0, 1, 2],
+        [0, 2, 1],
+        [1, 0, 2],
+        [1, 2, 0],
+        [2, 0, 1],
+        [2, 1, 0],
+    ];
 
     [Fact]
     public async Task Acknowledged_records_survive_a_kill_a_pause_and_a_restart_in_every_order()

@@ -37,7 +37,9 @@ public sealed class FailedDiskTests : IDisposable
         producer.Produce("t", new Message<string?, string> { Value = "after" });
 
         Assert.Equal(1, await node.EndAsync());
-        Assert.Single(node.Lines, line => line.StartsWith($"The log directory {node.DataDirectory}, which has the metadata log, has failed: ", StringComparison.Ordinal));
+        Assert.Single(node.Lines, line =>
+            line.StartsWith($"The log directory {node.DataDirectory}, which has the metadata log, has failed: ", StringComparison.Ordinal)
+        );
         Assert.DoesNotContain(node.Lines, line => line.Contains("unexpectedly", StringComparison.Ordinal));
     }
 

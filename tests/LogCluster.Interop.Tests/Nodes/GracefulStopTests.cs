@@ -5,9 +5,9 @@ using Xunit.Abstractions;
 namespace LogCluster.Interop.Nodes;
 
 /// <summary>
-/// Stops each of three nodes while a client writes to a partition that the node may lead; other partitions are idle. The client must get no error except that
-/// the leader has changed, and the new leader must soon serve it. The test prints how long that takes. The limit is generous, because the machine is busy
-/// (in virtual time it is 200 ms: GracefulStopTests in tests/LogCluster.Broker.Tests).
+/// Stops each of three nodes while a client writes to a partition that the node may lead; other partitions are idle. The client must get no
+/// error except that the leader has changed, and the new leader must soon serve it. The test prints how long that takes. The limit is
+/// generous, because the machine is busy (in virtual time it is 200 ms: GracefulStopTests in tests/LogCluster.Broker.Tests).
 /// </summary>
 public sealed class GracefulStopTests(ITestOutputHelper output)
 {
@@ -34,7 +34,10 @@ public sealed class GracefulStopTests(ITestOutputHelper output)
                 Assert.Equal(0, (await cluster.Nodes[id - 1].TerminateAsync()).ExitCode);
                 await Task.Delay(Settle);
                 var (gap, refusals, faults) = probe.Take();
-                output.WriteLine($"node {id}, which {(isLed ? "led" : "followed")}: {gap.TotalMilliseconds:F0} ms without an acknowledgement, {refusals} times another leader");
+                output.WriteLine(
+                    $"node {id}, which {(isLed ? "led" : "followed")}: "
+                        + $"{gap.TotalMilliseconds:F0} ms without an acknowledgement, {refusals} times another leader"
+                );
                 Assert.Empty(faults);
                 Assert.InRange(gap, TimeSpan.Zero, UnavailableMax);
                 await cluster.Nodes[id - 1].StartAgainAsync();

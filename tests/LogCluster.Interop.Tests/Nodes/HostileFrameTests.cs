@@ -10,20 +10,21 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
 
-    public static TheoryData<string, byte[]> Frames => new()
-    {
-        { "a size of 2 GB", Sized(int.MaxValue) },
-        { "a size above socket.request.max.bytes", Sized(100 * 1024 * 1024 + 1) },
-        { "a negative size", Sized(-1) },
-        { "an empty frame", Sized(0) },
-        { "another protocol", "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"u8.ToArray() },
-        { "random bytes", Framed(Random(4_000)) },
-        { "an unknown api", Framed([0x7f, 0xff, 0, 0, 0, 0, 0, 1, 0xff, 0xff]) },
-        { "an unknown version", Framed([0, 0, 0x7f, 0xff, 0, 0, 0, 1, 0xff, 0xff]) },
-        { "a header that ends too early", Framed([0, 3, 0]) },
-        // Metadata, version 1, with an array of 2^31-1 topics in 4 bytes.
-        { "an array longer than its frame", Framed([0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0x7f, 0xff, 0xff, 0xff]) },
-    };
+    public static TheoryData<string, byte[]> Frames =>
+        new()
+        {
+            { "a size of 2 GB", Sized(int.MaxValue) },
+            { "a size above socket.request.max.bytes", Sized(100 * 1024 * 1024 + 1) },
+            { "a negative size", Sized(-1) },
+            { "an empty frame", Sized(0) },
+            { "another protocol", "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"u8.ToArray() },
+            { "random bytes", Framed(Random(4_000)) },
+            { "an unknown api", Framed([0x7f, 0xff, 0, 0, 0, 0, 0, 1, 0xff, 0xff]) },
+            { "an unknown version", Framed([0, 0, 0x7f, 0xff, 0, 0, 0, 1, 0xff, 0xff]) },
+            { "a header that ends too early", Framed([0, 3, 0]) },
+            // Metadata, version 1, with an array of 2^31-1 topics in 4 bytes.
+            { "an array longer than its frame", Framed([0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0x7f, 0xff, 0xff, 0xff]) },
+        };
 
     [Theory]
     [MemberData(nameof(Frames))]
@@ -40,7 +41,7 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
 
         await bystander.ProduceAsync(topic, new() { Value = "after" });
         // The node writes its log in the background, after it has closed the connection.
-        for (var end = DateTime.UtcNow + Patience; fixture.Broker.Lines.Length == before && DateTime.UtcNow < end;)
+        for (var end = DateTime.UtcNow + Patience; fixture.Broker.Lines.Length == before && DateTime.UtcNow < end; )
             await Task.Delay(20);
         var line = Assert.Single(fixture.Broker.Lines[before..]);
         Assert.Contains("Closing the connection of 127.0.0.1:", line, StringComparison.Ordinal);
@@ -75,9 +76,7 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
         var buffer = new byte[1_000];
         try
         {
-            while (await client.GetStream().ReadAsync(buffer, limit.Token) > 0)
-            {
-            }
+            while (await client.GetStream().ReadAsync(buffer, limit.Token) > 0) { }
 
             return true;
         }

@@ -20,7 +20,11 @@ public sealed class HttpTests
         Assert.Equal("{\"live\":true}\n", await Http.GetStringAsync($"{root}/health/live"));
         Assert.Equal("{\"ready\":true,\"reasons\":[]}\n", await Http.GetStringAsync($"{root}/health/ready"));
         // The only node may always stop: no other will ever take over.
-        Assert.StartsWith("{\"safe\":true,\"reasons\":[],\"interruptions\":[", await Http.GetStringAsync($"{root}/health/safe-to-stop"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "{\"safe\":true,\"reasons\":[],\"interruptions\":[",
+            await Http.GetStringAsync($"{root}/health/safe-to-stop"),
+            StringComparison.Ordinal
+        );
         Assert.Equal(HttpStatusCode.OK, (await Http.GetAsync($"{root}/health/safe-to-stop?wait=60")).StatusCode);
         Assert.Equal(HttpStatusCode.BadRequest, (await Http.GetAsync($"{root}/health/safe-to-stop?wait=long")).StatusCode);
         Assert.Equal(HttpStatusCode.NotFound, (await Http.GetAsync($"{root}/")).StatusCode);
@@ -41,10 +45,15 @@ public sealed class HttpTests
     public async Task Metrics_count_client_requests_and_pass_promtool()
     {
         var port = BrokerProcess.FreePort();
-        await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}", "logcluster.metrics.topics.max=1");
+        await using var broker = await BrokerProcess.StartAsync(
+            $"logcluster.http.listener=127.0.0.1:{port}",
+            "logcluster.metrics.topics.max=1"
+        );
         foreach (var topic in new[] { "named", "second", "third" })
         {
-            await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", topic).RunAsync(write: async input => await input.WriteAsync("hello\n"u8.ToArray()));
+            await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", topic).RunAsync(write: async input =>
+                await input.WriteAsync("hello\n"u8.ToArray())
+            );
             await new Tool("kcat", "-b", broker.Bootstrap, "-C", "-t", topic, "-o", "beginning", "-e", "-q").RunAsync();
         }
 
@@ -55,7 +64,9 @@ public sealed class HttpTests
         Assert.Contains("logcluster_request_duration_seconds_bucket{api=\"Produce\",le=\"+Inf\"} 3\n", text, StringComparison.Ordinal);
         Assert.Contains("logcluster_partitions 3\n", text, StringComparison.Ordinal);
         Assert.Contains("process_resident_memory_bytes ", text, StringComparison.Ordinal);
-        await new Tool("promtool", "check", "metrics").RunAsync(write: async input => await input.WriteAsync(System.Text.Encoding.UTF8.GetBytes(text)));
+        await new Tool("promtool", "check", "metrics").RunAsync(write: async input =>
+            await input.WriteAsync(System.Text.Encoding.UTF8.GetBytes(text))
+        );
     }
 
     [Fact]
@@ -65,9 +76,13 @@ public sealed class HttpTests
         await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}");
         var root = $"http://127.0.0.1:{port}";
         Assert.Equal("{\"groups\":[]}\n", await Http.GetStringAsync($"{root}/groups"));
-        await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", "told").RunAsync(write: async input => await input.WriteAsync("1\n2\n3\n"u8.ToArray()));
+        await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", "told").RunAsync(write: async input =>
+            await input.WriteAsync("1\n2\n3\n"u8.ToArray())
+        );
         await new Tool("kcat", "-b", broker.Bootstrap, "-G", "readers", "-c", "3", "-X", "auto.offset.reset=earliest", "told").RunAsync();
-        await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", "told").RunAsync(write: async input => await input.WriteAsync("4\n"u8.ToArray()));
+        await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", "told").RunAsync(write: async input =>
+            await input.WriteAsync("4\n"u8.ToArray())
+        );
         Assert.Contains("\"group\":\"readers\",\"state\":\"Empty\"", await Http.GetStringAsync($"{root}/groups"), StringComparison.Ordinal);
         using var lag = System.Text.Json.JsonDocument.Parse(await Http.GetStringAsync($"{root}/groups/readers/lag"));
         Assert.Equal(1, lag.RootElement.GetProperty("lag").GetInt64());
@@ -86,9 +101,18 @@ public sealed class HttpTests
     public async Task Transactions_are_counted_and_the_log_names_one_that_timed_out()
     {
         var port = BrokerProcess.FreePort();
-        await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}", "transaction.abort.timed.out.transaction.cleanup.interval.ms=200");
-        using var producer = new ProducerBuilder<Null, string>(new ProducerConfig { BootstrapServers = broker.Bootstrap, TransactionalId = "copier", TransactionTimeoutMs = 8_000 })
-            .SetLogHandler((_, _) => { }).Build();
+        await using var broker = await BrokerProcess.StartAsync(
+            $"logcluster.http.listener=127.0.0.1:{port}",
+            "transaction.abort.timed.out.transaction.cleanup.interval.ms=200"
+        );
+        using var producer = new ProducerBuilder<Null, string>(
+            new ProducerConfig
+            {
+                BootstrapServers = broker.Bootstrap,
+                TransactionalId = "copier",
+                TransactionTimeoutMs = 8_000,
+            }
+        ).SetLogHandler((_, _) => { }).Build();
         producer.InitTransactions(StockClient.Patience);
         producer.BeginTransaction();
         await producer.ProduceAsync("copies", new() { Value = "committed" });
@@ -107,7 +131,10 @@ public sealed class HttpTests
 
         // The line may still be on its way, and a stop reads the output to its end.
         await broker.TerminateAsync();
-        Assert.Contains(broker.Lines, line => line.Contains("Aborted transaction copier", StringComparison.Ordinal) && line.Contains("in 1 partitions", StringComparison.Ordinal));
+        Assert.Contains(broker.Lines, line =>
+            line.Contains("Aborted transaction copier", StringComparison.Ordinal)
+            && line.Contains("in 1 partitions", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -117,14 +144,27 @@ public sealed class HttpTests
         using var receiver = new HttpListener { Prefixes = { $"http://127.0.0.1:{port}/" } };
         receiver.Start();
         var received = ReceiveAsync(receiver, "logcluster.topic.produced");
-        await using var broker = await BrokerProcess.StartAsync($"logcluster.otlp.endpoint=http://127.0.0.1:{port}", "logcluster.otlp.interval.ms=500");
-        await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", "sent").RunAsync(write: async input => await input.WriteAsync("hello\n"u8.ToArray()));
+        await using var broker = await BrokerProcess.StartAsync(
+            $"logcluster.otlp.endpoint=http://127.0.0.1:{port}",
+            "logcluster.otlp.interval.ms=500"
+        );
+        await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", "sent").RunAsync(write: async input =>
+            await input.WriteAsync("hello\n"u8.ToArray())
+        );
         using var request = await received;
         var sent = request.RootElement.GetProperty("resourceMetrics")[0];
         Assert.Contains(sent.GetProperty("resource").GetProperty("attributes").EnumerateArray(), attribute =>
-            attribute.GetProperty("key").GetString() == "service.name" && attribute.GetProperty("value").GetProperty("stringValue").GetString() == "logcluster");
-        var metrics = sent.GetProperty("scopeMetrics")[0].GetProperty("metrics").EnumerateArray().ToDictionary(metric => metric.GetProperty("name").GetString()!);
-        Assert.Equal(1, metrics["logcluster.partitions"].GetProperty("gauge").GetProperty("dataPoints")[0].GetProperty("asDouble").GetDouble());
+            attribute.GetProperty("key").GetString() == "service.name"
+            && attribute.GetProperty("value").GetProperty("stringValue").GetString() == "logcluster"
+        );
+        var metrics = sent.GetProperty("scopeMetrics")[0]
+            .GetProperty("metrics")
+            .EnumerateArray()
+            .ToDictionary(metric => metric.GetProperty("name").GetString()!);
+        Assert.Equal(
+            1,
+            metrics["logcluster.partitions"].GetProperty("gauge").GetProperty("dataPoints")[0].GetProperty("asDouble").GetDouble()
+        );
         Assert.True(metrics["logcluster.topic.produced"].GetProperty("sum").GetProperty("isMonotonic").GetBoolean());
         var durations = metrics["logcluster.request.duration"].GetProperty("histogram").GetProperty("dataPoints")[0];
         Assert.Equal(durations.GetProperty("explicitBounds").GetArrayLength() + 1, durations.GetProperty("bucketCounts").GetArrayLength());
@@ -160,7 +200,14 @@ public sealed class HttpTests
     public async Task An_invalid_listener_stops_the_start(string listener, string because)
     {
         using var directory = new TemporaryDataDirectory();
-        var command = await Command.RunAsync(["--set", $"log.dirs={directory.Path}", "--set", "listeners=PLAINTEXT://127.0.0.1:0", "--set", $"logcluster.http.listener={listener}"]);
+        var command = await Command.RunAsync([
+            "--set",
+            $"log.dirs={directory.Path}",
+            "--set",
+            "listeners=PLAINTEXT://127.0.0.1:0",
+            "--set",
+            $"logcluster.http.listener={listener}",
+        ]);
         Assert.Equal(1, command.ExitCode);
         Assert.Contains(because, command.Errors, StringComparison.Ordinal);
         Assert.DoesNotContain("   at ", command.Errors, StringComparison.Ordinal);

@@ -11,7 +11,11 @@ public sealed class MetadataSnapshotTests
     private const int TopicsPerBatch = 40;
 
     private static readonly string[] SmallLogs =
-        ["metadata.log.max.record.bytes.between.snapshots=4000", "metadata.max.retention.bytes=20000", "metadata.log.segment.bytes=8388608"];
+    [
+        "metadata.log.max.record.bytes.between.snapshots=4000",
+        "metadata.max.retention.bytes=20000",
+        "metadata.log.segment.bytes=8388608",
+    ];
 
     [Theory]
     [InlineData(false)]
@@ -50,7 +54,9 @@ public sealed class MetadataSnapshotTests
     private static string MetadataOf(BrokerProcess node) => Path.Combine(node.DataDirectory, "__cluster_metadata-0");
 
     private static long FirstOffset(BrokerProcess node) =>
-        Directory.GetFiles(MetadataOf(node), "*.log").Min(file => long.Parse(Path.GetFileNameWithoutExtension(file), CultureInfo.InvariantCulture));
+        Directory
+            .GetFiles(MetadataOf(node), "*.log")
+            .Min(file => long.Parse(Path.GetFileNameWithoutExtension(file), CultureInfo.InvariantCulture));
 
     private static IEnumerable<string> Names(string stem) => Enumerable.Range(0, TopicsPerBatch).Select(i => $"{stem}-{i}");
 
@@ -58,6 +64,14 @@ public sealed class MetadataSnapshotTests
     {
         using var admin = StockClient.Admin(bootstrap);
         await admin.CreateTopicsAsync(
-            Names(stem).Select(name => new TopicSpecification { Name = name, NumPartitions = 1, ReplicationFactor = 2 }), new() { OperationTimeout = StockClient.Patience, RequestTimeout = StockClient.Patience });
+            Names(stem)
+                .Select(name => new TopicSpecification
+                {
+                    Name = name,
+                    NumPartitions = 1,
+                    ReplicationFactor = 2,
+                }),
+            new() { OperationTimeout = StockClient.Patience, RequestTimeout = StockClient.Patience }
+        );
     }
 }

@@ -12,7 +12,10 @@ internal static class QuorumText
     public static Tool Logctl(BrokerCluster cluster, params string[] args) => Logctl(cluster.Bootstrap, args);
 
     public static Tool Logctl(string bootstrap, params string[] args) =>
-        new(Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Cli", new DirectoryInfo(AppContext.BaseDirectory).Name, "logctl"), ["--bootstrap", bootstrap, .. args]);
+        new(
+            Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Cli", new DirectoryInfo(AppContext.BaseDirectory).Name, "logctl"),
+            ["--bootstrap", bootstrap, .. args]
+        );
 
     /// <summary>The node and role (leader, voter, observer) of each replica that the leader knows.</summary>
     public static async Task<SortedDictionary<int, string>> RolesAsync(BrokerCluster cluster) =>
@@ -40,7 +43,8 @@ internal static class QuorumText
         return row.RootElement.GetProperty("highWatermark").GetInt64();
     }
 
-    public static async Task<int> LeaderAsync(BrokerCluster cluster) => (await RolesAsync(cluster)).Single(replica => replica.Value == "leader").Key;
+    public static async Task<int> LeaderAsync(BrokerCluster cluster) =>
+        (await RolesAsync(cluster)).Single(replica => replica.Value == "leader").Key;
 
     /// <summary>Completes when the node votes with its current directory.</summary>
     public static async Task VotesAsync(BrokerCluster cluster, int id)
@@ -49,7 +53,13 @@ internal static class QuorumText
         for (var end = DateTime.UtcNow + Patience; DateTime.UtcNow < end; await Task.Delay(200))
         {
             said = await Logctl(cluster, "quorum", "describe", "-o", "csv").OutputAsync();
-            if (said.Split('\n').Any(line => line.Contains(cluster.DirectoryIdOf(id), StringComparison.Ordinal) && !line.Contains("observer", StringComparison.Ordinal)))
+            if (
+                said.Split('\n')
+                    .Any(line =>
+                        line.Contains(cluster.DirectoryIdOf(id), StringComparison.Ordinal)
+                        && !line.Contains("observer", StringComparison.Ordinal)
+                    )
+            )
                 return;
         }
 

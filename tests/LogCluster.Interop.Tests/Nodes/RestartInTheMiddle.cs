@@ -34,7 +34,14 @@ public abstract class RestartInTheMiddle
     {
         await using var brokers = await StartAsync();
         using (var admin = StockClient.Admin(brokers.Bootstrap))
-            await admin.CreateTopicsAsync([new() { Name = Topic, NumPartitions = 1, ReplicationFactor = brokers.ReplicationFactor }]);
+            await admin.CreateTopicsAsync([
+                new()
+                {
+                    Name = Topic,
+                    NumPartitions = 1,
+                    ReplicationFactor = brokers.ReplicationFactor,
+                },
+            ]);
         using var producer = StockClient.Producer(brokers.Bootstrap, idempotent: true);
         var writing = Task.Run(() => Write(producer));
         for (var round = 0; round < Rounds; round++)
@@ -48,7 +55,10 @@ public abstract class RestartInTheMiddle
         var count = await writing;
         Assert.Equal((0, count), (_failures, _acknowledged));
         Assert.Equal(Enumerable.Range(0, count).Select(number => $"record {number}"), StockClient.Values(brokers.Bootstrap, Topic, count));
-        Assert.Equal(Enumerable.Range(0, count).Select(number => (long)number), Enumerable.Range(0, count).Select(number => _offsets[number]));
+        Assert.Equal(
+            Enumerable.Range(0, count).Select(number => (long)number),
+            Enumerable.Range(0, count).Select(number => _offsets[number])
+        );
         Assert.Equal(count, StockClient.EndOffset(brokers.Bootstrap, Topic));
     }
 
@@ -59,7 +69,9 @@ public abstract class RestartInTheMiddle
         for (; !_isOver; number++)
         {
             var at = number;
-            producer.Produce(new TopicPartition(Topic, 0), new Message<string?, string> { Value = $"record {number}" }, report => OnReport(at, report));
+            producer.Produce(new TopicPartition(Topic, 0), new Message<string?, string> { Value = $"record {number}" }, report =>
+                OnReport(at, report)
+            );
             if (number % RecordsAtOnce == 0)
                 Thread.Sleep(Pace);
         }
@@ -78,7 +90,7 @@ public abstract class RestartInTheMiddle
     private async Task UntilMoreAsync(Task writing)
     {
         using var patience = new CancellationTokenSource(StockClient.Patience);
-        for (var wanted = Volatile.Read(ref _acknowledged) + RecordsBetween; Volatile.Read(ref _acknowledged) < wanted;)
+        for (var wanted = Volatile.Read(ref _acknowledged) + RecordsBetween; Volatile.Read(ref _acknowledged) < wanted; )
         {
             Assert.False(writing.IsCompleted, "the producer stopped too early");
             await Task.Delay(10, patience.Token);

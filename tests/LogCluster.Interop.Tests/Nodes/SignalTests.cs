@@ -19,9 +19,12 @@ public sealed class SignalTests
         var port = BrokerProcess.FreePort();
         // The other two controllers do not exist, so the start never completes.
         await using var node = BrokerProcess.Create(
-            "node.id=1", $"controller.quorum.voters=1@127.0.0.1:{port},2@127.0.0.1:1,3@127.0.0.1:2", "logcluster.cluster.id=bG9nY2x1c3Rlci10ZXN0cw",
+            "node.id=1",
+            $"controller.quorum.voters=1@127.0.0.1:{port},2@127.0.0.1:1,3@127.0.0.1:2",
+            "logcluster.cluster.id=bG9nY2x1c3Rlci10ZXN0cw",
             "controller.listener.names=CONTROLLER",
-                $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{port}");
+            $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{port}"
+        );
         _ = node.Launch();
         await Task.Delay(afterMs);
         var (exitCode, took) = await node.TerminateAsync();
@@ -30,7 +33,9 @@ public sealed class SignalTests
         Assert.InRange(took, TimeSpan.Zero, Soon);
     }
 
-    /// <summary>Otherwise the controller would take the next start for one after a crash, and no longer trust the replicas of this node to lead.</summary>
+    /// <summary>
+    /// Otherwise the controller would take the next start for one after a crash, and no longer trust the replicas of this node to lead.
+    /// </summary>
     [Fact]
     public async Task SIGTERM_during_a_start_is_a_clean_stop()
     {
@@ -72,7 +77,12 @@ public sealed class SignalTests
         await using var running = await BrokerProcess.StartAsync();
         await using var second = BrokerProcess.Create();
         var clock = Stopwatch.StartNew();
-        var refused = await Command.RunAsync(["--set", $"listeners=PLAINTEXT://127.0.0.1:{running.Port}", "--set", $"log.dirs={second.DataDirectory}"]);
+        var refused = await Command.RunAsync([
+            "--set",
+            $"listeners=PLAINTEXT://127.0.0.1:{running.Port}",
+            "--set",
+            $"log.dirs={second.DataDirectory}",
+        ]);
         Assert.Equal(1, refused.ExitCode);
         Assert.Single(refused.Errors.Trim().Split('\n'));
         Assert.InRange(clock.Elapsed, TimeSpan.Zero, Soon);

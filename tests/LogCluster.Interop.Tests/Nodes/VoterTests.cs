@@ -43,9 +43,15 @@ public sealed class VoterTests
     public async Task Kafkas_tool_removes_and_adds_a_voter_through_brokers_and_controllers()
     {
         await using var cluster = await BrokerCluster.StartAsync();
-        string[][] entrances = [["--bootstrap-server", cluster.Bootstrap], ["--bootstrap-controller", cluster.Controllers]];
+        string[][] entrances =
+        [
+            ["--bootstrap-server", cluster.Bootstrap],
+            ["--bootstrap-controller", cluster.Controllers],
+        ];
         var properties = Path.Combine(cluster.Nodes[2].DataDirectory, "controller.properties");
-        await File.WriteAllTextAsync(properties, $"""
+        await File.WriteAllTextAsync(
+            properties,
+            $"""
             process.roles=controller
             node.id=3
             log.dirs={cluster.Nodes[2].DataDirectory}
@@ -53,10 +59,16 @@ public sealed class VoterTests
             controller.listener.names=CONTROLLER
             listener.security.protocol.map=CONTROLLER:PLAINTEXT
             controller.quorum.bootstrap.servers={cluster.Controllers}
-            """);
+            """
+        );
         foreach (var entrance in entrances)
         {
-            await KafkaTools.Run("metadata-quorum", [.. entrance, "remove-controller", "--controller-id", "3", "--controller-directory-id", cluster.DirectoryIdOf(3)]).RunAsync();
+            await KafkaTools
+                .Run(
+                    "metadata-quorum",
+                    [.. entrance, "remove-controller", "--controller-id", "3", "--controller-directory-id", cluster.DirectoryIdOf(3)]
+                )
+                .RunAsync();
             await QuorumText.VotersAsync(cluster, 1, 2);
             await KafkaTools.Run("metadata-quorum", ["--command-config", properties, .. entrance, "add-controller"]).RunAsync();
             await QuorumText.VotersAsync(cluster, 1, 2, 3);
@@ -87,7 +99,9 @@ public sealed class VoterTests
     }
 
     private static Task AddAsync(BrokerCluster cluster, int id) =>
-        QuorumText.Logctl(cluster, "quorum", "add", $"{id}", cluster.DirectoryIdOf(id), $"CONTROLLER://{cluster.ControllerOf(id)}").RunAsync();
+        QuorumText
+            .Logctl(cluster, "quorum", "add", $"{id}", cluster.DirectoryIdOf(id), $"CONTROLLER://{cluster.ControllerOf(id)}")
+            .RunAsync();
 
     private static Task RemoveAsync(BrokerCluster cluster, int id) =>
         QuorumText.Logctl(cluster, "quorum", "remove", $"{id}", cluster.DirectoryIdOf(id), "--execute").RunAsync();

@@ -18,14 +18,19 @@ internal sealed class KafkaToolsTheoryAttribute : TheoryAttribute
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class KafkaClusterFactAttribute : FactAttribute
 {
-    public KafkaClusterFactAttribute() => Skip = KafkaTools.Missing ?? (Directory is null ? "The script that starts Apache Kafka was not found: set KAFKA_HOME." : null);
+    public KafkaClusterFactAttribute() =>
+        Skip = KafkaTools.Missing ?? (Directory is null ? "The script that starts Apache Kafka was not found: set KAFKA_HOME." : null);
 
     /// <summary>The directory of the script; null if it was not found.</summary>
     public static string? Directory { get; } = Find();
 
     private static string? Find()
     {
-        string[] candidates = [Environment.GetEnvironmentVariable("KAFKA_HOME") ?? "/nowhere", Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kafka"))];
+        string[] candidates =
+        [
+            Environment.GetEnvironmentVariable("KAFKA_HOME") ?? "/nowhere",
+            Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kafka")),
+        ];
         return Array.Find(candidates, candidate => File.Exists(Path.Combine(candidate, "cluster")));
     }
 }

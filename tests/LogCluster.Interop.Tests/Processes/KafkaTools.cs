@@ -13,7 +13,10 @@ internal static class KafkaTools
 
     private static readonly string? Home = Environment.GetEnvironmentVariable("KAFKA_HOME");
     private static readonly string[] Scripts =
-        [Path.Combine(Home ?? "/nowhere", "kafka"), Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kafka/kafka"))];
+    [
+        Path.Combine(Home ?? "/nowhere", "kafka"),
+        Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kafka/kafka")),
+    ];
 
     /// <summary>The reason why the programs cannot run; null if they can.</summary>
     public static string? Missing { get; } =
@@ -31,7 +34,12 @@ internal static class KafkaTools
     public static ProcessStartInfo Server(string propertiesFile)
     {
         var command = NodeCommand("server", propertiesFile);
-        return new ProcessStartInfo(command[0], command[1..]) { UseShellExecute = false, RedirectStandardOutput = true, RedirectStandardError = true };
+        return new ProcessStartInfo(command[0], command[1..])
+        {
+            UseShellExecute = false,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
     }
 
     /// <summary>The command that runs a program of a node, <c>server</c> or <c>storage</c>, with a small heap.</summary>

@@ -5,8 +5,11 @@ namespace LogCluster.Interop.Processes;
 /// <summary>Paths in the working copy from which the tests were built.</summary>
 internal static class Repository
 {
-    public static string Root { get; } = typeof(Repository).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
-        .Single(attribute => attribute.Key == "RepositoryRoot").Value!;
+    public static string Root { get; } =
+        typeof(Repository)
+            .Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+            .Single(attribute => attribute.Key == "RepositoryRoot")
+            .Value!;
 
     public static string Clients => Path.Combine(Root, "tests/LogCluster.Interop.Tests/clients");
 }

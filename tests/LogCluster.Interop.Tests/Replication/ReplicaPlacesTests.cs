@@ -21,16 +21,27 @@ public sealed partial class ReplicaPlacesTests
 
     private static readonly HttpClient Http = new();
 
-    private static readonly byte[] Lines = Encoding.UTF8.GetBytes(string.Concat(Enumerable.Repeat(new string('x', RecordBytes) + "\n", Records)));
+    private static readonly byte[] Lines = Encoding.UTF8.GetBytes(
+        string.Concat(Enumerable.Repeat(new string('x', RecordBytes) + "\n", Records))
+    );
 
     private static async Task CreateAsync(BrokerCluster cluster, params int[] replicas)
     {
         using var admin = StockClient.Admin(cluster.Bootstrap);
-        await admin.CreateTopicsAsync([new TopicSpecification { Name = Topic, NumPartitions = 1, ReplicasAssignments = new() { [0] = [.. replicas] } }]);
+        await admin.CreateTopicsAsync([
+            new TopicSpecification
+            {
+                Name = Topic,
+                NumPartitions = 1,
+                ReplicasAssignments = new() { [0] = [.. replicas] },
+            },
+        ]);
     }
 
-    private static Task FillAsync(BrokerCluster cluster) => new Tool("kcat", "-b", cluster.Bootstrap, "-P", "-t", Topic, "-X", "acks=all")
-        .RunAsync(write: async input => await input.WriteAsync(Lines));
+    private static Task FillAsync(BrokerCluster cluster) =>
+        new Tool("kcat", "-b", cluster.Bootstrap, "-P", "-t", Topic, "-X", "acks=all").RunAsync(write: async input =>
+            await input.WriteAsync(Lines)
+        );
 
     [Fact]
     public async Task A_consumer_reads_from_the_replica_in_its_rack()
@@ -39,11 +50,25 @@ public sealed partial class ReplicaPlacesTests
         await using var cluster = await BrokerCluster.StartAsync(
             "broker.rack=rack-{id}",
             "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",
-            string.Create(CultureInfo.InvariantCulture, $"logcluster.http.listener=127.0.0.1:{tens}{{id}}"));
+            string.Create(CultureInfo.InvariantCulture, $"logcluster.http.listener=127.0.0.1:{tens}{{id}}")
+        );
         await CreateAsync(cluster, 1, 2, 3);
         await FillAsync(cluster);
         var read = await new Tool(
-            "kcat", "-b", cluster.Bootstrap, "-C", "-t", Topic, "-o", "beginning", "-c", $"{Records}", "-q", "-X", "client.rack=rack-3").OutputAsync();
+            "kcat",
+            "-b",
+            cluster.Bootstrap,
+            "-C",
+            "-t",
+            Topic,
+            "-o",
+            "beginning",
+            "-c",
+            $"{Records}",
+            "-q",
+            "-X",
+            "client.rack=rack-3"
+        ).OutputAsync();
         Assert.Equal(Records, read.Count(letter => letter == '\n'));
         Assert.InRange(await FetchedAsync((tens * 10) + 3), Records * RecordBytes, long.MaxValue);
         // The second replica is a follower, and no client has fetched from it.
@@ -79,10 +104,15 @@ public sealed partial class ReplicaPlacesTests
     private static async Task<long> FetchedAsync(int port)
     {
         var text = await Http.GetStringAsync($"http://127.0.0.1:{port}/metrics");
-        return FetchedBytes().Match(text) is { Success: true } match ? (long)double.Parse(match.Groups["bytes"].Value, CultureInfo.InvariantCulture) : 0;
+        return FetchedBytes().Match(text) is { Success: true } match
+            ? (long)double.Parse(match.Groups["bytes"].Value, CultureInfo.InvariantCulture)
+            : 0;
     }
 
-    [GeneratedRegex("""^logcluster_topic_fetched_bytes_total\{topic="placed"\} (?<bytes>\S+)$""", RegexOptions.Multiline | RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(
+        """^logcluster_topic_fetched_bytes_total\{topic="placed"\} (?<bytes>\S+)$""",
+        RegexOptions.Multiline | RegexOptions.ExplicitCapture
+    )]
     private static partial Regex FetchedBytes();
 
     [KafkaToolsFact]
@@ -99,8 +129,7 @@ public sealed partial class ReplicaPlacesTests
         Assert.Contains("is still in progress", await ReassignAsync(cluster, file, "--verify"), StringComparison.Ordinal);
         await ReassignAsync(cluster, file, "--execute", "--additional", "--throttle", $"{FastBytes}");
         string verified;
-        do
-            verified = await ReassignAsync(cluster, file, "--verify");
+        do verified = await ReassignAsync(cluster, file, "--verify");
         while (!verified.Contains("is completed", StringComparison.Ordinal));
         Assert.Contains("leader.replication.throttled.replicas=0:1,0:2", during, StringComparison.Ordinal);
         Assert.Contains("follower.replication.throttled.replicas=0:3", during, StringComparison.Ordinal);
@@ -109,7 +138,9 @@ public sealed partial class ReplicaPlacesTests
     }
 
     private static Task<string> ReassignAsync(IBrokers cluster, string file, params string[] more) =>
-        KafkaTools.Run("reassign-partitions", ["--bootstrap-server", cluster.Bootstrap, "--reassignment-json-file", file, .. more]).OutputAsync();
+        KafkaTools
+            .Run("reassign-partitions", ["--bootstrap-server", cluster.Bootstrap, "--reassignment-json-file", file, .. more])
+            .OutputAsync();
 
     private static Task<string> DescribeAsync(BrokerCluster cluster) =>
         KafkaTools.Run("configs", "--bootstrap-server", cluster.Bootstrap, "--describe", "--topic", Topic).OutputAsync();
@@ -117,18 +148,33 @@ public sealed partial class ReplicaPlacesTests
     [KafkaToolsFact]
     public async Task A_node_has_its_partitions_in_two_directories_and_Kafkas_tool_sees_them()
     {
-        var (first, second) = (Directory.CreateTempSubdirectory("logcluster-first-").FullName, Directory.CreateTempSubdirectory("logcluster-second-").FullName);
+        var (first, second) = (
+            Directory.CreateTempSubdirectory("logcluster-first-").FullName,
+            Directory.CreateTempSubdirectory("logcluster-second-").FullName
+        );
         try
         {
             await using var broker = await BrokerProcess.StartAsync($"log.dirs={first},{second}");
             using var admin = StockClient.Admin(broker.Bootstrap);
-            await admin.CreateTopicsAsync([new TopicSpecification { Name = Topic, NumPartitions = 4, ReplicationFactor = 1 }]);
-            var described = await KafkaTools.Run("log-dirs", "--bootstrap-server", broker.Bootstrap, "--describe", "--topic-list", Topic).OutputAsync();
+            await admin.CreateTopicsAsync([
+                new TopicSpecification
+                {
+                    Name = Topic,
+                    NumPartitions = 4,
+                    ReplicationFactor = 1,
+                },
+            ]);
+            var described = await KafkaTools
+                .Run("log-dirs", "--bootstrap-server", broker.Bootstrap, "--describe", "--topic-list", Topic)
+                .OutputAsync();
             Assert.Contains($"\"logDir\":\"{second}\"", described, StringComparison.Ordinal);
             Assert.Equal(2, Directory.GetDirectories(second, $"{Topic}-*").Length);
             await broker.TerminateAsync();
             await broker.StartAgainAsync();
-            Assert.Equal(4, admin.GetMetadata(Topic, StockClient.Patience).Topics.Single().Partitions.Count(partition => partition.Leader >= 0));
+            Assert.Equal(
+                4,
+                admin.GetMetadata(Topic, StockClient.Patience).Topics.Single().Partitions.Count(partition => partition.Leader >= 0)
+            );
         }
         finally
         {
@@ -143,11 +189,21 @@ public sealed partial class ReplicaPlacesTests
         const int Parts = 16;
         await using var broker = await BrokerProcess.StartAsync("log.dirs={data}/one,{data}/two");
         using var admin = StockClient.Admin(broker.Bootstrap);
-        await admin.CreateTopicsAsync([new TopicSpecification { Name = Topic, NumPartitions = 1, ReplicationFactor = 1 }]);
+        await admin.CreateTopicsAsync([
+            new TopicSpecification
+            {
+                Name = Topic,
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+            },
+        ]);
         var (one, two) = (Path.Combine(broker.DataDirectory, "one"), Path.Combine(broker.DataDirectory, "two"));
         var (old, target) = Directory.Exists(Path.Combine(one, $"{Topic}-0")) ? (one, two) : (two, one);
         var file = Path.Combine(broker.DataDirectory, "move.json");
-        await File.WriteAllTextAsync(file, $$"""{"version":1,"partitions":[{"topic":"{{Topic}}","partition":0,"replicas":[1],"log_dirs":["{{target}}"]}]}""");
+        await File.WriteAllTextAsync(
+            file,
+            $$"""{"version":1,"partitions":[{"topic":"{{Topic}}","partition":0,"replicas":[1],"log_dirs":["{{target}}"]}]}"""
+        );
 
         var filling = new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", Topic, "-X", "acks=all").RunAsync(write: async input =>
         {
@@ -160,8 +216,7 @@ public sealed partial class ReplicaPlacesTests
         });
         await ReassignAsync(broker, file, "--execute");
         string verified;
-        do
-            verified = await ReassignAsync(broker, file, "--verify");
+        do verified = await ReassignAsync(broker, file, "--verify");
         while (verified.Contains("still in progress", StringComparison.Ordinal));
         await filling;
 

@@ -3,8 +3,9 @@ using Confluent.Kafka;
 namespace LogCluster.Interop.Transactions;
 
 /// <summary>
-/// Copies the records of one topic to another, with librdkafka. Each transaction has some copies and the offsets of their originals, so the copy has every record once, whatever happens.
-/// Some transactions are aborted on purpose. After an error it goes on from the committed offsets, as an application does. Derived classes see each step.
+/// Copies the records of one topic to another, with librdkafka. Each transaction has some copies and the offsets of their originals, so the
+/// copy has every record once, whatever happens. Some transactions are aborted on purpose. After an error it goes on from the committed
+/// offsets, as an application does. Derived classes see each step.
 /// </summary>
 internal class ConfluentCopier(string bootstrap, string name, string from, string to) : IAsyncDisposable
 {
@@ -43,22 +44,26 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
     private void Copy()
     {
         using var consumer = Consumer();
-        var producer = new ProducerBuilder<Null, string>(new ProducerConfig
-        {
-            BootstrapServers = bootstrap,
-            TransactionalId = name,
-            TransactionTimeoutMs = (int)TransactionTimeout.TotalMilliseconds,
-            // By default librdkafka 2.16 begins again with its first addresses when all brokers are away. It can then wait for good for a connection that it has given up.
-            MetadataRecoveryStrategy = MetadataRecoveryStrategy.None,
-            // It looks for another coordinator of the group only when one of its connections opens or closes (confluentinc/librdkafka#5511).
-            ConnectionsMaxIdleMs = 3_000,
-            // A producer that hangs is left behind. It must not create its topic in a later cluster with the same addresses.
-            AllowAutoCreateTopics = false,
-            SocketTimeoutMs = 10_000,
-            LingerMs = 1,
-            ReconnectBackoffMs = 20,
-            ReconnectBackoffMaxMs = 200,
-        }).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
+        var producer = new ProducerBuilder<Null, string>(
+            new ProducerConfig
+            {
+                BootstrapServers = bootstrap,
+                TransactionalId = name,
+                TransactionTimeoutMs = (int)TransactionTimeout.TotalMilliseconds,
+                // By default librdkafka 2.16 begins again with its first addresses when all brokers are away. It can then wait for good for
+                // a connection that it has given up.
+                MetadataRecoveryStrategy = MetadataRecoveryStrategy.None,
+                // It looks for another coordinator of the group only when one of its connections opens or closes
+                // (confluentinc/librdkafka#5511).
+                ConnectionsMaxIdleMs = 3_000,
+                // A producer that hangs is left behind. It must not create its topic in a later cluster with the same addresses.
+                AllowAutoCreateTopics = false,
+                SocketTimeoutMs = 10_000,
+                LingerMs = 1,
+                ReconnectBackoffMs = 20,
+                ReconnectBackoffMaxMs = 200,
+            }
+        ).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
         OnProducer();
         var hangs = false;
         try
@@ -85,17 +90,19 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
         }
     }
 
-    private IConsumer<Ignore, string> Consumer() => new ConsumerBuilder<Ignore, string>(new ConsumerConfig
-    {
-        BootstrapServers = bootstrap,
-        GroupId = name,
-        AutoOffsetReset = AutoOffsetReset.Earliest,
-        EnableAutoCommit = false,
-        SessionTimeoutMs = 10_000,
-        HeartbeatIntervalMs = 1_000,
-        ReconnectBackoffMs = 20,
-        ReconnectBackoffMaxMs = 500,
-    }).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
+    private IConsumer<Ignore, string> Consumer() => new ConsumerBuilder<Ignore, string>(
+            new ConsumerConfig
+            {
+                BootstrapServers = bootstrap,
+                GroupId = name,
+                AutoOffsetReset = AutoOffsetReset.Earliest,
+                EnableAutoCommit = false,
+                SessionTimeoutMs = 10_000,
+                HeartbeatIntervalMs = 1_000,
+                ReconnectBackoffMs = 20,
+                ReconnectBackoffMaxMs = 500,
+            }
+        ).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
 
     private List<ConsumeResult<Ignore, string>> Take(IConsumer<Ignore, string> consumer)
     {
@@ -118,7 +125,9 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
             producer.BeginTransaction();
             foreach (var original in originals)
                 Produce(producer, original);
-            var offsets = originals.GroupBy(original => original.TopicPartition).Select(read => new TopicPartitionOffset(read.Key, read.Max(original => original.Offset.Value) + 1));
+            var offsets = originals
+                .GroupBy(original => original.TopicPartition)
+                .Select(read => new TopicPartitionOffset(read.Key, read.Max(original => original.Offset.Value) + 1));
             SendOffsets(producer, offsets, consumer.ConsumerGroupMetadata);
             if (_transactions % TransactionsPerAbort == 0)
             {
@@ -142,9 +151,14 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
     }
 
     /// <summary>
-    /// The client can hang in this call for good, although every request has a limit of its own (confluentinc/librdkafka#5511). An application then has to replace it.
+    /// The client can hang in this call for good, although every request has a limit of its own (confluentinc/librdkafka#5511). An
+    /// application then has to replace it.
     /// </summary>
-    private static void SendOffsets(IProducer<Null, string> producer, IEnumerable<TopicPartitionOffset> offsets, IConsumerGroupMetadata group)
+    private static void SendOffsets(
+        IProducer<Null, string> producer,
+        IEnumerable<TopicPartitionOffset> offsets,
+        IConsumerGroupMetadata group
+    )
     {
         var call = Task.Run(() => producer.SendOffsetsToTransaction(offsets, group, TransactionTimeout));
         if (Task.WaitAny([call], 1.5 * TransactionTimeout) < 0)
@@ -163,34 +177,27 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
     {
         producer.AbortTransaction(Patience);
         foreach (var committed in consumer.Committed(consumer.Assignment, Patience))
-            consumer.Seek(new TopicPartitionOffset(committed.TopicPartition, committed.Offset == Offset.Unset ? Offset.Beginning : committed.Offset));
+            consumer.Seek(
+                new TopicPartitionOffset(committed.TopicPartition, committed.Offset == Offset.Unset ? Offset.Beginning : committed.Offset)
+            );
     }
 
     /// <summary>The value of the copy, and what to do when its outcome is known.</summary>
-    protected virtual (string Value, Action<DeliveryReport<Null, string>>? OnReport) CopyOf(ConsumeResult<Ignore, string> original) => (original.Message.Value, null);
+    protected virtual (string Value, Action<DeliveryReport<Null, string>>? OnReport) CopyOf(ConsumeResult<Ignore, string> original) =>
+        (original.Message.Value, null);
 
     /// <summary>A producer replaces the last one.</summary>
-    protected virtual void OnProducer()
-    {
-    }
+    protected virtual void OnProducer() { }
 
     /// <summary>The producer hangs, and the next one will replace it.</summary>
-    protected virtual void OnHang()
-    {
-    }
+    protected virtual void OnHang() { }
 
-    protected virtual void OnRead(ConsumeResult<Ignore, string> original)
-    {
-    }
+    protected virtual void OnRead(ConsumeResult<Ignore, string> original) { }
 
-    protected virtual void OnTransaction(int number)
-    {
-    }
+    protected virtual void OnTransaction(int number) { }
 
     /// <param name="isCommitted">Null when the outcome is unknown.</param>
-    protected virtual void OnEnded(bool? isCommitted)
-    {
-    }
+    protected virtual void OnEnded(bool? isCommitted) { }
 
     public async ValueTask DisposeAsync()
     {

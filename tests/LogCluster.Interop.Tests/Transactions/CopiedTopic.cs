@@ -23,7 +23,16 @@ internal sealed class CopiedTopic : IAsyncDisposable
     public static async Task<CopiedTopic> StartAsync(string bootstrap, IEnumerable<string> copies)
     {
         using var admin = StockClient.Admin(bootstrap);
-        await admin.CreateTopicsAsync(copies.Prepend(Name).Select(topic => new Confluent.Kafka.Admin.TopicSpecification { Name = topic, NumPartitions = Partitions, ReplicationFactor = 3 }));
+        await admin.CreateTopicsAsync(
+            copies
+                .Prepend(Name)
+                .Select(topic => new Confluent.Kafka.Admin.TopicSpecification
+                {
+                    Name = topic,
+                    NumPartitions = Partitions,
+                    ReplicationFactor = 3,
+                })
+        );
         return new CopiedTopic(bootstrap);
     }
 
@@ -32,7 +41,10 @@ internal sealed class CopiedTopic : IAsyncDisposable
         using var producer = StockClient.Producer(bootstrap, idempotent: true);
         for (var number = 0; !_stop.IsCancellationRequested; number++)
         {
-            producer.Produce(new TopicPartition(Name, number % Partitions), new() { Value = number.ToString(CultureInfo.InvariantCulture) });
+            producer.Produce(
+                new TopicPartition(Name, number % Partitions),
+                new() { Value = number.ToString(CultureInfo.InvariantCulture) }
+            );
             await Task.Delay(Pace);
         }
 
@@ -46,10 +58,15 @@ internal sealed class CopiedTopic : IAsyncDisposable
     }
 
     /// <summary>
-    /// The committed values of a topic by partition: up to the end of each, or until <paramref name="countMin"/> values have arrived. If they do not arrive, the test fails with
-    /// what <paramref name="otherwise"/> returns.
+    /// The committed values of a topic by partition: up to the end of each, or until <paramref name="countMin"/> values have arrived. If
+    /// they do not arrive, the test fails with what <paramref name="otherwise"/> returns.
     /// </summary>
-    public IReadOnlyList<IReadOnlyList<string>> Read(string topic, int partitions = Partitions, int countMin = 0, Func<string>? otherwise = null)
+    public IReadOnlyList<IReadOnlyList<string>> Read(
+        string topic,
+        int partitions = Partitions,
+        int countMin = 0,
+        Func<string>? otherwise = null
+    )
     {
         using var consumer = StockClient.Consumer(_bootstrap, topic, reportsEnds: true);
         consumer.Assign(Enumerable.Range(0, partitions).Select(partition => new TopicPartitionOffset(topic, partition, Offset.Beginning)));
@@ -58,7 +75,10 @@ internal sealed class CopiedTopic : IAsyncDisposable
         while (countMin > 0 ? values.Sum(partition => partition.Count) < countMin : ended.Count < partitions)
         {
             var read = consumer.Consume(StockClient.Patience);
-            Assert.True(read is not null, $"{values.Sum(partition => partition.Count)} of {countMin} records of {topic} arrived. {otherwise?.Invoke()}");
+            Assert.True(
+                read is not null,
+                $"{values.Sum(partition => partition.Count)} of {countMin} records of {topic} arrived. {otherwise?.Invoke()}"
+            );
             if (read.IsPartitionEOF)
                 ended.Add(read.Partition);
             else

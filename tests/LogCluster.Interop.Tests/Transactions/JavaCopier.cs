@@ -4,7 +4,8 @@ using LogCluster.Interop.Processes;
 namespace LogCluster.Interop.Transactions;
 
 /// <summary>
-/// Copies one partition with the copier that Kafka's own system tests use. That program ends at the last record that it finds at its start, and after some errors. Then it starts again.
+/// Copies one partition with the copier that Kafka's own system tests use. That program ends at the last record that it finds at its start,
+/// and after some errors. Then it starts again.
 /// </summary>
 internal sealed class JavaCopier : IAsyncDisposable
 {
@@ -15,9 +16,30 @@ internal sealed class JavaCopier : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _run;
 
-    public JavaCopier(string bootstrap, string name, string from, string to, int partition) => _run = RunAsync(KafkaTools.Class(
-        "org.apache.kafka.tools.TransactionalMessageCopier", "--broker-list", bootstrap, "--input-topic", from, "--input-partition", $"{partition}", "--output-topic", to,
-        "--consumer-group", name, "--transactional-id", name, "--transaction-size", $"{RecordsPerTransaction}", "--transaction-timeout", "10000", "--enable-random-aborts", "--use-group-metadata"));
+    public JavaCopier(string bootstrap, string name, string from, string to, int partition) =>
+        _run = RunAsync(
+            KafkaTools.Class(
+                "org.apache.kafka.tools.TransactionalMessageCopier",
+                "--broker-list",
+                bootstrap,
+                "--input-topic",
+                from,
+                "--input-partition",
+                $"{partition}",
+                "--output-topic",
+                to,
+                "--consumer-group",
+                name,
+                "--transactional-id",
+                name,
+                "--transaction-size",
+                $"{RecordsPerTransaction}",
+                "--transaction-timeout",
+                "10000",
+                "--enable-random-aborts",
+                "--use-group-metadata"
+            )
+        );
 
     /// <summary>The errors of the last run, for the message of a failed test.</summary>
     public string Errors { get; private set; } = "";

@@ -4,7 +4,8 @@ using LogCluster.Interop.Processes;
 namespace LogCluster.Interop.Transactions;
 
 /// <summary>
-/// Confluent.Kafka, kafkajs and, where it is installed, Kafka's own client copy a topic in transactions, while the test disturbs the cluster. Every copy must be the exact image.
+/// Confluent.Kafka, kafkajs and, where it is installed, Kafka's own client copy a topic in transactions, while the test disturbs the
+/// cluster. Every copy must be the exact image.
 /// </summary>
 internal sealed class Pipelines : IAsyncDisposable
 {
@@ -22,7 +23,15 @@ internal sealed class Pipelines : IAsyncDisposable
     {
         _topic = topic;
         _confluent = new ConfluentCopier(bootstrap, Confluent, CopiedTopic.Name, Confluent).Start();
-        _kafkajs = new MemberProcess(_ => { }, "node", Path.Combine(Repository.Clients, "kafkajs-copier.cjs"), bootstrap, CopiedTopic.Name, KafkaJs, KafkaJs);
+        _kafkajs = new MemberProcess(
+            _ => { },
+            "node",
+            Path.Combine(Repository.Clients, "kafkajs-copier.cjs"),
+            bootstrap,
+            CopiedTopic.Name,
+            KafkaJs,
+            KafkaJs
+        );
         _java = KafkaTools.Missing is null ? new JavaCopier(bootstrap, Java, CopiedTopic.Name, Java, partition: 0) : null;
     }
 

@@ -5,7 +5,10 @@ using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Transactions;
 
-/// <summary>Commits one transaction after another, each with a record in every partition. Copiers recover from errors; here the first error fails the test.</summary>
+/// <summary>
+/// Commits one transaction after another, each with a record in every partition. Copiers recover from errors; here the first error fails
+/// the test.
+/// </summary>
 internal sealed class StrictProducer : IAsyncDisposable
 {
     private const string Name = "strict";
@@ -27,13 +30,26 @@ internal sealed class StrictProducer : IAsyncDisposable
     public static async Task<StrictProducer> StartAsync(string bootstrap)
     {
         using var admin = StockClient.Admin(bootstrap);
-        await admin.CreateTopicsAsync([new() { Name = Name, NumPartitions = Partitions, ReplicationFactor = 3 }]);
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = Name,
+                NumPartitions = Partitions,
+                ReplicationFactor = 3,
+            },
+        ]);
         return new StrictProducer(bootstrap);
     }
 
     private int Run()
     {
-        var config = new ProducerConfig { BootstrapServers = _bootstrap, TransactionalId = Name, ReconnectBackoffMs = 20, ReconnectBackoffMaxMs = 200 };
+        var config = new ProducerConfig
+        {
+            BootstrapServers = _bootstrap,
+            TransactionalId = Name,
+            ReconnectBackoffMs = 20,
+            ReconnectBackoffMaxMs = 200,
+        };
         using var producer = new ProducerBuilder<Null, string>(config).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
         producer.InitTransactions(StockClient.Patience);
         var number = 0;

@@ -23,7 +23,8 @@ internal sealed class AdminLoad(int seed)
     private int _made;
 
     /// <summary>The expected topics: for each the start of its line from <see cref="DescribeAsync"/>.</summary>
-    public IReadOnlyList<string> Expected => [.. _topics.Select(topic => Line(topic.Key, topic.Value.Partitions, $"{topic.Value.RetentionMs}"))];
+    public IReadOnlyList<string> Expected =>
+        [.. _topics.Select(topic => Line(topic.Key, topic.Value.Partitions, $"{topic.Value.RetentionMs}"))];
 
     /// <summary>The expected number of partitions of each topic.</summary>
     public IReadOnlyDictionary<string, int> Topics => _topics.ToDictionary(topic => topic.Key, topic => topic.Value.Partitions);
@@ -79,12 +80,32 @@ internal sealed class AdminLoad(int seed)
     public static async Task<IReadOnlyList<string>> DescribeAsync(string node)
     {
         using var admin = StockClient.Admin(node);
-        var topics = admin.GetMetadata(StockClient.Patience).Topics.Where(topic => !topic.Topic.StartsWith("__", StringComparison.Ordinal)).OrderBy(topic => topic.Topic, StringComparer.Ordinal).ToList();
-        var configs = topics.Count == 0 ? [] : await admin.DescribeConfigsAsync(topics.Select(topic => new ConfigResource { Type = ResourceType.Topic, Name = topic.Topic }));
+        var topics = admin
+            .GetMetadata(StockClient.Patience)
+            .Topics.Where(topic => !topic.Topic.StartsWith("__", StringComparison.Ordinal))
+            .OrderBy(topic => topic.Topic, StringComparer.Ordinal)
+            .ToList();
+        var configs =
+            topics.Count == 0
+                ? []
+                : await admin.DescribeConfigsAsync(
+                    topics.Select(topic => new ConfigResource { Type = ResourceType.Topic, Name = topic.Topic })
+                );
         var retention = configs.ToDictionary(config => config.ConfigResource.Name, config => config.Entries["retention.ms"].Value);
-        return [.. topics.Select(topic => Line(topic.Topic, topic.Partitions.Count, retention[topic.Topic])
-            + string.Join(' ', topic.Partitions.OrderBy(partition => partition.PartitionId).Select(partition => $"{partition.PartitionId}:{string.Join('/', partition.Replicas)}")))];
+        return
+        [
+            .. topics.Select(topic =>
+                Line(topic.Topic, topic.Partitions.Count, retention[topic.Topic])
+                + string.Join(
+                    ' ',
+                    topic
+                        .Partitions.OrderBy(partition => partition.PartitionId)
+                        .Select(partition => $"{partition.PartitionId}:{string.Join('/', partition.Replicas)}")
+                )
+            ),
+        ];
     }
 
-    private static string Line(string topic, int partitions, string retentionMs) => string.Create(CultureInfo.InvariantCulture, $"{topic} {partitions} {retentionMs} ");
+    private static string Line(string topic, int partitions, string retentionMs) =>
+        string.Create(CultureInfo.InvariantCulture, $"{topic} {partitions} {retentionMs} ");
 }

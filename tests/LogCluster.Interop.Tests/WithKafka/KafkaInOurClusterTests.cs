@@ -33,7 +33,14 @@ public sealed class KafkaInOurClusterTests
             await cluster.Nodes[leader - 1].KillAsync();
             // Kafka's brokers name any broker as the controller, even a dead one, and librdkafka waits for it.
             using (var admin = StockClient.Admin(cluster.Nodes[leader % cluster.Nodes.Count].Bootstrap))
-                await admin.CreateTopicsAsync([new TopicSpecification { Name = $"after-{round}", NumPartitions = 2, ReplicationFactor = 2 }]);
+                await admin.CreateTopicsAsync([
+                    new TopicSpecification
+                    {
+                        Name = $"after-{round}",
+                        NumPartitions = 2,
+                        ReplicationFactor = 2,
+                    },
+                ]);
             await onKafka.WaitForProgressAsync();
             await cluster.Nodes[leader - 1].StartAgainAsync();
             await onBoth.InSyncAsync();
@@ -51,8 +58,12 @@ public sealed class KafkaInOurClusterTests
         await kafka.ConfigureAsync("broker,controller", kafka.Controller);
         await kafka.FormatAsync(BrokerCluster.ClusterId, "--standalone", "--feature", "eligible.leader.replicas.version=0");
         await using var ours = BrokerProcess.Create(
-            "node.id=1", $"log.dirs={kafka.DataDirectory}", $"listeners=PLAINTEXT://{kafka.Bootstrap},CONTROLLER://{kafka.Controller}",
-            "controller.listener.names=CONTROLLER", $"controller.quorum.bootstrap.servers={kafka.Controller}");
+            "node.id=1",
+            $"log.dirs={kafka.DataDirectory}",
+            $"listeners=PLAINTEXT://{kafka.Bootstrap},CONTROLLER://{kafka.Controller}",
+            "controller.listener.names=CONTROLLER",
+            $"controller.quorum.bootstrap.servers={kafka.Controller}"
+        );
         await ours.StartAgainAsync();
         var features = await KafkaTools.Run("features", "--bootstrap-server", ours.Bootstrap, "describe").OutputAsync();
         Assert.Matches(@"eligible\.leader\.replicas\.version\s.*FinalizedVersionLevel: 0\b", features);
@@ -63,8 +74,12 @@ public sealed class KafkaInOurClusterTests
     public async Task Kafka_starts_on_a_directory_that_we_wrote()
     {
         await using var ours = BrokerProcess.Create(
-            "node.id=1", $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{BrokerProcess.FreePort()}",
-            "controller.listener.names=CONTROLLER", "controller.quorum.bootstrap.servers=127.0.0.1:1", "metadata.log.max.record.bytes.between.snapshots=2000");
+            "node.id=1",
+            $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{BrokerProcess.FreePort()}",
+            "controller.listener.names=CONTROLLER",
+            "controller.quorum.bootstrap.servers=127.0.0.1:1",
+            "metadata.log.max.record.bytes.between.snapshots=2000"
+        );
         await ours.FormatAsync(BrokerCluster.ClusterId, "--standalone");
         await ours.StartAgainAsync();
         await new AdminLoad(seed: 9).RunAsync(ours.Bootstrap, 25);

@@ -26,9 +26,26 @@ public sealed class KafkaToolsOnQuorumTests
         var status = await KafkaTools.Run("metadata-quorum", "--bootstrap-server", cluster.Bootstrap, "describe", "--status").OutputAsync();
         Assert.Matches($@"ClusterId:\s+{BrokerCluster.ClusterId}", status);
         Assert.Matches($@"LeaderId:\s+{leader}\b", status);
-        Assert.All(Enumerable.Range(1, 3), id => Assert.Contains($"\"id\": {id}, \"directoryId\": \"{cluster.DirectoryIdOf(id)}\", \"endpoints\": [\"CONTROLLER://{cluster.ControllerOf(id)}\"]", status, StringComparison.Ordinal));
-        var replication = await KafkaTools.Run("metadata-quorum", "--bootstrap-controller", cluster.Controllers, "describe", "--replication").OutputAsync();
-        Assert.Equal(["Follower", "Follower", "Leader"], replication.Split('\n').Skip(1).Select(line => line.TrimEnd().Split('\t', ' ')[^1]).Where(role => role.Length > 0).Order(StringComparer.Ordinal));
+        Assert.All(Enumerable.Range(1, 3), id =>
+            Assert.Contains(
+                $"\"id\": {id}, \"directoryId\": \"{cluster.DirectoryIdOf(id)}\", \"endpoints\": "
+                    + $"[\"CONTROLLER://{cluster.ControllerOf(id)}\"]",
+                status,
+                StringComparison.Ordinal
+            )
+        );
+        var replication = await KafkaTools
+            .Run("metadata-quorum", "--bootstrap-controller", cluster.Controllers, "describe", "--replication")
+            .OutputAsync();
+        Assert.Equal(
+            ["Follower", "Follower", "Leader"],
+            replication
+                .Split('\n')
+                .Skip(1)
+                .Select(line => line.TrimEnd().Split('\t', ' ')[^1])
+                .Where(role => role.Length > 0)
+                .Order(StringComparer.Ordinal)
+        );
         var features = await KafkaTools.Run("features", "--bootstrap-controller", cluster.Controllers, "describe").OutputAsync();
         Assert.Matches(@"kraft\.version\s.*FinalizedVersionLevel: 1\b", features);
         Assert.Matches(@"metadata\.version\s.*FinalizedVersionLevel: 4\.3", features);
@@ -40,25 +57,39 @@ public sealed class KafkaToolsOnQuorumTests
             // A node may delete the start of its log after a snapshot. After a restart it may have only the end.
             var directory = Path.Combine(node.DataDirectory, "__cluster_metadata-0");
             snapshot = await SnapshotAsync(directory, load.Topics.Keys, copies);
-            var said = await KafkaDump.ReadAsync([.. Directory.GetFiles(directory, "*.log").Order(StringComparer.Ordinal), snapshot], "--cluster-metadata-decoder");
+            var said = await KafkaDump.ReadAsync(
+                [.. Directory.GetFiles(directory, "*.log").Order(StringComparer.Ordinal), snapshot],
+                "--cluster-metadata-decoder"
+            );
             Assert.Contains("KRaftVoters", said, StringComparison.Ordinal);
             Assert.Contains("SnapshotFooter", said, StringComparison.Ordinal);
-            Assert.All(load.Topics.Keys, topic => Assert.Contains($"\"type\":\"TOPIC_RECORD\",\"version\":0,\"data\":{{\"name\":\"{topic}\"", said, StringComparison.Ordinal));
+            Assert.All(load.Topics.Keys, topic =>
+                Assert.Contains($"\"type\":\"TOPIC_RECORD\",\"version\":0,\"data\":{{\"name\":\"{topic}\"", said, StringComparison.Ordinal)
+            );
         }
 
-        var shell = await KafkaDump.FindInSnapshotAsync(snapshot, "/image/topics/byName", load.Topics.Keys.Select(topic => $"byName/{topic}/"));
+        var shell = await KafkaDump.FindInSnapshotAsync(
+            snapshot,
+            "/image/topics/byName",
+            load.Topics.Keys.Select(topic => $"byName/{topic}/")
+        );
         Assert.All(load.Topics, topic => Assert.Equal(topic.Value, Regex.Count(shell, $@"byName/{topic.Key}/\d+\b")));
     }
 
-    /// <summary>A copy of a snapshot that has all of these topics. The node takes snapshots at intervals, and a new one replaces the last.</summary>
+    /// <summary>
+    /// A copy of a snapshot that has all of these topics. The node takes snapshots at intervals, and a new one replaces the last.
+    /// </summary>
     private static async Task<string> SnapshotAsync(string directory, IEnumerable<string> topics, TemporaryCopies copies)
     {
         for (var end = DateTime.UtcNow + StockClient.Patience; DateTime.UtcNow < end; await Task.Delay(200))
         {
             foreach (var snapshot in Directory.GetFiles(directory, "*.checkpoint"))
             {
-                if (copies.TryTake(snapshot) is { } copy && await File.ReadAllTextAsync(copy, Encoding.Latin1) is var text
-                    && topics.All(topic => text.Contains(topic, StringComparison.Ordinal)))
+                if (
+                    copies.TryTake(snapshot) is { } copy
+                    && await File.ReadAllTextAsync(copy, Encoding.Latin1) is var text
+                    && topics.All(topic => text.Contains(topic, StringComparison.Ordinal))
+                )
                 {
                     return copy;
                 }

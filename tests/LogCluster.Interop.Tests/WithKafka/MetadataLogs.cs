@@ -5,14 +5,22 @@ namespace LogCluster.Interop.WithKafka;
 /// <summary>Compares the metadata logs in the directories of several nodes, of Kafka or LogCluster.</summary>
 internal static class MetadataLogs
 {
-    /// <summary>Completes when the first segment has the same bytes on all nodes, at least up to the longest length at the time of the call.</summary>
+    /// <summary>
+    /// Completes when the first segment has the same bytes on all nodes, at least up to the longest length at the time of the call.
+    /// </summary>
     public static async Task CheckEqualAsync(params string[] dataDirectories)
     {
-        string[] files = [.. dataDirectories.Select(directory => Path.Combine(directory, "__cluster_metadata-0", "00000000000000000000.log"))];
+        string[] files =
+        [
+            .. dataDirectories.Select(directory => Path.Combine(directory, "__cluster_metadata-0", "00000000000000000000.log")),
+        ];
         var length = files.Max(file => new FileInfo(file).Length);
         Assert.True(length > 1_000, "the metadata log is almost empty");
         for (var end = DateTime.UtcNow + StockClient.Patience; files.Any(file => new FileInfo(file).Length < length); await Task.Delay(100))
-            Assert.True(DateTime.UtcNow < end, $"not all logs have reached {length} bytes: {string.Join(", ", files.Select(file => new FileInfo(file).Length))}");
+            Assert.True(
+                DateTime.UtcNow < end,
+                $"not all logs have reached {length} bytes: {string.Join(", ", files.Select(file => new FileInfo(file).Length))}"
+            );
         var first = await ReadAsync(files[0], length);
         foreach (var file in files.Skip(1))
             Assert.True((await ReadAsync(file, length)).SequenceEqual(first), $"{file} differs from {files[0]}");

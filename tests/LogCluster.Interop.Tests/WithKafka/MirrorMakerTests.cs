@@ -60,25 +60,54 @@ public sealed class MirrorMakerTests : IDisposable
     private static async Task FillAsync(string bootstrap, Dictionary<string, string> settings)
     {
         using var admin = StockClient.Admin(bootstrap);
-        await admin.CreateTopicsAsync(
-            [new TopicSpecification { Name = "t", NumPartitions = 1, ReplicationFactor = 1, Configs = settings }]);
+        await admin.CreateTopicsAsync([
+            new TopicSpecification
+            {
+                Name = "t",
+                NumPartitions = 1,
+                ReplicationFactor = 1,
+                Configs = settings,
+            },
+        ]);
         using var producer = StockClient.Producer(bootstrap);
         for (var i = 0; i < Records; i++)
             await producer.ProduceAsync(
-                "t", new() { Key = $"{i}", Value = $"{i} from {bootstrap}", Timestamp = new Timestamp(WrittenAt.AddDays(i)) });
+                "t",
+                new()
+                {
+                    Key = $"{i}",
+                    Value = $"{i} from {bootstrap}",
+                    Timestamp = new Timestamp(WrittenAt.AddDays(i)),
+                }
+            );
     }
 
     private async Task<Process> StartMirrorAsync(string own, string kafka, string defaultsFrom)
     {
         var properties = Path.Combine(_directory, "mirror.properties");
         string[] internalTopics =
-            ["checkpoints.topic", "heartbeats.topic", "offset-syncs.topic", "offset.storage", "status.storage", "config.storage"];
-        await File.WriteAllLinesAsync(properties,
         [
-            "clusters=own,kafka", $"own.bootstrap.servers={own}", $"kafka.bootstrap.servers={kafka}", "own->kafka.enabled=true",
-            "kafka->own.enabled=true", "topics=t", "replication.factor=1", $"use.defaults.from={defaultsFrom}",
-            .. internalTopics.Select(topic => $"{topic}.replication.factor=1"),
-        ]);
+            "checkpoints.topic",
+            "heartbeats.topic",
+            "offset-syncs.topic",
+            "offset.storage",
+            "status.storage",
+            "config.storage",
+        ];
+        await File.WriteAllLinesAsync(
+            properties,
+            [
+                "clusters=own,kafka",
+                $"own.bootstrap.servers={own}",
+                $"kafka.bootstrap.servers={kafka}",
+                "own->kafka.enabled=true",
+                "kafka->own.enabled=true",
+                "topics=t",
+                "replication.factor=1",
+                $"use.defaults.from={defaultsFrom}",
+                .. internalTopics.Select(topic => $"{topic}.replication.factor=1"),
+            ]
+        );
         var start = new ProcessStartInfo("sh", ["-c", "exec \"$0\" mirror-maker \"$1\" >\"$1.log\" 2>&1", Script("kafka"), properties]);
         start.Environment["JAVA_TOOL_OPTIONS"] = KafkaTools.QuickStart;
         return Process.Start(start)!;
@@ -104,8 +133,15 @@ public sealed class MirrorMakerTests : IDisposable
     private static List<string> Read(string bootstrap, string topic)
     {
         using var consumer = StockClient.Consumer(bootstrap, topic);
-        return [.. Enumerable.Range(0, Records).Select(_ => consumer.Consume(Patience).Message)
-            .Select(record => $"{Convert.ToHexString(record.Key)} {Convert.ToHexString(record.Value)} {record.Timestamp.UnixTimestampMs}")];
+        return
+        [
+            .. Enumerable
+                .Range(0, Records)
+                .Select(_ => consumer.Consume(Patience).Message)
+                .Select(record =>
+                    $"{Convert.ToHexString(record.Key)} {Convert.ToHexString(record.Value)} {record.Timestamp.UnixTimestampMs}"
+                ),
+        ];
     }
 
     private static async Task<Dictionary<string, ConfigEntryResult>> DescribeAsync(string bootstrap, string topic)
@@ -127,7 +163,12 @@ internal sealed class MirrorMakerTheoryAttribute : TheoryAttribute
         Skip = KafkaTools.Missing ?? (Directory is null ? "Apache Kafka with MirrorMaker was not found: set KAFKA_MIRROR_HOME." : null);
 
     /// <summary>The directory of the scripts; null if it was not found.</summary>
-    public static string? Directory { get; } = Array.Find(
-        [Environment.GetEnvironmentVariable("KAFKA_MIRROR_HOME") ?? "/nowhere", Path.Combine(Repository.Root, "../shared/peers/kafka-4.4")],
-        candidate => File.Exists(Path.Combine(candidate, "cluster")));
+    public static string? Directory { get; } =
+        Array.Find(
+            [
+                Environment.GetEnvironmentVariable("KAFKA_MIRROR_HOME") ?? "/nowhere",
+                Path.Combine(Repository.Root, "../shared/peers/kafka-4.4"),
+            ],
+            candidate => File.Exists(Path.Combine(candidate, "cluster"))
+        );
 }

@@ -17,11 +17,13 @@ internal sealed class MixedQuorum(int seed, params QuorumMember[] members)
     private readonly AdminLoad _load = new(seed);
 
     /// <summary>Completes when all three nodes vote.</summary>
-    public Task VotesAsync() => UntilAsync(members[0], "three voters", roles => roles.Count(role => role.Value != "observer") == members.Length);
+    public Task VotesAsync() =>
+        UntilAsync(members[0], "three voters", roles => roles.Count(role => role.Value != "observer") == members.Length);
 
     /// <summary>
-    /// Makes <paramref name="next"/> lead by the rules of Raft alone: the third voter sleeps while requests are committed, then the leader is killed. The
-    /// third one, awake again, lacks committed records, so it gets no votes. It votes for <paramref name="next"/>, which has no majority without it.
+    /// Makes <paramref name="next"/> lead by the rules of Raft alone: the third voter sleeps while requests are committed, then the leader
+    /// is killed. The third one, awake again, lacks committed records, so it gets no votes. It votes for <paramref name="next"/>, which has
+    /// no majority without it.
     /// </summary>
     public async Task LeadAsync(QuorumMember next)
     {
@@ -67,8 +69,7 @@ internal sealed class MixedQuorum(int seed, params QuorumMember[] members)
             // A broker applies new records of the log a little later.
             await Task.Delay(200);
             states = await Task.WhenAll(members.Select(member => AdminLoad.DescribeAsync(member.Bootstrap)));
-        }
-        while (DateTime.UtcNow < end && states.Any(state => !state.SequenceEqual(states[0])));
+        } while (DateTime.UtcNow < end && states.Any(state => !state.SequenceEqual(states[0])));
         Assert.All(states, state => Assert.Equal(states[0], state));
         Assert.NotEmpty(_load.Expected);
         Assert.Equal(_load.Expected.Count, states[0].Count);
@@ -87,7 +88,9 @@ internal sealed class MixedQuorum(int seed, params QuorumMember[] members)
         var said = "";
         for (var end = DateTime.UtcNow + StockClient.Patience; DateTime.UtcNow < end; await Task.Delay(200))
         {
-            var (exitCode, output, errors) = await QuorumText.Logctl(asked.Bootstrap, "--timeout", "3", "quorum", "describe", "-o", "jsonl").TryAsync();
+            var (exitCode, output, errors) = await QuorumText
+                .Logctl(asked.Bootstrap, "--timeout", "3", "quorum", "describe", "-o", "jsonl")
+                .TryAsync();
             said = output + errors;
             if (exitCode == 0 && isSo(QuorumText.Roles(output)))
                 return;

@@ -3,7 +3,9 @@ using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.WithKafka;
 
-/// <summary>Controllers of Apache Kafka and LogCluster in one metadata quorum: they vote for each other, follow each other, and write the same log.</summary>
+/// <summary>
+/// Controllers of Apache Kafka and LogCluster in one metadata quorum: they vote for each other, follow each other, and write the same log.
+/// </summary>
 [Trait("Category", "Long")]
 public sealed class MixedQuorumTests
 {
@@ -23,8 +25,14 @@ public sealed class MixedQuorumTests
 
         await Task.WhenAll(one.StartAsync(), two.StartAsync());
         await using var three = BrokerProcess.Create(
-            "node.id=3", $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{ours}", "controller.listener.names=CONTROLLER",
-            $"controller.quorum.bootstrap.servers={controllers}", "controller.quorum.auto.join.enable=true", "min.insync.replicas=2", "default.replication.factor=3");
+            "node.id=3",
+            $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{ours}",
+            "controller.listener.names=CONTROLLER",
+            $"controller.quorum.bootstrap.servers={controllers}",
+            "controller.quorum.auto.join.enable=true",
+            "min.insync.replicas=2",
+            "default.replication.factor=3"
+        );
         await three.FormatAsync(BrokerCluster.ClusterId, "--no-initial-controllers");
         await three.StartAgainAsync();
         await EachLeadsAsync(seed: 5, new(three, 3), new(one), new(two));
@@ -35,7 +43,11 @@ public sealed class MixedQuorumTests
     {
         await using var ours = await BrokerCluster.StartAsync(2);
         await using var kafka = KafkaProcess.Create(3);
-        await kafka.ConfigureAsync("broker,controller", $"{ours.Controllers},{kafka.Controller}", "controller.quorum.auto.join.enable=true");
+        await kafka.ConfigureAsync(
+            "broker,controller",
+            $"{ours.Controllers},{kafka.Controller}",
+            "controller.quorum.auto.join.enable=true"
+        );
         await kafka.FormatAsync(BrokerCluster.ClusterId, "--no-initial-controllers");
         await kafka.StartAsync();
         await EachLeadsAsync(seed: 6, new(kafka), new(ours.Nodes[0], 1), new(ours.Nodes[1], 2));

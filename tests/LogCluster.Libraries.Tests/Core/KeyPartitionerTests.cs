@@ -16,5 +16,6 @@ public sealed class KeyPartitionerTests
     [InlineData("g-modern", 47)]
     [InlineData("", 0)]
     [InlineData("polygenelubricants", 0)]
-    public void A_group_has_the_same_partition_as_in_kafka(string group, int partition) => Assert.Equal(partition, KeyPartitioner.PartitionOf(group, 50));
+    public void A_group_has_the_same_partition_as_in_kafka(string group, int partition) =>
+        Assert.Equal(partition, KeyPartitioner.PartitionOf(group, 50));
 }

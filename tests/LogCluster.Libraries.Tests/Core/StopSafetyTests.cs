@@ -17,7 +17,13 @@ public sealed class StopSafetyTests
     // It helps until the others are in sync.
     [InlineData(2, 0, 2, false, false)]
     [InlineData(3, 1, 3, false, false)]
-    public void A_partition_keeps_the_in_sync_replicas_that_it_can_keep(int replicas, int othersInSync, int minInSync, bool isSafe, bool isInterrupted)
+    public void A_partition_keeps_the_in_sync_replicas_that_it_can_keep(
+        int replicas,
+        int othersInSync,
+        int minInSync,
+        bool isSafe,
+        bool isInterrupted
+    )
     {
         var safety = StopSafety.Of(Self, [new PartitionAtStop(new TopicPartition("orders", 0), replicas, othersInSync, minInSync)], []);
         Assert.Equal((isSafe, isInterrupted), (safety.IsSafe, safety.Interruptions.Count == 1));
@@ -33,7 +39,11 @@ public sealed class StopSafetyTests
     [InlineData(5, 2, false, false)]
     public void The_controllers_keep_the_majority_that_they_can_keep(int count, int silent, bool isSafe, bool isInterrupted)
     {
-        var safety = StopSafety.Of(Self, [], [.. Enumerable.Range(1, count).Select(id => new VoterAtStop(new NodeId(id), id <= count - silent))]);
+        var safety = StopSafety.Of(
+            Self,
+            [],
+            [.. Enumerable.Range(1, count).Select(id => new VoterAtStop(new NodeId(id), id <= count - silent))]
+        );
         Assert.Equal((isSafe, isInterrupted), (safety.IsSafe, safety.Interruptions.Count == 1));
     }
 
@@ -44,7 +54,15 @@ public sealed class StopSafetyTests
     [Fact]
     public void Thousands_of_partitions_are_one_sentence()
     {
-        var reason = Assert.Single(StopSafety.Of(Self, Enumerable.Range(0, 5000).Select(i => new PartitionAtStop(new TopicPartition("orders", i), 3, 1, 2)), []).Reasons);
-        Assert.Equal("Without node 1, 5000 partitions would have too few in-sync replicas: orders-0, orders-1, orders-2, orders-3, orders-4, orders-5, orders-6, orders-7 and 4992 more.", reason);
+        var reason = Assert.Single(
+            StopSafety
+                .Of(Self, Enumerable.Range(0, 5000).Select(i => new PartitionAtStop(new TopicPartition("orders", i), 3, 1, 2)), [])
+                .Reasons
+        );
+        Assert.Equal(
+            "Without node 1, 5000 partitions would have too few in-sync replicas: "
+                + "orders-0, orders-1, orders-2, orders-3, orders-4, orders-5, orders-6, orders-7 and 4992 more.",
+            reason
+        );
     }
 }

@@ -150,12 +150,13 @@ public sealed class ConnectionServerTests
     public async Task An_invalid_request_closes_its_connection_with_one_log_line()
     {
         await using var server = new TestServer();
-        server.Handler = bytes => bytes[0] switch
-        {
-            1 => throw new InvalidFrameException("at once"),
-            2 => Task.FromException<WireWriter?>(new InvalidFrameException("later")),
-            _ => Task.FromResult<WireWriter?>(TestServer.FrameOf(bytes)),
-        };
+        server.Handler = bytes =>
+            bytes[0] switch
+            {
+                1 => throw new InvalidFrameException("at once"),
+                2 => Task.FromException<WireWriter?>(new InvalidFrameException("later")),
+                _ => Task.FromResult<WireWriter?>(TestServer.FrameOf(bytes)),
+            };
         using var other = await server.ConnectAsync();
         foreach (var bad in new byte[] { 1, 2 })
         {
@@ -174,9 +175,10 @@ public sealed class ConnectionServerTests
     public async Task An_unexpected_failure_is_reported_and_closes_only_its_connection()
     {
         await using var server = new TestServer();
-        server.Handler = bytes => bytes[0] == 1
-            ? throw new InvalidOperationException("at once")
-            : Task.FromException<WireWriter?>(new InvalidOperationException("later"));
+        server.Handler = bytes =>
+            bytes[0] == 1
+                ? throw new InvalidOperationException("at once")
+                : Task.FromException<WireWriter?>(new InvalidOperationException("later"));
         foreach (var bad in new byte[] { 1, 2 })
         {
             using var channel = await server.ConnectAsync();

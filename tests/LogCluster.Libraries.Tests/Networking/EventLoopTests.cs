@@ -25,7 +25,12 @@ public sealed class EventLoopTests
     public async Task Connections_are_served_while_more_calls_block_than_there_are_processors()
     {
         using var disk = new ManualResetEventSlim();
-        Task[] blocked = [.. Enumerable.Range(0, Environment.ProcessorCount + 20).Select(_ => _network.RunOnLoopAsync(() => Task.FromResult(disk.Wait(2 * Patience))))];
+        Task[] blocked =
+        [
+            .. Enumerable
+                .Range(0, Environment.ProcessorCount + 20)
+                .Select(_ => _network.RunOnLoopAsync(() => Task.FromResult(disk.Wait(2 * Patience)))),
+        ];
         await using var server = new TestServer();
         using var channel = await server.ConnectAsync();
         await EchoAsync(channel, 1);
@@ -35,27 +40,34 @@ public sealed class EventLoopTests
     }
 
     [Fact]
-    public Task Work_that_a_thread_queued_before_it_blocked_runs_on_another_one() => _network.RunOnLoopAsync(() =>
-    {
-        // By the second time another thread waits for the sockets.
-        for (var i = 0; i < 3; i++)
+    public Task Work_that_a_thread_queued_before_it_blocked_runs_on_another_one() =>
+        _network.RunOnLoopAsync(() =>
         {
-            var queued = _network.RunOnLoopAsync(() => Task.CompletedTask);
-            Assert.True(SpinWait.SpinUntil(() => queued.IsCompleted, Patience));
-        }
+            // By the second time another thread waits for the sockets.
+            for (var i = 0; i < 3; i++)
+            {
+                var queued = _network.RunOnLoopAsync(() => Task.CompletedTask);
+                Assert.True(SpinWait.SpinUntil(() => queued.IsCompleted, Patience));
+            }
 
-        return Task.CompletedTask;
-    });
+            return Task.CompletedTask;
+        });
 
     [Fact]
     public async Task Work_that_never_ends_does_not_keep_the_loop_from_its_sockets()
     {
         using var stop = new CancellationTokenSource(2 * Patience);
-        var busy = Task.WhenAll(Enumerable.Range(0, 1_000).Select(_ => _network.RunOnLoopAsync(async () =>
-        {
-            while (!stop.IsCancellationRequested)
-                await Task.Yield();
-        })));
+        var busy = Task.WhenAll(
+            Enumerable
+                .Range(0, 1_000)
+                .Select(_ =>
+                    _network.RunOnLoopAsync(async () =>
+                    {
+                        while (!stop.IsCancellationRequested)
+                            await Task.Yield();
+                    })
+                )
+        );
         await using var server = new TestServer();
         using var channel = await server.ConnectAsync();
         await EchoAsync(channel, 1);
@@ -71,13 +83,19 @@ public sealed class EventLoopTests
         await Task.Delay(500);
         var running = 0;
         var together = new int[Environment.ProcessorCount + 48];
-        await Task.WhenAll(Enumerable.Range(0, together.Length).Select(i => _network.RunOnLoopAsync(() =>
-        {
-            together[i] = Interlocked.Increment(ref running);
-            for (var endMs = Environment.TickCount64 + 80; Environment.TickCount64 < endMs;)
-                Thread.SpinWait(100);
-            return Task.FromResult(Interlocked.Decrement(ref running));
-        })));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, together.Length)
+                .Select(i =>
+                    _network.RunOnLoopAsync(() =>
+                    {
+                        together[i] = Interlocked.Increment(ref running);
+                        for (var endMs = Environment.TickCount64 + 80; Environment.TickCount64 < endMs; )
+                            Thread.SpinWait(100);
+                        return Task.FromResult(Interlocked.Decrement(ref running));
+                    })
+                )
+        );
         Assert.InRange(together.Max(), 1, Environment.ProcessorCount + 6);
     }
 
@@ -91,7 +109,7 @@ public sealed class EventLoopTests
         {
             if (bytes[0] == 1)
                 Volatile.Write(ref slowCountWhenServed, Volatile.Read(ref slowCount));
-            for (var endMs = Environment.TickCount64 + 40; bytes[0] == 0 && Environment.TickCount64 < endMs;)
+            for (var endMs = Environment.TickCount64 + 40; bytes[0] == 0 && Environment.TickCount64 < endMs; )
                 Thread.SpinWait(100);
             Interlocked.Add(ref slowCount, bytes[0] == 0 ? 1 : 0);
             return Task.FromResult<WireWriter?>(TestServer.FrameOf(bytes));
@@ -116,11 +134,17 @@ public sealed class EventLoopTests
         using var stop = new CancellationTokenSource(2 * Patience);
         var started = 0;
         // More than the loop ever gets threads for.
-        var busy = Task.WhenAll(Enumerable.Range(0, Environment.ProcessorCount + 100).Select(_ => _network.RunOnLoopAsync(() =>
-        {
-            Interlocked.Increment(ref started);
-            return Task.FromResult(stop.Token.WaitHandle.WaitOne());
-        })));
+        var busy = Task.WhenAll(
+            Enumerable
+                .Range(0, Environment.ProcessorCount + 100)
+                .Select(_ =>
+                    _network.RunOnLoopAsync(() =>
+                    {
+                        Interlocked.Increment(ref started);
+                        return Task.FromResult(stop.Token.WaitHandle.WaitOne());
+                    })
+                )
+        );
         var network = _network.ForControllers();
         using var listener = network.Listen(new PeerAddress("127.0.0.1", 0));
         await TestServer.UntilAsync(() => Volatile.Read(ref started) >= Environment.ProcessorCount + 64);
@@ -141,12 +165,18 @@ public sealed class EventLoopTests
     public async Task No_wake_up_is_lost_between_many_connections_and_other_threads()
     {
         await using var server = new TestServer { Handler = bytes => Task.Run<WireWriter?>(() => TestServer.FrameOf(bytes)) };
-        await Task.WhenAll(Enumerable.Range(0, 16).Select(_ => Task.Run(async () =>
-        {
-            using var channel = await server.ConnectAsync();
-            for (var i = 0; i < 500; i++)
-                await EchoAsync(channel, (byte)i);
-        })));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 16)
+                .Select(_ =>
+                    Task.Run(async () =>
+                    {
+                        using var channel = await server.ConnectAsync();
+                        for (var i = 0; i < 500; i++)
+                            await EchoAsync(channel, (byte)i);
+                    })
+                )
+        );
     }
 
     [Fact]
@@ -191,16 +221,17 @@ public sealed class EventLoopTests
     }
 
     [TimeSliceFact]
-    public Task A_thread_of_the_loop_has_a_short_time_slice_and_does_not_pass_it_on() => _network.RunOnLoopAsync(() =>
-    {
-        Assert.Equal("100000", SchedulerValue("se.slice"));
-        string? inherited = null;
-        var child = new Thread(() => inherited = SchedulerValue("se.slice"));
-        child.Start();
-        child.Join();
-        Assert.NotEqual("100000", inherited);
-        return Task.CompletedTask;
-    });
+    public Task A_thread_of_the_loop_has_a_short_time_slice_and_does_not_pass_it_on() =>
+        _network.RunOnLoopAsync(() =>
+        {
+            Assert.Equal("100000", SchedulerValue("se.slice"));
+            string? inherited = null;
+            var child = new Thread(() => inherited = SchedulerValue("se.slice"));
+            child.Start();
+            child.Join();
+            Assert.NotEqual("100000", inherited);
+            return Task.CompletedTask;
+        });
 
     [Fact]
     public async Task A_refused_connection_says_so()
@@ -216,7 +247,9 @@ public sealed class EventLoopTests
     private static string? SchedulerValue(string name)
     {
         const string Path = "/proc/thread-self/sched";
-        return File.Exists(Path) ? File.ReadLines(Path).FirstOrDefault(line => line.StartsWith($"{name} ", StringComparison.Ordinal))?.Split(' ')[^1] : null;
+        return File.Exists(Path)
+            ? File.ReadLines(Path).FirstOrDefault(line => line.StartsWith($"{name} ", StringComparison.Ordinal))?.Split(' ')[^1]
+            : null;
     }
 
     private sealed class TimeSliceFactAttribute : FactAttribute
@@ -227,7 +260,10 @@ public sealed class EventLoopTests
         {
             if (Environment.OSVersion.Version < new Version(6, 12) || SchedulerValue("se.slice") is null)
                 Skip = "this kernel does not let a thread choose its time slice, or does not show it";
-            else if (SchedulerValue("policy") != "0" || int.Parse(SchedulerValue("prio")!, CultureInfo.InvariantCulture) < PriorityOfNiceZero)
+            else if (
+                SchedulerValue("policy") != "0"
+                || int.Parse(SchedulerValue("prio")!, CultureInfo.InvariantCulture) < PriorityOfNiceZero
+            )
                 Skip = "the tests run with another scheduling policy, or with a negative nice value";
         }
     }

@@ -18,7 +18,13 @@ internal sealed class FileRegion(byte[] bytes, int missing = 0) : MemoryRegion(b
     private static SafeFileHandle Create(ReadOnlySpan<byte> bytes)
     {
         var path = Path.GetTempFileName();
-        var file = File.OpenHandle(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete, FileOptions.Asynchronous);
+        var file = File.OpenHandle(
+            path,
+            FileMode.Open,
+            FileAccess.ReadWrite,
+            FileShare.ReadWrite | FileShare.Delete,
+            FileOptions.Asynchronous
+        );
         File.Delete(path);
         RandomAccess.Write(file, bytes, BytesBefore);
         return file;

@@ -51,7 +51,10 @@ public sealed class PeerClientTests
     {
         for (var round = 0; round < 200; round++)
         {
-            var (clients, added) = (new PeerClients<int>(new SilentNetwork(), "test", new StoppedTime()), new ConcurrentQueue<PeerClient>());
+            var (clients, added) = (
+                new PeerClients<int>(new SilentNetwork(), "test", new StoppedTime()),
+                new ConcurrentQueue<PeerClient>()
+            );
             var adding = Task.Run(() =>
             {
                 for (var peer = 0; peer < 1_000; peer++)
@@ -88,9 +91,7 @@ public sealed class PeerClientTests
     {
         public bool Change(TimeSpan dueTime, TimeSpan period) => true;
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
 
         public ValueTask DisposeAsync() => default;
     }

@@ -84,7 +84,11 @@ public sealed class RudeClientTests
     [Fact]
     public async Task Exhausted_memory_closes_the_connection_that_was_stuck_the_longest()
     {
-        var limits = new ConnectionLimits { RequestBudget = new MemoryBudget("test", 1_000_000), StallMaxWhenShort = TimeSpan.FromMilliseconds(500) };
+        var limits = new ConnectionLimits
+        {
+            RequestBudget = new MemoryBudget("test", 1_000_000),
+            StallMaxWhenShort = TimeSpan.FromMilliseconds(500),
+        };
         await using var server = new TestServer(limits);
         using var first = await server.ConnectSocketAsync();
         await BeginFrameAsync(first, LargeFrameBytes, sentBytes: 131_072);
@@ -99,8 +103,11 @@ public sealed class RudeClientTests
     [Fact]
     public async Task Exhausted_memory_closes_a_connection_whose_large_request_trickles()
     {
-        var limits =
-            new ConnectionLimits { RequestBudget = new MemoryBudget("test", 1_000_000), StallMaxWhenShort = TimeSpan.FromSeconds(1.5) };
+        var limits = new ConnectionLimits
+        {
+            RequestBudget = new MemoryBudget("test", 1_000_000),
+            StallMaxWhenShort = TimeSpan.FromSeconds(1.5),
+        };
         await using var server = new TestServer(limits);
         using var slow = await server.ConnectSocketAsync();
         await BeginFrameAsync(slow, LargeFrameBytes, sentBytes: 131_072);
@@ -133,8 +140,14 @@ public sealed class RudeClientTests
     public async Task A_client_that_is_gone_keeps_no_place_while_its_requests_wait()
     {
         var waiting = new TaskCompletionSource<WireWriter?>();
-        await using var server =
-            new TestServer(new ConnectionLimits { ConnectionsMax = 1, InFlightMax = 1, IdleMax = TimeSpan.FromSeconds(1) });
+        await using var server = new TestServer(
+            new ConnectionLimits
+            {
+                ConnectionsMax = 1,
+                InFlightMax = 1,
+                IdleMax = TimeSpan.FromSeconds(1),
+            }
+        );
         server.Handler = _ => waiting.Task;
         try
         {
@@ -161,9 +174,14 @@ public sealed class RudeClientTests
     public async Task Exhausted_memory_closes_clients_that_do_not_read_their_responses()
     {
         const int responseBytes = 8 * 1024 * 1024;
-        var limits = new ConnectionLimits { ResponseBudget = new MemoryBudget("test", 3 * responseBytes), StallMaxWhenShort = TimeSpan.FromMilliseconds(500) };
+        var limits = new ConnectionLimits
+        {
+            ResponseBudget = new MemoryBudget("test", 3 * responseBytes),
+            StallMaxWhenShort = TimeSpan.FromMilliseconds(500),
+        };
         await using var server = new TestServer(limits);
-        server.Handler = bytes => Task.FromResult<WireWriter?>(TestServer.FrameOf(new byte[bytes.Length == PoliteFrameBytes ? PoliteFrameBytes : responseBytes]));
+        server.Handler = bytes =>
+            Task.FromResult<WireWriter?>(TestServer.FrameOf(new byte[bytes.Length == PoliteFrameBytes ? PoliteFrameBytes : responseBytes]));
         var sockets = new List<Socket>();
         for (var i = 0; i < 10; i++)
         {
@@ -194,21 +212,29 @@ public sealed class RudeClientTests
     {
         const int clients = 20;
         const int frameBytes = 4_000_000;
-        var limits = new ConnectionLimits { RequestBudget = new MemoryBudget("test", 2 * frameBytes), StallMaxWhenShort = TimeSpan.FromSeconds(1) };
+        var limits = new ConnectionLimits
+        {
+            RequestBudget = new MemoryBudget("test", 2 * frameBytes),
+            StallMaxWhenShort = TimeSpan.FromSeconds(1),
+        };
         await using var server = new TestServer(limits);
         server.Handler = bytes => Task.FromResult<WireWriter?>(TestServer.FrameOf(bytes.AsSpan(0, 1)));
-        await Task.WhenAll(Enumerable.Range(0, clients).Select(async _ =>
-        {
-            using var socket = await server.ConnectSocketAsync();
-            await BeginFrameAsync(socket, frameBytes);
-            for (var sent = 0; sent < frameBytes; sent += frameBytes / 10)
-            {
-                await socket.SendAsync(new byte[frameBytes / 10]);
-                await Task.Delay(100);
-            }
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, clients)
+                .Select(async _ =>
+                {
+                    using var socket = await server.ConnectSocketAsync();
+                    await BeginFrameAsync(socket, frameBytes);
+                    for (var sent = 0; sent < frameBytes; sent += frameBytes / 10)
+                    {
+                        await socket.SendAsync(new byte[frameBytes / 10]);
+                        await Task.Delay(100);
+                    }
 
-            Assert.Equal(5, await ReceiveAsync(socket, 5));
-        }));
+                    Assert.Equal(5, await ReceiveAsync(socket, 5));
+                })
+        );
         Assert.Empty(server.LogLines);
         Assert.Equal(0, limits.RequestBudget.UsedBytes);
     }
@@ -217,7 +243,10 @@ public sealed class RudeClientTests
     {
         var buffer = new byte[bytes];
         var received = 0;
-        while (received < bytes && await socket.ReceiveAsync(buffer.AsMemory(received)).AsTask().WaitAsync(TimeSpan.FromSeconds(60)) is var count and > 0)
+        while (
+            received < bytes
+            && await socket.ReceiveAsync(buffer.AsMemory(received)).AsTask().WaitAsync(TimeSpan.FromSeconds(60)) is var count and > 0
+        )
             received += count;
         return received;
     }

@@ -40,7 +40,9 @@ public sealed class TcpFramesTests
         }
     }
 
-    /// <summary>All bytes arrive at once, so the system reports them once. The first frame ends at or near the end of what one call receives.</summary>
+    /// <summary>
+    /// All bytes arrive at once, so the system reports them once. The first frame ends at or near the end of what one call receives.
+    /// </summary>
     [Theory]
     [InlineData((16 * 1024) - 5)]
     [InlineData((16 * 1024) - 4)]
@@ -261,7 +263,11 @@ public sealed class TcpFramesTests
     public async Task An_address_in_use_and_an_unreachable_peer_throw_an_IOException()
     {
         await using var server = new TestServer();
-        Assert.Contains($"{server.Address}", Assert.Throws<IOException>(() => server.Network.Listen(server.Address)).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            $"{server.Address}",
+            Assert.Throws<IOException>(() => server.Network.Listen(server.Address)).Message,
+            StringComparison.Ordinal
+        );
         await server.StopAsync();
         await Assert.ThrowsAsync<IOException>(async () => await server.ConnectAsync());
     }

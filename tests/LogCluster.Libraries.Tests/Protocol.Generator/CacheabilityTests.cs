@@ -11,7 +11,9 @@ public sealed class CacheabilityTests
     [Fact]
     public void A_new_compilation_with_the_same_schemas_runs_nothing()
     {
-        var driver = GeneratorRun.Driver(new SchemaText("Ping.kmsg", Ping), new SchemaText("Note.kmsg", Note)).RunGenerators(GeneratorRun.EmptyCompilation);
+        var driver = GeneratorRun
+            .Driver(new SchemaText("Ping.kmsg", Ping), new SchemaText("Note.kmsg", Note))
+            .RunGenerators(GeneratorRun.EmptyCompilation);
         var result = driver.RunGenerators(GeneratorRun.EmptyCompilation.Clone()).GetRunResult().Results[0];
         foreach (var step in new[] { MessageGenerator.FilesStep, MessageGenerator.ApisStep, MessageGenerator.RecordsStep })
             Assert.All(Reasons(result, step), reason => Assert.Equal(IncrementalStepRunReason.Cached, reason));

@@ -8,19 +8,27 @@ namespace LogCluster.Protocol.Generator.Tests;
 internal static class GeneratorRun
 {
     /// <summary>Has the name of this assembly, which can use the internal types of LogCluster.Protocol.</summary>
-    public static CSharpCompilation EmptyCompilation { get; } = CSharpCompilation.Create(
-        "LogCluster.Libraries.Tests",
-        references: ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator)
-            .Where(path => Path.GetFileName(path) is not ("LogCluster.Protocol.Generator.dll" or "LogCluster.Libraries.Tests.dll"))
-            .Append(typeof(Uuid).Assembly.Location)
-            .Distinct()
-            .Select(path => MetadataReference.CreateFromFile(path)),
-        options: new CSharpCompilationOptions(OutputKind.DynamicallyLinkedLibrary, nullableContextOptions: NullableContextOptions.Enable));
+    public static CSharpCompilation EmptyCompilation { get; } =
+        CSharpCompilation.Create(
+            "LogCluster.Libraries.Tests",
+            references: ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!)
+                .Split(Path.PathSeparator)
+                .Where(path => Path.GetFileName(path) is not ("LogCluster.Protocol.Generator.dll" or "LogCluster.Libraries.Tests.dll"))
+                .Append(typeof(Uuid).Assembly.Location)
+                .Distinct()
+                .Select(path => MetadataReference.CreateFromFile(path)),
+            options: new CSharpCompilationOptions(
+                OutputKind.DynamicallyLinkedLibrary,
+                nullableContextOptions: NullableContextOptions.Enable
+            )
+        );
 
-    public static GeneratorDriver Driver(params SchemaText[] schemas) => CSharpGeneratorDriver.Create(
-        [new MessageGenerator().AsSourceGenerator()],
-        schemas,
-        driverOptions: new GeneratorDriverOptions(IncrementalGeneratorOutputKind.None, trackIncrementalGeneratorSteps: true));
+    public static GeneratorDriver Driver(params SchemaText[] schemas) =>
+        CSharpGeneratorDriver.Create(
+            [new MessageGenerator().AsSourceGenerator()],
+            schemas,
+            driverOptions: new GeneratorDriverOptions(IncrementalGeneratorOutputKind.None, trackIncrementalGeneratorSteps: true)
+        );
 
     public static GeneratorRunResult Run(params SchemaText[] schemas) =>
         Driver(schemas).RunGenerators(EmptyCompilation).GetRunResult().Results[0];

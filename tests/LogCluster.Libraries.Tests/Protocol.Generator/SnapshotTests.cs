@@ -4,7 +4,8 @@ using Microsoft.CodeAnalysis;
 namespace LogCluster.Protocol.Generator.Tests;
 
 /// <summary>
-/// Compares the generated code with the files under Snapshots/. LOGCLUSTER_UPDATE_SNAPSHOTS=1 updates them; review the difference before you commit it.
+/// Compares the generated code with the files under Snapshots/. LOGCLUSTER_UPDATE_SNAPSHOTS=1 updates them; review the difference before
+/// you commit it.
 /// </summary>
 public sealed class SnapshotTests
 {
@@ -39,19 +40,35 @@ public sealed class SnapshotTests
 
     private const string Record = "metadata 7 SampleRecord 0 flexible 0+ {\n  Text: string\n}";
 
-    private const string GroupRecord = "group-key 9 SampleGroupKey 0 {\n  Group: string\n}\ngroup-value 9 SampleGroupValue 0-1 flexible 1+ {\n  Epoch: int32\n}";
+    private const string GroupRecord =
+        "group-key 9 SampleGroupKey 0 {\n  Group: string\n}\ngroup-value 9 SampleGroupValue 0-1 flexible 1+ {\n  Epoch: int32\n}";
 
     public static TheoryData<string> Files() =>
-    [
-        "SampleRequest", "SampleResponse", "SampleRecord", "ApiKey", "ApiVersions", "RequestDecoder", "ResponseDecoder", "MetadataRecordType", "MetadataRecordDecoder",
-        "SampleGroupKey", "SampleGroupValue", "GroupRecordType", "GroupRecordDecoder",
-    ];
+        [
+            "SampleRequest",
+            "SampleResponse",
+            "SampleRecord",
+            "ApiKey",
+            "ApiVersions",
+            "RequestDecoder",
+            "ResponseDecoder",
+            "MetadataRecordType",
+            "MetadataRecordDecoder",
+            "SampleGroupKey",
+            "SampleGroupValue",
+            "GroupRecordType",
+            "GroupRecordDecoder",
+        ];
 
     [Theory]
     [MemberData(nameof(Files))]
     public void The_generated_code_matches_its_snapshot(string name)
     {
-        var result = GeneratorRun.Run(new SchemaText("Sample.kmsg", Sample), new SchemaText("SampleRecord.kmsg", Record), new SchemaText("SampleGroupRecord.kmsg", GroupRecord));
+        var result = GeneratorRun.Run(
+            new SchemaText("Sample.kmsg", Sample),
+            new SchemaText("SampleRecord.kmsg", Record),
+            new SchemaText("SampleGroupRecord.kmsg", GroupRecord)
+        );
         Assert.Equal(Files().Count, result.GeneratedSources.Length);
         var actual = result.GeneratedSources.Single(source => source.HintName == name + ".g.cs").SourceText.ToString();
         var file = SnapshotFile(name);
@@ -63,8 +80,11 @@ public sealed class SnapshotTests
     [Fact]
     public void The_generated_code_compiles_without_warnings()
     {
-        var schema = "data Extra 0-1 flexible 1+ {\n  Text: string nullable\n  Parts: []Part {\n    X: float64\n  }\n  Mark: Part 1+ nullable tag 0\n}";
-        GeneratorRun.Driver(new SchemaText("Extra.kmsg", schema))
+        var schema =
+            "data Extra 0-1 flexible 1+ {\n  Text: string nullable\n  Parts: []Part {\n    X: float64\n  }\n  Mark: "
+            + "Part 1+ nullable tag 0\n}";
+        GeneratorRun
+            .Driver(new SchemaText("Extra.kmsg", schema))
             .RunGeneratorsAndUpdateCompilation(GeneratorRun.EmptyCompilation, out var compilation, out var diagnostics);
         Assert.Empty(diagnostics);
         Assert.Empty(compilation.GetDiagnostics().Where(diagnostic => diagnostic.Severity >= DiagnosticSeverity.Warning));

@@ -38,7 +38,15 @@ public sealed class FramingTests
     public void A_group_record_is_read_back_from_its_frame()
     {
         using var key = new WireWriter();
-        GroupRecordFrame.WriteKey(key, new OffsetCommitKey { Group = "g", Topic = "t", Partition = 3 });
+        GroupRecordFrame.WriteKey(
+            key,
+            new OffsetCommitKey
+            {
+                Group = "g",
+                Topic = "t",
+                Partition = 3,
+            }
+        );
         Assert.Equal("0001" + "000167" + "000174" + "00000003", Convert.ToHexStringLower(key.WrittenSpan));
         Assert.Equal(3, Assert.IsType<OffsetCommitKey>(GroupRecordFrame.ReadKey(key.WrittenMemory, out _)).Partition);
 

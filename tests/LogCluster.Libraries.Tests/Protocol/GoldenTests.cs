@@ -49,5 +49,8 @@ public sealed class GoldenTests
     }
 
     private static IEnumerable<MessageVector> Vectors() =>
-        Directory.EnumerateFiles(Folder, "*.jsonl").Where(file => Path.GetFileName(file) != "specials.jsonl").SelectMany(MessageVector.ReadFile);
+        Directory
+            .EnumerateFiles(Folder, "*.jsonl")
+            .Where(file => Path.GetFileName(file) != "specials.jsonl")
+            .SelectMany(MessageVector.ReadFile);
 }

@@ -17,7 +17,10 @@ public sealed class HeaderTests
         var header = RequestHeader.Read(ref reader);
         reader.ExpectEnd();
         Assert.Equal(WireError.None, reader.Error);
-        Assert.Equal(((short)key, version, 42, "client"), (header.RequestApiKey, header.RequestApiVersion, header.CorrelationId, header.ClientId));
+        Assert.Equal(
+            ((short)key, version, 42, "client"),
+            (header.RequestApiKey, header.RequestApiVersion, header.CorrelationId, header.ClientId)
+        );
     }
 
     [Fact]
@@ -56,7 +59,10 @@ public sealed class HeaderTests
         var api = ApiVersions.Get(ApiKey.InitProducerId);
         Assert.Equal((6, 5), (api.HighestVersion, api.HighestStableVersion));
         Assert.False(api.Supports(6));
-        Assert.Equal(5, ApiVersions.Advertised(ApiListeners.Broker).Find(entry => entry.ApiKey == (short)ApiKey.InitProducerId)!.MaxVersion);
+        Assert.Equal(
+            5,
+            ApiVersions.Advertised(ApiListeners.Broker).Find(entry => entry.ApiKey == (short)ApiKey.InitProducerId)!.MaxVersion
+        );
     }
 
     [Fact]

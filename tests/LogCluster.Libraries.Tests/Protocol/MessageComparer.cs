@@ -17,12 +17,16 @@ internal static class MessageComparer
         {
             return a.Count != b.Count
                 ? $"{path} has {a.Count} and {b.Count} elements"
-                : Enumerable.Range(0, a.Count).Select(i => Difference(a[i], b[i], $"{path}[{i}]")).FirstOrDefault(found => found is not null);
+                : Enumerable
+                    .Range(0, a.Count)
+                    .Select(i => Difference(a[i], b[i], $"{path}[{i}]"))
+                    .FirstOrDefault(found => found is not null);
         }
 
         if (MessageJson.IsMessagePart(left.GetType()))
         {
-            return left.GetType().GetProperties(BindingFlags.Public | BindingFlags.Instance)
+            return left.GetType()
+                .GetProperties(BindingFlags.Public | BindingFlags.Instance)
                 .Select(property => Difference(property.GetValue(left), property.GetValue(right), $"{path}.{property.Name}"))
                 .FirstOrDefault(found => found is not null);
         }
@@ -30,11 +34,12 @@ internal static class MessageComparer
         return ValueEquals(left, right) ? null : $"{path} is {left} and {right}";
     }
 
-    private static bool ValueEquals(object left, object right) => (left, right) switch
-    {
-        (ReadOnlyMemory<byte> a, ReadOnlyMemory<byte> b) => a.Span.SequenceEqual(b.Span),
-        (RecordData a, RecordData b) => a.IsNull == b.IsNull && a.Memory.Span.SequenceEqual(b.Memory.Span),
-        (UnknownTag a, UnknownTag b) => a.Tag == b.Tag && a.Data.Span.SequenceEqual(b.Data.Span),
-        _ => left.Equals(right),
-    };
+    private static bool ValueEquals(object left, object right) =>
+        (left, right) switch
+        {
+            (ReadOnlyMemory<byte> a, ReadOnlyMemory<byte> b) => a.Span.SequenceEqual(b.Span),
+            (RecordData a, RecordData b) => a.IsNull == b.IsNull && a.Memory.Span.SequenceEqual(b.Memory.Span),
+            (UnknownTag a, UnknownTag b) => a.Tag == b.Tag && a.Data.Span.SequenceEqual(b.Data.Span),
+            _ => left.Equals(right),
+        };
 }

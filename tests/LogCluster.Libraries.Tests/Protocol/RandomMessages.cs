@@ -73,7 +73,10 @@ internal sealed class RandomMessages(Random random, MessageSchema message, short
         };
     }
 
-    private string Text() => string.Concat(Enumerable.Range(0, random.Next(20)).Select(_ => random.Next(4) == 0 ? "ł€" : ((char)random.Next(32, 127)).ToString()));
+    private string Text() =>
+        string.Concat(
+            Enumerable.Range(0, random.Next(20)).Select(_ => random.Next(4) == 0 ? "ł€" : ((char)random.Next(32, 127)).ToString())
+        );
 
     private ReadOnlyMemory<byte> Bytes(int length)
     {

@@ -62,7 +62,14 @@ public sealed class ReadingLimitsTests
     [Fact]
     public void A_known_tag_in_an_earlier_version_is_refused()
     {
-        var bytes = VectorCheck.Encode(new FetchRequest { ReplicaState = new() { ReplicaId = 1 }, ReplicaId = -1 }, 15);
+        var bytes = VectorCheck.Encode(
+            new FetchRequest
+            {
+                ReplicaState = new() { ReplicaId = 1 },
+                ReplicaId = -1,
+            },
+            15
+        );
         var older = VectorCheck.Encode(new FetchRequest(), 12).AsSpan(0, VectorCheck.Encode(new FetchRequest(), 12).Length - 1).ToArray();
         var tags = bytes.AsSpan(VectorCheck.Encode(new FetchRequest(), 15).Length - 1).ToArray();
         var reader = new WireReader(older.Concat(tags).ToArray());
@@ -73,7 +80,10 @@ public sealed class ReadingLimitsTests
     [Fact]
     public void Records_are_slices_of_the_request()
     {
-        var request = new ProduceRequest { TopicData = [new() { Name = "t", PartitionData = [new() { Records = new byte[] { 1, 2, 3 } }] }] };
+        var request = new ProduceRequest
+        {
+            TopicData = [new() { Name = "t", PartitionData = [new() { Records = new byte[] { 1, 2, 3 } }] }],
+        };
         var bytes = VectorCheck.Encode(request, 9);
         var reader = new WireReader(bytes);
         var records = ProduceRequest.Read(ref reader, 9).TopicData[0].PartitionData[0].Records;

@@ -8,9 +8,10 @@ namespace LogCluster.Protocol.Tests;
 /// <summary>The parsed schemas, to create values for each version.</summary>
 internal static class SchemaFiles
 {
-    public static IReadOnlyDictionary<string, MessageSchema> Messages { get; } = Read("src/LogCluster.Protocol/Schemas")
-        .Concat(Read("tests/LogCluster.Libraries.Tests/Protocol/Schemas"))
-        .ToDictionary(message => message.Name, StringComparer.Ordinal);
+    public static IReadOnlyDictionary<string, MessageSchema> Messages { get; } =
+        Read("src/LogCluster.Protocol/Schemas")
+            .Concat(Read("tests/LogCluster.Libraries.Tests/Protocol/Schemas"))
+            .ToDictionary(message => message.Name, StringComparer.Ordinal);
 
     public static TheoryData<string> Names() => [.. Messages.Keys.Order(StringComparer.Ordinal)];
 
@@ -18,6 +19,7 @@ internal static class SchemaFiles
         name == nameof(EveryFeature) ? MessageType.Of<EveryFeature>() : MessageType.Find(name)!;
 
     private static IEnumerable<MessageSchema> Read(string folder) =>
-        Directory.EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), folder), "*.kmsg", SearchOption.AllDirectories)
+        Directory
+            .EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), folder), "*.kmsg", SearchOption.AllDirectories)
             .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file)).Messages);
 }

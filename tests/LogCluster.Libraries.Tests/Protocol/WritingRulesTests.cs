@@ -63,7 +63,11 @@ public sealed class WritingRulesTests
     public void Unknown_tags_must_be_unknown_and_ascend()
     {
         AssertRefused(new FetchRequest { ClusterId = "c", UnknownTags = [new UnknownTag(0, default)] }, 12, "unknown tag");
-        AssertRefused(new HeartbeatRequest { UnknownTags = [new UnknownTag(2, default), new UnknownTag(1, default)] }, 4, "unknown tags ascend");
+        AssertRefused(
+            new HeartbeatRequest { UnknownTags = [new UnknownTag(2, default), new UnknownTag(1, default)] },
+            4,
+            "unknown tags ascend"
+        );
     }
 
     [Fact]
@@ -79,19 +83,31 @@ public sealed class WritingRulesTests
         var bare = VectorCheck.Encode(new FetchRequest(), 15);
         Assert.Equal(bare, VectorCheck.Encode(new FetchRequest { ReplicaState = new() }, 15));
         Assert.NotEqual(bare, VectorCheck.Encode(new FetchRequest { ReplicaState = new() { ReplicaEpoch = 1 } }, 15));
-        Assert.NotEqual(bare, VectorCheck.Encode(new FetchRequest { ReplicaState = new() { UnknownTags = [new UnknownTag(9, default)] } }, 15));
+        Assert.NotEqual(
+            bare,
+            VectorCheck.Encode(new FetchRequest { ReplicaState = new() { UnknownTags = [new UnknownTag(9, default)] } }, 15)
+        );
     }
 
     [Fact]
     public void Unknown_tags_are_written_in_order_between_known_ones()
     {
-        var record = new PartitionRecord { LeaderRecoveryState = 1, LastKnownElr = [1], UnknownTags = [new UnknownTag(9, new byte[] { 1 })] };
+        var record = new PartitionRecord
+        {
+            LeaderRecoveryState = 1,
+            LastKnownElr = [1],
+            UnknownTags = [new UnknownTag(9, new byte[] { 1 })],
+        };
         var bytes = VectorCheck.Encode(record, 2);
         var reader = new WireReader(bytes);
         var read = PartitionRecord.Read(ref reader, 2);
         Assert.False(reader.Failed);
         Assert.Equal(9, Assert.Single(read.UnknownTags!).Tag);
-        var feature = new EveryFeature { TaggedPart = new() { Name = "p" }, UnknownTags = [new UnknownTag(2, default), new UnknownTag(6, default)] };
+        var feature = new EveryFeature
+        {
+            TaggedPart = new() { Name = "p" },
+            UnknownTags = [new UnknownTag(2, default), new UnknownTag(6, default)],
+        };
         reader = new WireReader(VectorCheck.Encode(feature, 4));
         Assert.Equal([2, 6], EveryFeature.Read(ref reader, 4).UnknownTags!.Select(tag => tag.Tag));
         Assert.False(reader.Failed);

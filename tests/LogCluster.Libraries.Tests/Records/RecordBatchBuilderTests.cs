@@ -25,7 +25,13 @@ public class RecordBatchBuilderTests
     [Fact]
     public void One_builder_writes_many_batches()
     {
-        using var builder = new RecordBatchBuilder { Codec = CompressionCodec.Lz4, ProducerId = 9, ProducerEpoch = 3, LeaderEpoch = new LeaderEpoch(4) };
+        using var builder = new RecordBatchBuilder
+        {
+            Codec = CompressionCodec.Lz4,
+            ProducerId = 9,
+            ProducerEpoch = 3,
+            LeaderEpoch = new LeaderEpoch(4),
+        };
         for (var round = 0; round < 3; round++)
         {
             var records = Samples.Records(new Random(round), 5 + round);
@@ -46,7 +52,12 @@ public class RecordBatchBuilderTests
     [Fact]
     public void A_compacted_batch_keeps_its_offsets()
     {
-        using var builder = new RecordBatchBuilder { BaseOffset = 100, LastOffset = 119, MaxTimestampMs = 77 };
+        using var builder = new RecordBatchBuilder
+        {
+            BaseOffset = 100,
+            LastOffset = 119,
+            MaxTimestampMs = 77,
+        };
         builder.AppendAt(105, 50, NullableBytes.Null, "x"u8.ToArray());
         builder.AppendAt(110, 40, "k"u8.ToArray(), NullableBytes.Null);
         var view = Samples.View(builder.Build().Span);

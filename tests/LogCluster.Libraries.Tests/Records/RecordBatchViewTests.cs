@@ -6,8 +6,10 @@ public class RecordBatchViewTests
 {
     /// <summary>Three records without compression as Kafka 4.3.1 encodes them (golden case none-3).</summary>
     public static readonly byte[] ThreeRecords = Convert.FromHexString(
-        "00000000000000000000006affffffff027f59d1740000000000020000018bcfe568000000018bcfe56814ffffffffffffffffffffffffffff00000003" +
-        "240000000a6b65792d300e76616c75652d300024" + "0014020a6b65792d310e76616c75652d3100240028040a6b65792d320e76616c75652d3200");
+        "00000000000000000000006affffffff027f59d1740000000000020000018bcfe568000000018bcfe56814ffffffffffffffffffffffffffff00000003"
+            + "240000000a6b65792d300e76616c75652d300024"
+            + "0014020a6b65792d310e76616c75652d3100240028040a6b65792d320e76616c75652d3200"
+    );
 
     [Fact]
     public void Every_header_field_is_read()

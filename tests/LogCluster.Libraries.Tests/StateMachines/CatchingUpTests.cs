@@ -10,7 +10,12 @@ public sealed class CatchingUpTests
 
     private void Append(string door, long producerId = -1)
     {
-        using var batch = new RecordBatchBuilder { BaseOffset = _fixture.Log.LogEndOffset, ProducerId = producerId, IsTransactional = producerId >= 0 };
+        using var batch = new RecordBatchBuilder
+        {
+            BaseOffset = _fixture.Log.LogEndOffset,
+            ProducerId = producerId,
+            IsTransactional = producerId >= 0,
+        };
         batch.Append(0, default, Encoding.UTF8.GetBytes(door));
         _fixture.Log.TryAppend(batch.Build());
     }

@@ -21,7 +21,10 @@ public sealed class DeferredReplyTests
         Assert.False(push.IsCompleted || first.IsCompleted || second.IsCompleted);
         _fixture.Log.Commit(1);
         _fixture.Pass(TimeSpan.Zero);
-        Assert.Equal((2, "pushed", "pushed"), (HostFixture<DoorMachine>.ResultOf(push), HostFixture<DoorMachine>.ResultOf(first), HostFixture<DoorMachine>.ResultOf(second)));
+        Assert.Equal(
+            (2, "pushed", "pushed"),
+            (HostFixture<DoorMachine>.ResultOf(push), HostFixture<DoorMachine>.ResultOf(first), HostFixture<DoorMachine>.ResultOf(second))
+        );
         Assert.False(other.IsCompleted);
         _fixture.Stop();
         AssertFailed<LeaderUnavailableException>(other);

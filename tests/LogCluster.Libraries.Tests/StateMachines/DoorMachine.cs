@@ -77,10 +77,8 @@ internal sealed class DoorMachine : IStateMachine
     public Decision<bool> Look(string door) => new([], _openedAt.ContainsKey(door)) { DependsOnOffset = _openedAt.GetValueOrDefault(door) };
 
     /// <summary>Opens the door after a delay.</summary>
-    public Decision<HostTimer> OpenAfter(string door, int afterMs) => _timers!.Schedule(afterMs, () => new Decision<NoReply>([Record(door)], default)
-    {
-        Resolved = ResolveAt(door, "by itself"),
-    });
+    public Decision<HostTimer> OpenAfter(string door, int afterMs) =>
+        _timers!.Schedule(afterMs, () => new Decision<NoReply>([Record(door)], default) { Resolved = ResolveAt(door, "by itself") });
 
     private static StateRecord Record(string door) => new(null, Encoding.UTF8.GetBytes(door));
 

@@ -51,11 +51,13 @@ public sealed class FailureTests
     {
         var waiting = _host.ExecuteAsync((machine, _) => machine.Wait());
         Pass(0);
-        var bad = _host.ExecuteAsync<int>((machine, _) =>
-        {
-            machine.Waiting!.Resolve(1);
-            throw new FormatException("odd");
-        });
+        var bad = _host.ExecuteAsync<int>(
+            (machine, _) =>
+            {
+                machine.Waiting!.Resolve(1);
+                throw new FormatException("odd");
+            }
+        );
         Pass(0);
         Assert.True(bad.IsFaulted);
         Assert.IsType<CommandFailedException>(waiting.Exception!.InnerException);
@@ -161,9 +163,7 @@ public sealed class FailureTests
             Values.Add(value);
         }
 
-        public void OnApplied(long nextOffset)
-        {
-        }
+        public void OnApplied(long nextOffset) { }
 
         public void Reset() => Values.Clear();
 

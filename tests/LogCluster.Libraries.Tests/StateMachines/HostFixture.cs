@@ -14,12 +14,17 @@ internal sealed class HostFixture<TMachine>
         SnapshotPolicy? snapshotPolicy = null,
         ILogSnapshots? snapshots = null,
         Func<TimeProvider, TimeProvider>? time = null,
-        Action<Exception>? failureReport = null)
+        Action<Exception>? failureReport = null
+    )
     {
         Log.Snapshots = snapshots;
         Node = _world.AddNode("node");
         Machine = machine;
-        Host = new StateMachineHost<TMachine>(Log, machine, time is null ? Node.Time : time(Node.Time)) { SnapshotPolicy = snapshotPolicy, FailureReport = failureReport };
+        Host = new StateMachineHost<TMachine>(Log, machine, time is null ? Node.Time : time(Node.Time))
+        {
+            SnapshotPolicy = snapshotPolicy,
+            FailureReport = failureReport,
+        };
     }
 
     public SimulatedNode Node { get; }

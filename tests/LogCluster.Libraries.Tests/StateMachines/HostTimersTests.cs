@@ -5,7 +5,8 @@ public sealed class HostTimersTests
 {
     private readonly HostFixture<DoorMachine> _fixture = new(new DoorMachine());
 
-    private HostTimer Arm(string door, int afterMs) => HostFixture<DoorMachine>.ResultOf(_fixture.Execute(machine => machine.OpenAfter(door, afterMs)));
+    private HostTimer Arm(string door, int afterMs) =>
+        HostFixture<DoorMachine>.ResultOf(_fixture.Execute(machine => machine.OpenAfter(door, afterMs)));
 
     private static TimeSpan Ms(int ms) => TimeSpan.FromMilliseconds(ms);
 

@@ -12,26 +12,52 @@ public sealed class OwnBatchTests
 
     private Task<int> Plain(string door) => _fixture.Host.ExecuteAsync((machine, _) => machine.Push(door));
 
-    private Task<int> Alone(Func<DoorMachine, Decision<int>> decide) => _fixture.Host.ExecuteAsync((machine, _) => decide(machine), hasOwnBatch: true);
+    private Task<int> Alone(Func<DoorMachine, Decision<int>> decide) =>
+        _fixture.Host.ExecuteAsync((machine, _) => decide(machine), hasOwnBatch: true);
 
-    private Task<int> Part(string door, long producerId = 7) => Alone(machine => machine.Push(door) with { Transaction = new TransactionPart(producerId, 3) });
+    private Task<int> Part(string door, long producerId = 7) =>
+        Alone(machine => machine.Push(door) with { Transaction = new TransactionPart(producerId, 3) });
 
-    private Task<int> End(bool isCommit) => Alone(_ => new Decision<int>([], 0) { Transaction = new TransactionPart(7, 4, new EndTransactionMarker(isCommit, CoordinatorEpoch: 9)) });
+    private Task<int> End(bool isCommit) =>
+        Alone(_ => new Decision<int>([], 0)
+        {
+            Transaction = new TransactionPart(7, 4, new EndTransactionMarker(isCommit, CoordinatorEpoch: 9)),
+        });
 
-    private string Header(long offset) => _fixture.Log.HeaderAt(offset) is var batch
-        ? $"{batch.ProducerId} {batch.ProducerEpoch} {(batch.IsTransactional ? "transactional" : "plain")} {(batch.IsControl ? "marker" : "data")}"
-        : "";
+    private string Header(long offset) =>
+        _fixture.Log.HeaderAt(offset) is var batch
+            ? $"{batch.ProducerId} {batch.ProducerEpoch} {(batch.IsTransactional ? "transactional" : "plain")} "
+                + $"{(batch.IsControl ? "marker" : "data")}"
+            : "";
 
     [Fact]
     public void Parts_of_transactions_have_batches_of_their_own_even_in_one_turn()
     {
-        Task[] replies = [Plain("a"), Plain("b"), Part("c"), Part("d", producerId: 8), Plain("e"), Plain("f"), End(isCommit: true), Plain("g")];
+        Task[] replies =
+        [
+            Plain("a"),
+            Plain("b"),
+            Part("c"),
+            Part("d", producerId: 8),
+            Plain("e"),
+            Plain("f"),
+            End(isCommit: true),
+            Plain("g"),
+        ];
         _fixture.Start();
         Assert.All(replies, reply => Assert.True(reply.IsCompletedSuccessfully));
         Assert.Equal([2, 1, 1, 2, 1, 1], _fixture.Log.BatchSizes);
         Assert.Equal(
-            ["-1 -1 plain data", "7 3 transactional data", "8 3 transactional data", "-1 -1 plain data", "7 4 transactional marker", "-1 -1 plain data"],
-            new long[] { 0, 2, 3, 4, 6, 7 }.Select(Header));
+            [
+                "-1 -1 plain data",
+                "7 3 transactional data",
+                "8 3 transactional data",
+                "-1 -1 plain data",
+                "7 4 transactional marker",
+                "-1 -1 plain data",
+            ],
+            new long[] { 0, 2, 3, 4, 6, 7 }.Select(Header)
+        );
         Assert.Equal(["c 7", "d 8"], _fixture.Machine.Pending);
         Assert.Equal(["7 commit 6"], _fixture.Machine.Ends);
         Assert.Equal(["a", "b", "e", "f", "g"], _fixture.Machine.Open);

@@ -23,7 +23,15 @@ public sealed class SnapshotTakerTests
 
     private HostFixture<TextMachine> Create(SnapshotPolicy policy, Func<TimeProvider, TimeProvider>? time = null)
     {
-        var fixture = new HostFixture<TextMachine>(new TextMachine(), policy with { OnFailed = fault => _failures.Add(fault.Message) }, new StoredSnapshots(_store), time);
+        var fixture = new HostFixture<TextMachine>(
+            new TextMachine(),
+            policy with
+            {
+                OnFailed = fault => _failures.Add(fault.Message),
+            },
+            new StoredSnapshots(_store),
+            time
+        );
         fixture.Log.IsLeader = false;
         fixture.Start();
         return fixture;

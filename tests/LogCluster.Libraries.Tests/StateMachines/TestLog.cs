@@ -120,8 +120,6 @@ internal sealed class TestLog : IReplicatedLog
 
         public void ReturnFile() => throw new InvalidOperationException("memory lends no file");
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 }

@@ -6,7 +6,8 @@ namespace LogCluster.Metadata.Tests.Configuration;
 /// <summary>The patterns that select the clients of a metrics subscription (KIP-714).</summary>
 public sealed class ClientMetricsConfigsTests
 {
-    private static ErrorCode ErrorOf(string pattern) => ClientMetricsConfigs.Validate("m", [new("match", $"client_id={pattern}")])?.Code ?? ErrorCode.None;
+    private static ErrorCode ErrorOf(string pattern) =>
+        ClientMetricsConfigs.Validate("m", [new("match", $"client_id={pattern}")])?.Code ?? ErrorCode.None;
 
     [Theory]
     [InlineData("(?i)[i-k]+", ErrorCode.None)]
@@ -17,7 +18,8 @@ public sealed class ClientMetricsConfigsTests
     [Theory]
     [InlineData(1_000, ErrorCode.None)]
     [InlineData(1_001, ErrorCode.InvalidConfig)]
-    public void A_pattern_has_at_most_1000_characters(int length, ErrorCode expected) => Assert.Equal(expected, ErrorOf(new string('a', length)));
+    public void A_pattern_has_at_most_1000_characters(int length, ErrorCode expected) =>
+        Assert.Equal(expected, ErrorOf(new string('a', length)));
 
     /// <summary>The allocated bytes stand for the time, which depends on the machine.</summary>
     [Theory]

@@ -6,13 +6,15 @@ public sealed class ConfigTests
 {
     [Fact]
     public void Every_default_passes_its_own_rule() =>
-        Assert.All(ConfigTable.All.Where(definition => definition.Default is not null), definition => Assert.Null(definition.Validate(definition.Default!)));
+        Assert.All(ConfigTable.All.Where(definition => definition.Default is not null), definition =>
+            Assert.Null(definition.Validate(definition.Default!))
+        );
 
     [Fact]
     public void Every_synonym_is_a_broker_key() =>
-        Assert.All(
-            ConfigTable.Of(ConfigScope.Topic).SelectMany(definition => definition.Synonyms),
-            synonym => Assert.NotNull(ConfigTable.Find(ConfigScope.Broker, synonym)));
+        Assert.All(ConfigTable.Of(ConfigScope.Topic).SelectMany(definition => definition.Synonyms), synonym =>
+            Assert.NotNull(ConfigTable.Find(ConfigScope.Broker, synonym))
+        );
 
     [Theory]
     [InlineData("retention.ms", "-1")]
@@ -23,7 +25,8 @@ public sealed class ConfigTests
     [InlineData("compression.gzip.level", "9")]
     [InlineData("min.cleanable.dirty.ratio", "0.5")]
     [InlineData("preallocate", "TRUE")]
-    public void Valid_values_are_accepted(string key, string value) => Assert.Null(ConfigTable.Find(ConfigScope.Topic, key)!.Validate(value));
+    public void Valid_values_are_accepted(string key, string value) =>
+        Assert.Null(ConfigTable.Find(ConfigScope.Topic, key)!.Validate(value));
 
     [Theory]
     [InlineData("retention.ms", "x")]
@@ -61,8 +64,12 @@ public sealed class ConfigTests
     {
         string[] foreign =
         [
-            "confluent.support.metrics.enable", "inter.broker.protocol.version", "listener.name.in.max.connections",
-            "listener.name.in.scram-sha-256.sasl.jaas.config", "log.remote.copy.lag.ms", "super.users",
+            "confluent.support.metrics.enable",
+            "inter.broker.protocol.version",
+            "listener.name.in.max.connections",
+            "listener.name.in.scram-sha-256.sasl.jaas.config",
+            "log.remote.copy.lag.ms",
+            "super.users",
         ];
         var config = NodeConfig.Of(foreign.Select(key => (key, "x")));
         Assert.Equal(foreign, config.Ignored);
@@ -73,20 +80,24 @@ public sealed class ConfigTests
     public void One_fault_names_all_mistyped_keys()
     {
         string[] mistyped = ["num.partition", "listener.name.in.max.connection", "listener.name.max.connections"];
-        Assert.Null(NodeConfig.TryCreate(mistyped.Select(key => new ConfigValue(key, "1", ConfigSource.StaticBroker, "here")),
-            out var fault));
+        Assert.Null(
+            NodeConfig.TryCreate(mistyped.Select(key => new ConfigValue(key, "1", ConfigSource.StaticBroker, "here")), out var fault)
+        );
         Assert.All(mistyped, key => Assert.Contains($"key {key} ", fault, StringComparison.Ordinal));
     }
 
     [Fact]
     public void Space_around_a_value_does_not_count()
     {
-        var node = NodeConfig.Of(("inter.broker.listener.name", "PLAINTEXT "), ("compression.type", "zstd "))
+        var node = NodeConfig
+            .Of(("inter.broker.listener.name", "PLAINTEXT "), ("compression.type", "zstd "))
             .WithDynamic(TopicConfigs.NoOverrides, TopicConfigs.NoOverrides.Add("log.message.timestamp.type", " LogAppendTime"));
         var topic = new TopicConfigs(node, TopicConfigs.NoOverrides.Add("unclean.leader.election.enable", " true"));
         Assert.Equal("PLAINTEXT", node.Text("inter.broker.listener.name"));
-        Assert.Equal(["zstd", "LogAppendTime", "true"],
-            ((string[])["compression.type", "message.timestamp.type", "unclean.leader.election.enable"]).Select(topic.Text));
+        Assert.Equal(
+            ["zstd", "LogAppendTime", "true"],
+            ((string[])["compression.type", "message.timestamp.type", "unclean.leader.election.enable"]).Select(topic.Text)
+        );
     }
 
     [Fact]
@@ -100,19 +111,31 @@ public sealed class ConfigTests
     [Fact]
     public void Topic_values_precede_node_values_which_precede_defaults()
     {
-        var node = NodeConfig.Of(("log.retention.ms", "7"), ("log.retention.hours", "3"))
+        var node = NodeConfig
+            .Of(("log.retention.ms", "7"), ("log.retention.hours", "3"))
             .WithDynamic(TopicConfigs.NoOverrides.Add("log.retention.ms", "5"), TopicConfigs.NoOverrides.Add("log.retention.ms", "6"));
         var topic = new TopicConfigs(node, TopicConfigs.NoOverrides.Add("retention.ms", "1"));
         Assert.Equal(
-            [("retention.ms", "1", 1), ("log.retention.ms", "5", 2), ("log.retention.ms", "6", 3), ("log.retention.ms", "7", 4), ("log.retention.hours", "3", 4), ("log.retention.hours", "168", 5)],
-            topic.Chain("retention.ms").Select(value => (value.Key, value.Value!, (int)value.Source)));
+            [
+                ("retention.ms", "1", 1),
+                ("log.retention.ms", "5", 2),
+                ("log.retention.ms", "6", 3),
+                ("log.retention.ms", "7", 4),
+                ("log.retention.hours", "3", 4),
+                ("log.retention.hours", "168", 5),
+            ],
+            topic.Chain("retention.ms").Select(value => (value.Key, value.Value!, (int)value.Source))
+        );
         Assert.Equal(5, new TopicConfigs(node, TopicConfigs.NoOverrides).Long("retention.ms"));
         Assert.Equal(1, topic.Long("retention.ms"));
         var plain = new TopicConfigs(NodeConfig.Defaults, TopicConfigs.NoOverrides);
         Assert.Equal((604_800_000, ConfigSource.Default), (plain.Long("retention.ms"), plain.Effective("retention.ms").Source));
         var unlimited = new TopicConfigs(NodeConfig.Of(("log.retention.hours", "-1")), TopicConfigs.NoOverrides);
         Assert.Equal(-1, unlimited.Long("retention.ms"));
-        var inMinutes = new TopicConfigs(NodeConfig.Of(("log.retention.minutes", "2"), ("log.retention.hours", "3")), TopicConfigs.NoOverrides);
+        var inMinutes = new TopicConfigs(
+            NodeConfig.Of(("log.retention.minutes", "2"), ("log.retention.hours", "3")),
+            TopicConfigs.NoOverrides
+        );
         Assert.Equal(120_000, inMinutes.Long("retention.ms"));
     }
 

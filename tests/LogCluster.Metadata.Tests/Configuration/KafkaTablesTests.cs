@@ -11,8 +11,11 @@ public sealed class KafkaTablesTests
     private static readonly string[] OwnDefaults =
     [
         .. File.ReadLines(Path.Combine(GoldenFiles.RepositoryRoot(), "src", "compatibility.md"))
-            .SkipWhile(line => line != "## Defaults that differ").Skip(1).TakeWhile(line => !line.StartsWith('#'))
-            .Where(line => line.StartsWith("| `", StringComparison.Ordinal)).Select(line => line.Split('`')[1]),
+            .SkipWhile(line => line != "## Defaults that differ")
+            .Skip(1)
+            .TakeWhile(line => !line.StartsWith('#'))
+            .Where(line => line.StartsWith("| `", StringComparison.Ordinal))
+            .Select(line => line.Split('`')[1]),
     ];
 
     [Fact]
@@ -48,17 +51,20 @@ public sealed class KafkaTablesTests
     [KafkaTablesFact]
     public void Exactly_the_topic_keys_that_kafka_describes_travel_with_a_mirror()
     {
-        var ofKafka = File.ReadLines(Path.Combine(KafkaTablesFactAttribute.Directory, "topic.jsonl")).Select(line =>
-        {
-            using var kafka = JsonDocument.Parse(line);
-            return Text(kafka, "name")!;
-        }).ToHashSet(StringComparer.Ordinal);
-        Assert.All(
-            new TopicConfigs(NodeConfig.Defaults, TopicConfigs.NoOverrides).Described,
-            definition => Assert.Equal(!ofKafka.Contains(definition.Name), PortableTopicKeys.IsReadOnly(definition.Name)));
+        var ofKafka = File.ReadLines(Path.Combine(KafkaTablesFactAttribute.Directory, "topic.jsonl"))
+            .Select(line =>
+            {
+                using var kafka = JsonDocument.Parse(line);
+                return Text(kafka, "name")!;
+            })
+            .ToHashSet(StringComparer.Ordinal);
+        Assert.All(new TopicConfigs(NodeConfig.Defaults, TopicConfigs.NoOverrides).Described, definition =>
+            Assert.Equal(!ofKafka.Contains(definition.Name), PortableTopicKeys.IsReadOnly(definition.Name))
+        );
     }
 
-    private static string? Text(JsonDocument line, string name) => line.RootElement.TryGetProperty(name, out var value) ? value.GetString() : null;
+    private static string? Text(JsonDocument line, string name) =>
+        line.RootElement.TryGetProperty(name, out var value) ? value.GetString() : null;
 }
 
 /// <summary>A test that needs Kafka's configuration tables. It is skipped where they are missing.</summary>
@@ -71,6 +77,7 @@ internal sealed class KafkaTablesFactAttribute : FactAttribute
             Skip = $"{Directory} does not exist";
     }
 
-    public static string Directory { get; } = Environment.GetEnvironmentVariable("LOGCLUSTER_KAFKA_TABLES")
+    public static string Directory { get; } =
+        Environment.GetEnvironmentVariable("LOGCLUSTER_KAFKA_TABLES")
         ?? Path.Combine(Path.GetDirectoryName(Path.GetDirectoryName(GoldenFiles.Root))!, "..", "shared", "reference", "kafka-tables");
 }

@@ -23,31 +23,81 @@ public sealed class AdministrationTests
 
     private TReply Run<TReply>(Decision<TReply> decision) => _fixture.Run(decision);
 
-    private void CreateAssigned(string name, params int[] replicas) => Assert.Equal(ErrorCode.None, _fixture.CreateAssigned(name, replicas));
+    private void CreateAssigned(string name, params int[] replicas) =>
+        Assert.Equal(ErrorCode.None, _fixture.CreateAssigned(name, replicas));
 
     private PartitionImage Partition(string topic) => _fixture.Partition(topic);
 
     private static IEnumerable<int> Ids(IEnumerable<NodeId> nodes) => nodes.Select(node => node.Value);
 
-    private ErrorCode Move(string topic, params int[]? replicas) => Run(Controller.AlterPartitionReassignments(new AlterPartitionReassignmentsRequest
-    {
-        Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = 0, Replicas = replicas is null ? null : [.. replicas] }] }],
-    })).Responses[0].Partitions[0].ErrorCode;
+    private ErrorCode Move(string topic, params int[]? replicas) =>
+        Run(
+            Controller.AlterPartitionReassignments(
+                new AlterPartitionReassignmentsRequest
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = topic,
+                            Partitions = [new() { PartitionIndex = 0, Replicas = replicas is null ? null : [.. replicas] }],
+                        },
+                    ],
+                }
+            )
+        )
+            .Responses[0]
+            .Partitions[0]
+            .ErrorCode;
 
-    private ErrorCode Elect(string topic, sbyte type) => Run(Controller.ElectLeaders(new ElectLeadersRequest
-    {
-        ElectionType = type,
-        TopicPartitions = [new() { Topic = topic, Partitions = [0] }],
-    })).ReplicaElectionResults[0].PartitionResult[0].ErrorCode;
+    private ErrorCode Elect(string topic, sbyte type) =>
+        Run(
+            Controller.ElectLeaders(
+                new ElectLeadersRequest { ElectionType = type, TopicPartitions = [new() { Topic = topic, Partitions = [0] }] }
+            )
+        )
+            .ReplicaElectionResults[0]
+            .PartitionResult[0]
+            .ErrorCode;
 
     [Fact]
     public void New_partitions_get_as_many_replicas_as_the_others()
     {
         CreateAssigned("t", 1, 2);
-        var grown = Run(Controller.CreatePartitions(new CreatePartitionsRequest { Topics = [new() { Name = "t", Count = 4, Assignments = null }] }));
+        var grown = Run(
+            Controller.CreatePartitions(
+                new CreatePartitionsRequest
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = "t",
+                            Count = 4,
+                            Assignments = null,
+                        },
+                    ],
+                }
+            )
+        );
         Assert.Equal(ErrorCode.None, grown.Results[0].ErrorCode);
         Assert.All(Controller.Image.FindTopic("t")!.Partitions.Values, partition => Assert.Equal(2, partition.Replicas.Distinct().Count()));
-        var single = Run(Controller.CreatePartitions(new CreatePartitionsRequest { Topics = [new() { Name = "t", Count = 5, Assignments = [new() { BrokerIds = [1] }] }] }));
+        var single = Run(
+            Controller.CreatePartitions(
+                new CreatePartitionsRequest
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = "t",
+                            Count = 5,
+                            Assignments = [new() { BrokerIds = [1] }],
+                        },
+                    ],
+                }
+            )
+        );
         Assert.Equal(ErrorCode.InvalidReplicaAssignment, single.Results[0].ErrorCode);
     }
 
@@ -73,9 +123,24 @@ public sealed class AdministrationTests
     {
         CreateAssigned("t", 1, 2);
         Assert.Equal(ErrorCode.ElectionNotNeeded, Elect("t", 0));
-        _fixture.Apply(new PartitionChangeRecord { TopicId = Controller.Image.FindTopic("t")!.Id, PartitionId = 0, Leader = 2, Isr = [2] });
+        _fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = Controller.Image.FindTopic("t")!.Id,
+                PartitionId = 0,
+                Leader = 2,
+                Isr = [2],
+            }
+        );
         Assert.Equal(ErrorCode.PreferredLeaderNotAvailable, Elect("t", 0));
-        _fixture.Apply(new PartitionChangeRecord { TopicId = Controller.Image.FindTopic("t")!.Id, PartitionId = 0, Isr = [1, 2] });
+        _fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = Controller.Image.FindTopic("t")!.Id,
+                PartitionId = 0,
+                Isr = [1, 2],
+            }
+        );
         Assert.Equal(ErrorCode.None, Elect("t", 0));
         Assert.Equal(1, Partition("t").Leader.Value);
     }
@@ -84,7 +149,15 @@ public sealed class AdministrationTests
     public void An_unclean_leader_is_alone_in_the_isr_and_recovers()
     {
         CreateAssigned("t", 1, 2);
-        _fixture.Apply(new PartitionChangeRecord { TopicId = Controller.Image.FindTopic("t")!.Id, PartitionId = 0, Leader = -1, Isr = [1] });
+        _fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = Controller.Image.FindTopic("t")!.Id,
+                PartitionId = 0,
+                Leader = -1,
+                Isr = [1],
+            }
+        );
         _fixture.Apply(new FenceBrokerRecord { Id = 1 });
         Assert.Equal(ErrorCode.None, Elect("t", 1));
         var partition = Partition("t");
@@ -100,17 +173,32 @@ public sealed class AdministrationTests
         _fixture.Fence(3);
         Assert.Equal(ErrorCode.None, Run(Controller.UnregisterBroker(new UnregisterBrokerRequest { BrokerId = 3 })).ErrorCode);
         Assert.DoesNotContain(new NodeId(3), Controller.Image.Brokers.Keys);
-        Assert.Equal(ErrorCode.BrokerIdNotRegistered, Run(Controller.UnregisterBroker(new UnregisterBrokerRequest { BrokerId = 3 })).ErrorCode);
+        Assert.Equal(
+            ErrorCode.BrokerIdNotRegistered,
+            Run(Controller.UnregisterBroker(new UnregisterBrokerRequest { BrokerId = 3 })).ErrorCode
+        );
     }
 
     [Fact]
     public void A_setting_without_a_value_is_rejected()
     {
         CreateAssigned("t", 1);
-        var altered = _fixture.Run(_fixture.Controller.AlterConfigs(new AlterConfigsRequest
-        {
-            Resources = [new() { ResourceType = 2, ResourceName = "t", Configs = [new() { Name = "retention.ms", Value = null }] }],
-        }));
+        var altered = _fixture.Run(
+            _fixture.Controller.AlterConfigs(
+                new AlterConfigsRequest
+                {
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = 2,
+                            ResourceName = "t",
+                            Configs = [new() { Name = "retention.ms", Value = null }],
+                        },
+                    ],
+                }
+            )
+        );
         Assert.Equal(ErrorCode.InvalidRequest, altered.Responses[0].ErrorCode);
     }
 
@@ -121,26 +209,80 @@ public sealed class AdministrationTests
         const string throttled = "leader.replication.throttled.replicas";
         const int topics = 150;
         var large = string.Join(',', Enumerable.Repeat("0:1", 8_000));
-        var created = _fixture.Run(_fixture.Controller.CreateTopics(new CreateTopicsRequest
-        {
-            Topics = [.. Enumerable.Range(0, topics).Select(number => new CreateTopicsRequest.CreatableTopic { Name = $"t{number}", NumPartitions = 1, ReplicationFactor = 1, Configs = [new() { Name = throttled, Value = large }] })],
-        }));
+        var created = _fixture.Run(
+            _fixture.Controller.CreateTopics(
+                new CreateTopicsRequest
+                {
+                    Topics =
+                    [
+                        .. Enumerable
+                            .Range(0, topics)
+                            .Select(number => new CreateTopicsRequest.CreatableTopic
+                            {
+                                Name = $"t{number}",
+                                NumPartitions = 1,
+                                ReplicationFactor = 1,
+                                Configs = [new() { Name = throttled, Value = large }],
+                            }),
+                    ],
+                }
+            )
+        );
         Assert.Equal([ErrorCode.None, ErrorCode.PolicyViolation], created.Topics.Select(topic => topic.ErrorCode).Distinct());
-        var altered = _fixture.Run(_fixture.Controller.AlterConfigs(new AlterConfigsRequest
-        {
-            Resources = [.. Enumerable.Range(0, topics).Select(number => new AlterConfigsRequest.AlterConfigsResource { ResourceType = 2, ResourceName = $"t{number}", Configs = [new() { Name = throttled, Value = $"{large},0:2" }, new() { Name = "follower.replication.throttled.replicas", Value = large }] })],
-        }));
-        Assert.Equal([ErrorCode.None, ErrorCode.PolicyViolation, ErrorCode.UnknownTopicOrPartition], altered.Responses.Select(response => response.ErrorCode).Distinct());
+        var altered = _fixture.Run(
+            _fixture.Controller.AlterConfigs(
+                new AlterConfigsRequest
+                {
+                    Resources =
+                    [
+                        .. Enumerable
+                            .Range(0, topics)
+                            .Select(number => new AlterConfigsRequest.AlterConfigsResource
+                            {
+                                ResourceType = 2,
+                                ResourceName = $"t{number}",
+                                Configs =
+                                [
+                                    new() { Name = throttled, Value = $"{large},0:2" },
+                                    new() { Name = "follower.replication.throttled.replicas", Value = large },
+                                ],
+                            }),
+                    ],
+                }
+            )
+        );
+        Assert.Equal(
+            [ErrorCode.None, ErrorCode.PolicyViolation, ErrorCode.UnknownTopicOrPartition],
+            altered.Responses.Select(response => response.ErrorCode).Distinct()
+        );
     }
 
     [Fact]
     public void Only_changed_settings_are_written()
     {
         CreateAssigned("t", 1);
-        Decision<AlterConfigsResponse> Replace(params (string Key, string Value)[] values) => Controller.AlterConfigs(new AlterConfigsRequest
-        {
-            Resources = [new() { ResourceType = ConfigResource.TopicType, ResourceName = "t", Configs = [.. values.Select(value => new AlterConfigsRequest.AlterableConfig { Name = value.Key, Value = value.Value })] }],
-        });
+        Decision<AlterConfigsResponse> Replace(params (string Key, string Value)[] values) =>
+            Controller.AlterConfigs(
+                new AlterConfigsRequest
+                {
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = ConfigResource.TopicType,
+                            ResourceName = "t",
+                            Configs =
+                            [
+                                .. values.Select(value => new AlterConfigsRequest.AlterableConfig
+                                {
+                                    Name = value.Key,
+                                    Value = value.Value,
+                                }),
+                            ],
+                        },
+                    ],
+                }
+            );
 
         var first = Replace(("flush.ms", "1"), ("retention.ms", "2"));
         Assert.Equal(2, first.Records.Count);
@@ -155,18 +297,29 @@ public sealed class AdministrationTests
     public void An_appended_list_must_fit_into_a_record()
     {
         CreateAssigned("t", 1);
-        Decision<IncrementalAlterConfigsResponse> Append(int from) => Controller.AlterConfigs(new IncrementalAlterConfigsRequest
-        {
-            Resources =
-            [
-                new()
+        Decision<IncrementalAlterConfigsResponse> Append(int from) =>
+            Controller.AlterConfigs(
+                new IncrementalAlterConfigsRequest
                 {
-                    ResourceType = ConfigResource.TopicType,
-                    ResourceName = "t",
-                    Configs = [new() { Name = "leader.replication.throttled.replicas", ConfigOperation = 2, Value = string.Join(',', Enumerable.Range(from, 2_500).Select(partition => $"{partition}:1")) }],
-                },
-            ],
-        });
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = ConfigResource.TopicType,
+                            ResourceName = "t",
+                            Configs =
+                            [
+                                new()
+                                {
+                                    Name = "leader.replication.throttled.replicas",
+                                    ConfigOperation = 2,
+                                    Value = string.Join(',', Enumerable.Range(from, 2_500).Select(partition => $"{partition}:1")),
+                                },
+                            ],
+                        },
+                    ],
+                }
+            );
 
         Run(Append(10_000));
         var rejected = Append(20_000);

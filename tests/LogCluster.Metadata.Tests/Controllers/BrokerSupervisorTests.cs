@@ -41,7 +41,10 @@ public sealed class BrokerSupervisorTests
         Assert.Equal((ErrorCode.None, offset), (registered.ErrorCode, registered.BrokerEpoch));
         Assert.IsType<RegisterBrokerRecord>(_fixture.Log[(int)offset]);
         Assert.Equal((true, offset, "r"), (Broker(1).IsFenced, Broker(1).Epoch, Broker(1).Rack));
-        Assert.Equal(new FeatureRange(FeatureLevels.MetadataVersion, FeatureLevels.MetadataVersion), Broker(1).Features["metadata.version"]);
+        Assert.Equal(
+            new FeatureRange(FeatureLevels.MetadataVersion, FeatureLevels.MetadataVersion),
+            Broker(1).Features["metadata.version"]
+        );
     }
 
     [Fact]
@@ -56,7 +59,19 @@ public sealed class BrokerSupervisorTests
         Assert.Equal(ErrorCode.InvalidRegistration, Register(request => request.LogDirs = [new(7_777), new(7_777)]));
         Assert.Equal(ErrorCode.InvalidRegistration, Register(request => request.LogDirs = [ControllerFixture.DirectoryOf(2)]));
         Assert.Equal(ErrorCode.UnsupportedVersion, Register(request => request.Features = []));
-        Assert.Equal(ErrorCode.UnsupportedVersion, Register(request => request.Features = [new() { Name = "metadata.version", MinSupportedVersion = 1, MaxSupportedVersion = 29 }]));
+        Assert.Equal(
+            ErrorCode.UnsupportedVersion,
+            Register(request =>
+                request.Features = [
+                    new()
+                    {
+                        Name = "metadata.version",
+                        MinSupportedVersion = 1,
+                        MaxSupportedVersion = 29,
+                    },
+                ]
+            )
+        );
         Assert.Equal(ErrorCode.BrokerIdNotRegistered, Register(request => request.IsMigratingZkBroker = true));
         Assert.Equal([new NodeId(2)], _fixture.Image.Brokers.Keys);
         Assert.Equal(ErrorCode.None, Register(_ => { }));
@@ -114,7 +129,18 @@ public sealed class BrokerSupervisorTests
         Assert.Equal((true, true), (unwilling.IsCaughtUp, unwilling.IsFenced));
         Assert.False(_fixture.Heartbeat(1).IsFenced);
         Assert.False(Broker(1).IsFenced);
-        Assert.Empty(_fixture.Controller.Heartbeat(new BrokerHeartbeatRequest { BrokerId = 1, BrokerEpoch = Broker(1).Epoch, CurrentMetadataOffset = _fixture.Offset }).Records);
+        Assert.Empty(
+            _fixture
+                .Controller.Heartbeat(
+                    new BrokerHeartbeatRequest
+                    {
+                        BrokerId = 1,
+                        BrokerEpoch = Broker(1).Epoch,
+                        CurrentMetadataOffset = _fixture.Offset,
+                    }
+                )
+                .Records
+        );
     }
 
     [Fact]
@@ -212,8 +238,22 @@ public sealed class BrokerSupervisorTests
         _fixture.CreateAssigned("t", [1, 2]);
         _fixture.CreateAssigned("u", [1, 2]);
         var (first, second) = (ControllerFixture.DirectoryOf(1), ControllerFixture.DirectoryOf(1, 1));
-        _fixture.Apply(new PartitionChangeRecord { TopicId = _fixture.IdOf("t"), PartitionId = 0, Directories = [first, ControllerFixture.DirectoryOf(2)] });
-        _fixture.Apply(new PartitionChangeRecord { TopicId = _fixture.IdOf("u"), PartitionId = 0, Directories = [second, ControllerFixture.DirectoryOf(2)] });
+        _fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = _fixture.IdOf("t"),
+                PartitionId = 0,
+                Directories = [first, ControllerFixture.DirectoryOf(2)],
+            }
+        );
+        _fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = _fixture.IdOf("u"),
+                PartitionId = 0,
+                Directories = [second, ControllerFixture.DirectoryOf(2)],
+            }
+        );
         _fixture.Heartbeat(1, request => request.OfflineLogDirs = [first]);
         Assert.Equal("2 e1 [2]", _fixture.State("t"));
         Assert.Equal("1 e0 [1,2]", _fixture.State("u"));
@@ -281,7 +321,14 @@ public sealed class BrokerSupervisorTests
         foreach (var topic in new[] { "t", "u", "v" })
             _fixture.CreateAssigned(topic, [.. Enumerable.Repeat((int[])[1, 2], 9_000)]);
         var before = _fixture.Offset;
-        var decision = _fixture.Controller.Heartbeat(new BrokerHeartbeatRequest { BrokerId = 1, BrokerEpoch = Broker(1).Epoch, WantFence = true });
+        var decision = _fixture.Controller.Heartbeat(
+            new BrokerHeartbeatRequest
+            {
+                BrokerId = 1,
+                BrokerEpoch = Broker(1).Epoch,
+                WantFence = true,
+            }
+        );
         Assert.Equal(10_000, decision.Records.Count);
         Assert.True(_fixture.Run(decision).IsFenced);
         Assert.False(Broker(1).IsFenced);
@@ -289,7 +336,9 @@ public sealed class BrokerSupervisorTests
         _fixture.Pass(200);
         Assert.True(Broker(1).IsFenced);
         Assert.Equal(before + 27_001, _fixture.Offset);
-        Assert.All(_fixture.Image.Topics.Values.SelectMany(topic => topic.Partitions.Values), partition => Assert.Equal(2, partition.Leader.Value));
+        Assert.All(_fixture.Image.Topics.Values.SelectMany(topic => topic.Partitions.Values), partition =>
+            Assert.Equal(2, partition.Leader.Value)
+        );
     }
 
     [Fact]
@@ -318,13 +367,37 @@ public sealed class BrokerSupervisorTests
         {
             ControllerId = 7,
             IncarnationId = new Uuid(7),
-            Listeners = [new() { Name = "CONTROLLER", Host = "h", Port = 1 }],
-            Features = [new() { Name = "metadata.version", MinSupportedVersion = 7, MaxSupportedVersion = 30 }],
+            Listeners =
+            [
+                new()
+                {
+                    Name = "CONTROLLER",
+                    Host = "h",
+                    Port = 1,
+                },
+            ],
+            Features =
+            [
+                new()
+                {
+                    Name = "metadata.version",
+                    MinSupportedVersion = 7,
+                    MaxSupportedVersion = 30,
+                },
+            ],
         };
         Assert.Equal(ErrorCode.None, _fixture.Run(_fixture.Controller.RegisterController(request)).ErrorCode);
         Assert.Equal("CONTROLLER", Assert.Single(_fixture.Image.Controllers[new NodeId(7)].Endpoints).Listener);
         Assert.Empty(_fixture.Controller.RegisterController(request).Records);
-        request.Features = [new() { Name = "metadata.version", MinSupportedVersion = 7, MaxSupportedVersion = 31 }];
+        request.Features =
+        [
+            new()
+            {
+                Name = "metadata.version",
+                MinSupportedVersion = 7,
+                MaxSupportedVersion = 31,
+            },
+        ];
         Assert.Single(_fixture.Controller.RegisterController(request).Records);
         request.ControllerId = -1;
         Assert.Equal(ErrorCode.InvalidRegistration, _fixture.Run(_fixture.Controller.RegisterController(request)).ErrorCode);

@@ -14,15 +14,43 @@ public sealed class ClusterControllerTests
 
     private TReply Run<TReply>(Decision<TReply> decision) => _fixture.Run(decision);
 
-    private CreateTopicsResponse.CreatableTopicResult Create(string name, int partitions = -1, short factor = -1) => Run(Controller.CreateTopics(
-        new CreateTopicsRequest { Topics = [new() { Name = name, NumPartitions = partitions, ReplicationFactor = factor }] })).Topics[0];
+    private CreateTopicsResponse.CreatableTopicResult Create(string name, int partitions = -1, short factor = -1) =>
+        Run(
+            Controller.CreateTopics(
+                new CreateTopicsRequest
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = name,
+                            NumPartitions = partitions,
+                            ReplicationFactor = factor,
+                        },
+                    ],
+                }
+            )
+        ).Topics[0];
 
     [Fact]
     public void A_command_does_not_change_the_image()
     {
         _fixture.Start(1);
         var before = Controller.Image;
-        var decision = Controller.CreateTopics(new CreateTopicsRequest { Topics = [new() { Name = "t", NumPartitions = 1, ReplicationFactor = 1 }] });
+        var decision = Controller.CreateTopics(
+            new CreateTopicsRequest
+            {
+                Topics =
+                [
+                    new()
+                    {
+                        Name = "t",
+                        NumPartitions = 1,
+                        ReplicationFactor = 1,
+                    },
+                ],
+            }
+        );
         Assert.Equal(2, decision.Records.Count);
         Assert.Same(before, Controller.Image);
         Run(decision);

@@ -22,9 +22,7 @@ internal sealed class ControllerFixture
     private HostTimers _timers;
 
     public ControllerFixture(params IEnumerable<(string Key, string Value)> config)
-        : this(new ControllerDefaults(NodeConfig.Of(config), ClusterId))
-    {
-    }
+        : this(new ControllerDefaults(NodeConfig.Of(config), ClusterId)) { }
 
     public ControllerFixture(ControllerDefaults defaults)
     {
@@ -66,7 +64,8 @@ internal sealed class ControllerFixture
         return decision.Reply;
     }
 
-    public void Apply(IMetadataRecord record) => Run(new Decision<NoReply>([new StateRecord(null, MetadataRecordCodec.Write(record))], default));
+    public void Apply(IMetadataRecord record) =>
+        Run(new Decision<NoReply>([new StateRecord(null, MetadataRecordCodec.Write(record))], default));
 
     /// <summary>
     /// Lets time pass in steps and runs the due timers after each. A large <paramref name="stepMs"/> simulates a paused controller.
@@ -84,22 +83,40 @@ internal sealed class ControllerFixture
 
     public static Uuid DirectoryOf(int broker, int index = 0) => new(1_000 + (ulong)((broker * 10) + index));
 
-    public static BrokerRegistrationRequest Registration(int id, int incarnation = 1, long previousEpoch = -1, string? rack = null, int directories = 1) => new()
-    {
-        BrokerId = id,
-        ClusterId = ClusterId,
-        IncarnationId = new Uuid((ulong)((id * 1_000) + incarnation)),
-        Listeners = [new() { Name = "PLAINTEXT", Host = "h", Port = 9092 }],
-        Features = [.. FeatureLevels.Supported.Select(feature => new BrokerRegistrationRequest.Feature
+    public static BrokerRegistrationRequest Registration(
+        int id,
+        int incarnation = 1,
+        long previousEpoch = -1,
+        string? rack = null,
+        int directories = 1
+    ) =>
+        new()
         {
-            Name = feature.Name,
-            MinSupportedVersion = feature.Min,
-            MaxSupportedVersion = feature.Max,
-        })],
-        Rack = rack,
-        LogDirs = [.. Enumerable.Range(0, directories).Select(index => DirectoryOf(id, index))],
-        PreviousBrokerEpoch = previousEpoch,
-    };
+            BrokerId = id,
+            ClusterId = ClusterId,
+            IncarnationId = new Uuid((ulong)((id * 1_000) + incarnation)),
+            Listeners =
+            [
+                new()
+                {
+                    Name = "PLAINTEXT",
+                    Host = "h",
+                    Port = 9092,
+                },
+            ],
+            Features =
+            [
+                .. FeatureLevels.Supported.Select(feature => new BrokerRegistrationRequest.Feature
+                {
+                    Name = feature.Name,
+                    MinSupportedVersion = feature.Min,
+                    MaxSupportedVersion = feature.Max,
+                }),
+            ],
+            Rack = rack,
+            LogDirs = [.. Enumerable.Range(0, directories).Select(index => DirectoryOf(id, index))],
+            PreviousBrokerEpoch = previousEpoch,
+        };
 
     public BrokerRegistrationResponse Register(BrokerRegistrationRequest request) => Run(Controller.RegisterBroker(request, Offset));
 
@@ -124,19 +141,36 @@ internal sealed class ControllerFixture
 
     public void Fence(int id) => Heartbeat(id, request => request.WantFence = true);
 
-    public ErrorCode CreateAssigned(string name, params int[][] replicas) => Run(Controller.CreateTopics(new CreateTopicsRequest
-    {
-        Topics =
-        [
-            new()
-            {
-                Name = name,
-                NumPartitions = -1,
-                ReplicationFactor = -1,
-                Assignments = [.. replicas.Select((brokers, index) => new CreateTopicsRequest.CreatableReplicaAssignment { PartitionIndex = index, BrokerIds = [.. brokers] })],
-            },
-        ],
-    })).Topics[0].ErrorCode;
+    public ErrorCode CreateAssigned(string name, params int[][] replicas) =>
+        Run(
+            Controller.CreateTopics(
+                new CreateTopicsRequest
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = name,
+                            NumPartitions = -1,
+                            ReplicationFactor = -1,
+                            Assignments =
+                            [
+                                .. replicas.Select(
+                                    (brokers, index) =>
+                                        new CreateTopicsRequest.CreatableReplicaAssignment
+                                        {
+                                            PartitionIndex = index,
+                                            BrokerIds = [.. brokers],
+                                        }
+                                ),
+                            ],
+                        },
+                    ],
+                }
+            )
+        )
+            .Topics[0]
+            .ErrorCode;
 
     public Uuid IdOf(string topic) => Image.FindTopic(topic)!.Id;
 
@@ -173,7 +207,10 @@ internal sealed class ControllerFixture
                             LeaderEpoch = partition.LeaderEpoch.Value,
                             PartitionEpoch = partition.PartitionEpoch,
                             LeaderRecoveryState = partition.LeaderRecoveryState,
-                            NewIsrWithEpochs = [.. inSync.Select(id => new AlterPartitionRequest.BrokerState { BrokerId = id, BrokerEpoch = EpochOf(id) })],
+                            NewIsrWithEpochs =
+                            [
+                                .. inSync.Select(id => new AlterPartitionRequest.BrokerState { BrokerId = id, BrokerEpoch = EpochOf(id) }),
+                            ],
                         },
                     ],
                 },
@@ -187,19 +224,37 @@ internal sealed class ControllerFixture
     }
 
     /// <summary>The broker reports the directory of its replicas.</summary>
-    public AssignReplicasToDirsResponse Assign(string topic, int broker, Uuid directory, params int[] partitions) => Run(Controller.AssignReplicasToDirs(new()
-    {
-        BrokerId = broker,
-        BrokerEpoch = EpochOf(broker),
-        Directories =
-        [
-            new()
-            {
-                Id = directory,
-                Topics = [new() { TopicId = IdOf(topic), Partitions = [.. partitions.Select(index => new AssignReplicasToDirsRequest.PartitionData { PartitionIndex = index })] }],
-            },
-        ],
-    }));
+    public AssignReplicasToDirsResponse Assign(string topic, int broker, Uuid directory, params int[] partitions) =>
+        Run(
+            Controller.AssignReplicasToDirs(
+                new()
+                {
+                    BrokerId = broker,
+                    BrokerEpoch = EpochOf(broker),
+                    Directories =
+                    [
+                        new()
+                        {
+                            Id = directory,
+                            Topics =
+                            [
+                                new()
+                                {
+                                    TopicId = IdOf(topic),
+                                    Partitions =
+                                    [
+                                        .. partitions.Select(index => new AssignReplicasToDirsRequest.PartitionData
+                                        {
+                                            PartitionIndex = index,
+                                        }),
+                                    ],
+                                },
+                            ],
+                        },
+                    ],
+                }
+            )
+        );
 
     public long EpochOf(int broker) => Image.Brokers.TryGetValue(new NodeId(broker), out var registered) ? registered.Epoch : -1;
 }

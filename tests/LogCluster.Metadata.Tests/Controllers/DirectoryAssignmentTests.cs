@@ -17,9 +17,11 @@ public sealed class DirectoryAssignmentTests
         _fixture.CreateAssigned("alone", [1]);
     }
 
-    private AssignReplicasToDirsResponse Assign(int broker, Uuid directory, params int[] partitions) => Assign("t", broker, directory, partitions);
+    private AssignReplicasToDirsResponse Assign(int broker, Uuid directory, params int[] partitions) =>
+        Assign("t", broker, directory, partitions);
 
-    private AssignReplicasToDirsResponse Assign(string topic, int broker, Uuid directory, params int[] partitions) => _fixture.Assign(topic, broker, directory, partitions);
+    private AssignReplicasToDirsResponse Assign(string topic, int broker, Uuid directory, params int[] partitions) =>
+        _fixture.Assign(topic, broker, directory, partitions);
 
     private static IEnumerable<ErrorCode> CodesOf(AssignReplicasToDirsResponse response) =>
         response.Directories[0].Topics[0].Partitions.Select(partition => partition.ErrorCode);
@@ -41,7 +43,10 @@ public sealed class DirectoryAssignmentTests
     public void Invalid_assignments_are_rejected()
     {
         var directory = ControllerFixture.DirectoryOf(2);
-        Assert.Equal([ErrorCode.None, ErrorCode.NotLeaderOrFollower, ErrorCode.UnknownTopicOrPartition], CodesOf(Assign(2, directory, 0, 1, 7)));
+        Assert.Equal(
+            [ErrorCode.None, ErrorCode.NotLeaderOrFollower, ErrorCode.UnknownTopicOrPartition],
+            CodesOf(Assign(2, directory, 0, 1, 7))
+        );
         var request = new AssignReplicasToDirsRequest { BrokerId = 2, BrokerEpoch = _fixture.EpochOf(2) };
         request.Directories.Add(new() { Id = directory, Topics = [new() { TopicId = new Uuid(77), Partitions = [new()] }] });
         Assert.Equal([ErrorCode.UnknownTopicId], CodesOf(_fixture.Run(_fixture.Controller.AssignReplicasToDirs(request))));

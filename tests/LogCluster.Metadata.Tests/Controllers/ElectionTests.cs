@@ -13,7 +13,10 @@ namespace LogCluster.Metadata.Tests.Controllers;
 /// </summary>
 public sealed class ElectionTests
 {
-    private readonly ControllerFixture _fixture = new(("leader.imbalance.check.interval.seconds", "10"), ("unclean.leader.election.interval.ms", "20000"));
+    private readonly ControllerFixture _fixture = new(
+        ("leader.imbalance.check.interval.seconds", "10"),
+        ("unclean.leader.election.interval.ms", "20000")
+    );
 
     public ElectionTests()
     {
@@ -21,10 +24,19 @@ public sealed class ElectionTests
             _fixture.Start(id);
     }
 
-    private void TrackEligibleLeaders() => _fixture.Apply(new FeatureLevelRecord { Name = ClusterView.EligibleLeaderReplicas, FeatureLevel = 1 });
+    private void TrackEligibleLeaders() =>
+        _fixture.Apply(new FeatureLevelRecord { Name = ClusterView.EligibleLeaderReplicas, FeatureLevel = 1 });
 
     private void Configure(string topic, string key, string value) =>
-        _fixture.Apply(new ConfigRecord { ResourceType = ConfigResource.TopicType, ResourceName = topic, Name = key, Value = value });
+        _fixture.Apply(
+            new ConfigRecord
+            {
+                ResourceType = ConfigResource.TopicType,
+                ResourceName = topic,
+                Name = key,
+                Value = value,
+            }
+        );
 
     private void Restart(int id, int incarnation, long previousEpoch) => _fixture.Start(id, incarnation, previousEpoch);
 
@@ -39,7 +51,8 @@ public sealed class ElectionTests
     }
 
     private string Eligible(string topic) =>
-        $"elr [{string.Join(",", _fixture.Partition(topic).EligibleLeaderReplicas)}] last [{string.Join(",", _fixture.Partition(topic).LastKnownEligibleLeaderReplicas)}]";
+        $"elr [{string.Join(",", _fixture.Partition(topic).EligibleLeaderReplicas)}] last "
+        + $"[{string.Join(",", _fixture.Partition(topic).LastKnownEligibleLeaderReplicas)}]";
 
     [Fact]
     public void The_last_in_sync_replica_stays_in_the_isr_and_leads_when_it_returns()
@@ -98,10 +111,20 @@ public sealed class ElectionTests
         fixture.Start(1);
         fixture.Start(2);
         fixture.CreateAssigned("t", [1, 2]);
-        fixture.Apply(new PartitionChangeRecord { TopicId = fixture.IdOf("t"), PartitionId = 0, Leader = 2 });
+        fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = fixture.IdOf("t"),
+                PartitionId = 0,
+                Leader = 2,
+            }
+        );
         fixture.Pass(5_000);
         Assert.Equal(2, fixture.Partition("t").Leader.Value);
-        Assert.Equal(ErrorCode.None, fixture.Run(fixture.Controller.ElectLeaders(new ElectLeadersRequest { TopicPartitions = null })).ErrorCode);
+        Assert.Equal(
+            ErrorCode.None,
+            fixture.Run(fixture.Controller.ElectLeaders(new ElectLeadersRequest { TopicPartitions = null })).ErrorCode
+        );
         Assert.Equal(1, fixture.Partition("t").Leader.Value);
     }
 
@@ -112,7 +135,14 @@ public sealed class ElectionTests
         _fixture.Fence(1);
         _fixture.Heartbeat(1);
         for (var index = 0; index < 2_500; index++)
-            _fixture.Apply(new PartitionChangeRecord { TopicId = _fixture.IdOf("t"), PartitionId = index, Isr = [1, 2] });
+            _fixture.Apply(
+                new PartitionChangeRecord
+                {
+                    TopicId = _fixture.IdOf("t"),
+                    PartitionId = index,
+                    Isr = [1, 2],
+                }
+            );
         PassWithHeartbeats(11_000, 1, 2, 3);
         Assert.All(_fixture.Image.FindTopic("t")!.Partitions.Values, partition => Assert.Equal(1, partition.Leader.Value));
     }
@@ -187,7 +217,15 @@ public sealed class ElectionTests
             for (var id = 1; id <= 3; id++)
                 fixture.Start(id);
             fixture.CreateAssigned("t", [leader, 2, 4 - leader]);
-            fixture.Apply(new ConfigRecord { ResourceType = ConfigResource.TopicType, ResourceName = "t", Name = "min.insync.replicas", Value = minInSync });
+            fixture.Apply(
+                new ConfigRecord
+                {
+                    ResourceType = ConfigResource.TopicType,
+                    ResourceName = "t",
+                    Name = "min.insync.replicas",
+                    Value = minInSync,
+                }
+            );
             fixture.Lead();
             foreach (var id in startOrder)
             {
@@ -208,8 +246,8 @@ public sealed class ElectionTests
     }
 
     /// <summary>
-    /// The controller survives. If it fenced the brokers one after the other, each would take over from the one before, and only the last one could bring
-    /// the partition back. Here that one has a new disk.
+    /// The controller survives. If it fenced the brokers one after the other, each would take over from the one before, and only the last
+    /// one could bring the partition back. Here that one has a new disk.
     /// </summary>
     [Theory]
     [InlineData(true, 100)]
@@ -319,7 +357,9 @@ public sealed class ElectionTests
         _fixture.Alter("t", [3]);
         ReplaceDisk(3);
         Assert.Equal("-1 e1 [3]", _fixture.State("t"));
-        _fixture.Run(_fixture.Controller.ElectLeaders(new ElectLeadersRequest { ElectionType = RequestedElections.Unclean, TopicPartitions = null }));
+        _fixture.Run(
+            _fixture.Controller.ElectLeaders(new ElectLeadersRequest { ElectionType = RequestedElections.Unclean, TopicPartitions = null })
+        );
         Assert.Equal("2 e2 [2]", _fixture.State("t"));
     }
 
@@ -332,7 +372,9 @@ public sealed class ElectionTests
         Assert.Equal("2 e1 [2]", _fixture.State("t"));
         ReplaceDisk(2);
         Assert.Equal("-1 e2 []", _fixture.State("t"));
-        _fixture.Run(_fixture.Controller.ElectLeaders(new ElectLeadersRequest { ElectionType = RequestedElections.Unclean, TopicPartitions = null }));
+        _fixture.Run(
+            _fixture.Controller.ElectLeaders(new ElectLeadersRequest { ElectionType = RequestedElections.Unclean, TopicPartitions = null })
+        );
         Assert.Equal("3 e3 [3]", _fixture.State("t"));
         Assert.Equal(ControllerFixture.DirectoryOf(3, 1), _fixture.Partition("t").DirectoryOf(new NodeId(3)));
     }
@@ -383,8 +425,23 @@ public sealed class ElectionTests
     [Fact]
     public void A_feature_is_raised_only_when_every_node_supports_it()
     {
-        UpdateFeaturesResponse Update(short level, sbyte type) => _fixture.Run(_fixture.Controller.UpdateFeatures(
-            new UpdateFeaturesRequest { FeatureUpdates = [new() { Feature = ClusterView.EligibleLeaderReplicas, MaxVersionLevel = level, UpgradeType = type }] }));
+        UpdateFeaturesResponse Update(short level, sbyte type) =>
+            _fixture.Run(
+                _fixture.Controller.UpdateFeatures(
+                    new UpdateFeaturesRequest
+                    {
+                        FeatureUpdates =
+                        [
+                            new()
+                            {
+                                Feature = ClusterView.EligibleLeaderReplicas,
+                                MaxVersionLevel = level,
+                                UpgradeType = type,
+                            },
+                        ],
+                    }
+                )
+            );
         UpdateFeaturesResponse Raise() => Update(1, type: 1);
         _fixture.Run(_fixture.Controller.Bootstrap());
         Assert.Equal(ErrorCode.None, Update(0, type: 2).ErrorCode);
@@ -395,7 +452,21 @@ public sealed class ElectionTests
         Assert.Contains("Broker 4 does not support this feature", Raise().ErrorMessage, StringComparison.Ordinal);
         _fixture.Run(_fixture.Controller.UnregisterBroker(new UnregisterBrokerRequest { BrokerId = 4 }));
         Assert.Equal((ErrorCode.None, ErrorCode.None), (Raise().ErrorCode, Update(0, type: 2).ErrorCode));
-        _fixture.Apply(new RegisterControllerRecord { ControllerId = 9, Features = [new() { Name = ClusterView.EligibleLeaderReplicas, MinSupportedVersion = 0, MaxSupportedVersion = 0 }] });
+        _fixture.Apply(
+            new RegisterControllerRecord
+            {
+                ControllerId = 9,
+                Features =
+                [
+                    new()
+                    {
+                        Name = ClusterView.EligibleLeaderReplicas,
+                        MinSupportedVersion = 0,
+                        MaxSupportedVersion = 0,
+                    },
+                ],
+            }
+        );
         Assert.Contains("Controller 9 only supports versions 0-0", Raise().ErrorMessage, StringComparison.Ordinal);
     }
 }

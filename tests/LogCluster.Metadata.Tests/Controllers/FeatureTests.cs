@@ -15,26 +15,61 @@ public sealed class FeatureTests
 {
     private const string MinInSyncReplicas = "min.insync.replicas";
 
-    private static ControllerDefaults Defaults(params (string Key, string Value)[] config) => new(NodeConfig.Of([("node.id", "1"), .. config]), ControllerFixture.ClusterId);
+    private static ControllerDefaults Defaults(params (string Key, string Value)[] config) =>
+        new(NodeConfig.Of([("node.id", "1"), .. config]), ControllerFixture.ClusterId);
 
     private static FeatureLevelRecord Level(string name, short level) => new() { Name = name, FeatureLevel = level };
 
-    private static UpdateFeaturesResponse Update(ControllerFixture fixture, string feature, short level, sbyte type = 1) => fixture.Run(fixture.Controller.UpdateFeatures(
-        new UpdateFeaturesRequest { FeatureUpdates = [new() { Feature = feature, MaxVersionLevel = level, UpgradeType = type }] }));
-
-    private static IncrementalAlterConfigsResponse.AlterConfigsResourceResponse Alter(ControllerFixture fixture, sbyte type, string name, string? value) => fixture.Run(fixture.Controller.AlterConfigs(
-        new IncrementalAlterConfigsRequest
-        {
-            Resources =
-            [
-                new()
+    private static UpdateFeaturesResponse Update(ControllerFixture fixture, string feature, short level, sbyte type = 1) =>
+        fixture.Run(
+            fixture.Controller.UpdateFeatures(
+                new UpdateFeaturesRequest
                 {
-                    ResourceType = type,
-                    ResourceName = name,
-                    Configs = [new() { Name = MinInSyncReplicas, Value = value, ConfigOperation = (sbyte)(value is null ? ConfigOperation.Delete : ConfigOperation.Set) }],
-                },
-            ],
-        })).Responses[0];
+                    FeatureUpdates =
+                    [
+                        new()
+                        {
+                            Feature = feature,
+                            MaxVersionLevel = level,
+                            UpgradeType = type,
+                        },
+                    ],
+                }
+            )
+        );
+
+    private static IncrementalAlterConfigsResponse.AlterConfigsResourceResponse Alter(
+        ControllerFixture fixture,
+        sbyte type,
+        string name,
+        string? value
+    ) =>
+        fixture
+            .Run(
+                fixture.Controller.AlterConfigs(
+                    new IncrementalAlterConfigsRequest
+                    {
+                        Resources =
+                        [
+                            new()
+                            {
+                                ResourceType = type,
+                                ResourceName = name,
+                                Configs =
+                                [
+                                    new()
+                                    {
+                                        Name = MinInSyncReplicas,
+                                        Value = value,
+                                        ConfigOperation = (sbyte)(value is null ? ConfigOperation.Delete : ConfigOperation.Set),
+                                    },
+                                ],
+                            },
+                        ],
+                    }
+                )
+            )
+            .Responses[0];
 
     [Fact]
     public void A_new_cluster_tracks_eligible_leaders_and_stores_min_insync_replicas()
@@ -62,11 +97,17 @@ public sealed class FeatureTests
     public void A_new_cluster_rejects_unsupported_feature_levels(string feature, short level)
     {
         var defaults = Defaults() with { BootstrapRecords = [Level("metadata.version", 30), Level(feature, level)] };
-        Assert.Contains($"{feature} {level}", Assert.Throws<FeatureLevelException>(() => new ControllerFixture(defaults)).Message,
-            StringComparison.Ordinal);
+        Assert.Contains(
+            $"{feature} {level}",
+            Assert.Throws<FeatureLevelException>(() => new ControllerFixture(defaults)).Message,
+            StringComparison.Ordinal
+        );
         defaults = Defaults() with { BootstrapRecords = [] };
-        Assert.Contains("metadata.version", Assert.Throws<FeatureLevelException>(() => new ControllerFixture(defaults)).Message,
-            StringComparison.Ordinal);
+        Assert.Contains(
+            "metadata.version",
+            Assert.Throws<FeatureLevelException>(() => new ControllerFixture(defaults)).Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -128,7 +169,13 @@ public sealed class FeatureTests
     [InlineData(0, 1, 1, "not all of the voters")]
     public void The_voters_define_the_level_of_kraft_version(short voters, short level, sbyte type, string? fault)
     {
-        var fixture = new ControllerFixture(Defaults() with { KRaftVersion = () => voters, KRaftUpgradeFault = () => "not all of the voters support it" });
+        var fixture = new ControllerFixture(
+            Defaults() with
+            {
+                KRaftVersion = () => voters,
+                KRaftUpgradeFault = () => "not all of the voters support it",
+            }
+        );
         fixture.Run(fixture.Controller.Bootstrap());
         var before = fixture.Offset;
         var response = Update(fixture, FeatureLevels.KRaftVersionName, level, type);

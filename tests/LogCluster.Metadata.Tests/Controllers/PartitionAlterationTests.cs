@@ -94,7 +94,16 @@ public sealed class PartitionAlterationTests
     public void A_recovering_leader_is_alone_in_the_isr_and_recovers_once()
     {
         Assert.Equal(ErrorCode.InvalidRequest, CodeOf([1], partition => partition.LeaderRecoveryState = 1));
-        _fixture.Apply(new PartitionChangeRecord { TopicId = _fixture.IdOf("t"), PartitionId = 0, Isr = [1], Leader = 1, LeaderRecoveryState = 1 });
+        _fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = _fixture.IdOf("t"),
+                PartitionId = 0,
+                Isr = [1],
+                Leader = 1,
+                LeaderRecoveryState = 1,
+            }
+        );
         Assert.Equal(ErrorCode.InvalidRequest, Code([1, 2], _ => { }));
         Assert.Equal(ErrorCode.InvalidRequest, CodeOf([1], partition => partition.LeaderRecoveryState = 2));
         Assert.Equal(ErrorCode.None, CodeOf([1], partition => partition.LeaderRecoveryState = 0));
@@ -105,16 +114,30 @@ public sealed class PartitionAlterationTests
     [Fact]
     public void A_reassignment_ends_when_all_target_replicas_are_in_sync()
     {
-        Assert.Equal(ErrorCode.None, _fixture.Run(_fixture.Controller.AlterPartitionReassignments(new AlterPartitionReassignmentsRequest
-        {
-            Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Replicas = [3, 4] }] }],
-            AllowReplicationFactorChange = true,
-        })).Responses[0].Partitions[0].ErrorCode);
+        Assert.Equal(
+            ErrorCode.None,
+            _fixture
+                .Run(
+                    _fixture.Controller.AlterPartitionReassignments(
+                        new AlterPartitionReassignmentsRequest
+                        {
+                            Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Replicas = [3, 4] }] }],
+                            AllowReplicationFactorChange = true,
+                        }
+                    )
+                )
+                .Responses[0]
+                .Partitions[0]
+                .ErrorCode
+        );
         Assert.Equal("1 e0 [1,2,3]", _fixture.State("t"));
         Assert.Equal(ErrorCode.NewLeaderElected, _fixture.Alter("t", [1, 2, 3, 4]).ErrorCode);
         Assert.Equal("3 e1 [3,4]", _fixture.State("t"));
         Assert.False(_fixture.Partition("t").IsMoving);
         Assert.Equal([3, 4], _fixture.Partition("t").Replicas.Select(replica => replica.Value));
-        Assert.Equal([ControllerFixture.DirectoryOf(3), ControllerFixture.DirectoryOf(4)], _fixture.Partition("t").Directories.AsEnumerable());
+        Assert.Equal(
+            [ControllerFixture.DirectoryOf(3), ControllerFixture.DirectoryOf(4)],
+            _fixture.Partition("t").Directories.AsEnumerable()
+        );
     }
 }

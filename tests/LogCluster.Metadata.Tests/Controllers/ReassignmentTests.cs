@@ -17,15 +17,32 @@ public sealed class ReassignmentTests
         _fixture.CreateAssigned("t", [1, 2]);
     }
 
-    private ErrorCode Move(params int[]? replicas) => _fixture.Run(_fixture.Controller.AlterPartitionReassignments(new AlterPartitionReassignmentsRequest
-    {
-        Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Replicas = replicas is null ? null : [.. replicas] }] }],
-    })).Responses[0].Partitions[0].ErrorCode;
+    private ErrorCode Move(params int[]? replicas) =>
+        _fixture
+            .Run(
+                _fixture.Controller.AlterPartitionReassignments(
+                    new AlterPartitionReassignmentsRequest
+                    {
+                        Topics =
+                        [
+                            new()
+                            {
+                                Name = "t",
+                                Partitions = [new() { PartitionIndex = 0, Replicas = replicas is null ? null : [.. replicas] }],
+                            },
+                        ],
+                    }
+                )
+            )
+            .Responses[0]
+            .Partitions[0]
+            .ErrorCode;
 
     private string Replicas()
     {
         var partition = _fixture.Partition("t");
-        return $"[{string.Join(",", partition.Replicas)}] +[{string.Join(",", partition.AddingReplicas)}] -[{string.Join(",", partition.RemovingReplicas)}]";
+        return $"[{string.Join(",", partition.Replicas)}] +[{string.Join(",", partition.AddingReplicas)}] "
+            + $"-[{string.Join(",", partition.RemovingReplicas)}]";
     }
 
     [Fact]
@@ -58,15 +75,17 @@ public sealed class ReassignmentTests
     public void A_second_reassignment_keeps_the_only_complete_replica_of_a_partition_without_a_leader(bool isEligible)
     {
         Move(3, 4);
-        _fixture.Apply(new PartitionChangeRecord
-        {
-            TopicId = _fixture.IdOf("t"),
-            PartitionId = 0,
-            Isr = [],
-            Leader = -1,
-            EligibleLeaderReplicas = isEligible ? [3] : [],
-            LastKnownElr = [3],
-        });
+        _fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = _fixture.IdOf("t"),
+                PartitionId = 0,
+                Isr = [],
+                Leader = -1,
+                EligibleLeaderReplicas = isEligible ? [3] : [],
+                LastKnownElr = [3],
+            }
+        );
         Assert.Equal(ErrorCode.None, Move(1, 2));
         Assert.Equal("[1,2,3] +[] -[3]", Replicas());
     }
@@ -82,9 +101,25 @@ public sealed class ReassignmentTests
     public void Cancelling_may_need_an_unclean_election_which_the_topic_must_allow()
     {
         Move(3, 4);
-        _fixture.Apply(new PartitionChangeRecord { TopicId = _fixture.IdOf("t"), PartitionId = 0, Isr = [3], Leader = 3 });
+        _fixture.Apply(
+            new PartitionChangeRecord
+            {
+                TopicId = _fixture.IdOf("t"),
+                PartitionId = 0,
+                Isr = [3],
+                Leader = 3,
+            }
+        );
         Assert.Equal(ErrorCode.InvalidReplicaAssignment, Move(null));
-        _fixture.Apply(new ConfigRecord { ResourceType = ConfigResource.TopicType, ResourceName = "t", Name = "unclean.leader.election.enable", Value = "true" });
+        _fixture.Apply(
+            new ConfigRecord
+            {
+                ResourceType = ConfigResource.TopicType,
+                ResourceName = "t",
+                Name = "unclean.leader.election.enable",
+                Value = "true",
+            }
+        );
         Assert.Equal(ErrorCode.None, Move(null));
         Assert.Equal(("[1,2] +[] -[]", "1 e2 [1]"), (Replicas(), _fixture.State("t")));
     }
@@ -96,11 +131,22 @@ public sealed class ReassignmentTests
         Assert.Equal(ErrorCode.InvalidReplicaAssignment, Move(9));
         Assert.Equal(ErrorCode.InvalidReplicaAssignment, Move(3, 3));
         Assert.Equal(ErrorCode.NoReassignmentInProgress, Move(null));
-        Assert.Equal(ErrorCode.InvalidReplicationFactor, _fixture.Run(_fixture.Controller.AlterPartitionReassignments(new AlterPartitionReassignmentsRequest
-        {
-            AllowReplicationFactorChange = false,
-            Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Replicas = [3] }] }],
-        })).Responses[0].Partitions[0].ErrorCode);
+        Assert.Equal(
+            ErrorCode.InvalidReplicationFactor,
+            _fixture
+                .Run(
+                    _fixture.Controller.AlterPartitionReassignments(
+                        new AlterPartitionReassignmentsRequest
+                        {
+                            AllowReplicationFactorChange = false,
+                            Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0, Replicas = [3] }] }],
+                        }
+                    )
+                )
+                .Responses[0]
+                .Partitions[0]
+                .ErrorCode
+        );
     }
 
     [Fact]
@@ -109,7 +155,10 @@ public sealed class ReassignmentTests
         Move(3, 4);
         var all = _fixture.Controller.ListPartitionReassignments(new ListPartitionReassignmentsRequest()).Reply;
         Assert.Equal([3, 4, 1, 2], Assert.Single(Assert.Single(all.Topics).Partitions).Replicas);
-        var some = new ListPartitionReassignmentsRequest { Topics = [new() { Name = "t", PartitionIndexes = [7, 0] }, new() { Name = "none", PartitionIndexes = [0] }] };
+        var some = new ListPartitionReassignmentsRequest
+        {
+            Topics = [new() { Name = "t", PartitionIndexes = [7, 0] }, new() { Name = "none", PartitionIndexes = [0] }],
+        };
         Assert.Single(Assert.Single(_fixture.Controller.ListPartitionReassignments(some).Reply.Topics).Partitions);
         Move(null);
         Assert.Empty(_fixture.Controller.ListPartitionReassignments(new ListPartitionReassignmentsRequest()).Reply.Topics);

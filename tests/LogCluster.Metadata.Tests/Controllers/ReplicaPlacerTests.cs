@@ -9,8 +9,25 @@ public sealed class ReplicaPlacerTests
 {
     private readonly ControllerFixture _fixture = new();
 
-    private CreateTopicsResponse.CreatableTopicResult Create(string name, int partitions, short factor) => _fixture.Run(_fixture.Controller.CreateTopics(
-        new CreateTopicsRequest { Topics = [new() { Name = name, NumPartitions = partitions, ReplicationFactor = factor }] })).Topics[0];
+    private CreateTopicsResponse.CreatableTopicResult Create(string name, int partitions, short factor) =>
+        _fixture
+            .Run(
+                _fixture.Controller.CreateTopics(
+                    new CreateTopicsRequest
+                    {
+                        Topics =
+                        [
+                            new()
+                            {
+                                Name = name,
+                                NumPartitions = partitions,
+                                ReplicationFactor = factor,
+                            },
+                        ],
+                    }
+                )
+            )
+            .Topics[0];
 
     private IEnumerable<PartitionImage> Place(int partitions, short factor)
     {
@@ -26,7 +43,9 @@ public sealed class ReplicaPlacerTests
         var partitions = Place(90, 3).ToList();
         Assert.All(partitions, partition => Assert.Equal(3, partition.Replicas.Select(replica => replica.Value % 3).Distinct().Count()));
         Assert.All(partitions.GroupBy(partition => partition.Leader.Value % 3), rack => Assert.Equal(30, rack.Count()));
-        Assert.All(partitions.SelectMany(partition => partition.Replicas).GroupBy(replica => replica), broker => Assert.InRange(broker.Count(), 20, 40));
+        Assert.All(partitions.SelectMany(partition => partition.Replicas).GroupBy(replica => replica), broker =>
+            Assert.InRange(broker.Count(), 20, 40)
+        );
     }
 
     [Fact]
@@ -73,12 +92,31 @@ public sealed class ReplicaPlacerTests
         _fixture.Fence(1);
         var rejected = Create("t", 1, 1);
         Assert.Equal(ErrorCode.InvalidReplicationFactor, rejected.ErrorCode);
-        Assert.StartsWith("Unable to replicate the partition 1 time(s): All brokers are currently fenced", rejected.ErrorMessage, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "Unable to replicate the partition 1 time(s): All brokers are currently fenced",
+            rejected.ErrorMessage,
+            StringComparison.Ordinal
+        );
         Assert.Equal(ErrorCode.InvalidReplicaAssignment, _fixture.CreateAssigned("t", [1]));
         _fixture.Heartbeat(1);
         Create("t", 1, 1);
         _fixture.Fence(1);
-        var grown = _fixture.Run(_fixture.Controller.CreatePartitions(new CreatePartitionsRequest { Topics = [new() { Name = "t", Count = 2, Assignments = [new() { BrokerIds = [1] }] }] }));
+        var grown = _fixture.Run(
+            _fixture.Controller.CreatePartitions(
+                new CreatePartitionsRequest
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = "t",
+                            Count = 2,
+                            Assignments = [new() { BrokerIds = [1] }],
+                        },
+                    ],
+                }
+            )
+        );
         Assert.Equal(ErrorCode.InvalidReplicaAssignment, grown.Results[0].ErrorCode);
         Assert.Single(_fixture.Image.FindTopic("t")!.Partitions);
     }

@@ -45,7 +45,10 @@ internal static class ImageText
 
     private static void WriteProperties(StringBuilder text, object value)
     {
-        var properties = value.GetType().GetProperties(BindingFlags.Public | BindingFlags.Instance).Where(property => property.GetIndexParameters().Length == 0);
+        var properties = value
+            .GetType()
+            .GetProperties(BindingFlags.Public | BindingFlags.Instance)
+            .Where(property => property.GetIndexParameters().Length == 0);
         text.Append(value.GetType().Name).Append('(');
         foreach (var property in properties.OrderBy(property => property.Name, StringComparer.Ordinal))
         {

@@ -23,7 +23,10 @@ public sealed class KafkaMetadataLogTests
             Assert.Equal(reported.GetProperty("topicId").GetString(), topic.Id.ToString());
             Assert.Equal(reported.GetProperty("internal").GetBoolean(), topic.IsInternal);
             var partition = topic.Partitions[reported.GetProperty("partition").GetInt32()];
-            Assert.Equal(reported.GetProperty("replicas").EnumerateArray().Select(id => id.GetInt32()), partition.Replicas.Select(id => id.Value));
+            Assert.Equal(
+                reported.GetProperty("replicas").EnumerateArray().Select(id => id.GetInt32()),
+                partition.Replicas.Select(id => id.Value)
+            );
             // Kafka reported this before its last stop, which ended the leadership.
             Assert.True(partition.LeaderEpoch.Value >= reported.GetProperty("leaderEpoch").GetInt32());
         }

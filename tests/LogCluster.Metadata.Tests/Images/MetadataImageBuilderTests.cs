@@ -20,27 +20,37 @@ public sealed class MetadataImageBuilderTests
 
     private static TopicRecord Topic(string name, Uuid id) => new() { Name = name, TopicId = id };
 
-    private static PartitionRecord Partition(Uuid id, int partition = 0) => new()
-    {
-        TopicId = id,
-        PartitionId = partition,
-        Replicas = [1, 2],
-        Isr = [1, 2],
-        Leader = 1,
-        LeaderEpoch = 3,
-        PartitionEpoch = 4,
-        Directories = [new Uuid(1), new Uuid(2)],
-    };
+    private static PartitionRecord Partition(Uuid id, int partition = 0) =>
+        new()
+        {
+            TopicId = id,
+            PartitionId = partition,
+            Replicas = [1, 2],
+            Isr = [1, 2],
+            Leader = 1,
+            LeaderEpoch = 3,
+            PartitionEpoch = 4,
+            Directories = [new Uuid(1), new Uuid(2)],
+        };
 
-    private static RegisterBrokerRecord Broker(int id, bool fenced = false) => new()
-    {
-        BrokerId = id,
-        BrokerEpoch = 7,
-        Rack = "r",
-        Fenced = fenced,
-        EndPoints = [new() { Name = "PLAINTEXT", Host = "h", Port = 40_000 }],
-        LogDirs = [new Uuid(1)],
-    };
+    private static RegisterBrokerRecord Broker(int id, bool fenced = false) =>
+        new()
+        {
+            BrokerId = id,
+            BrokerEpoch = 7,
+            Rack = "r",
+            Fenced = fenced,
+            EndPoints =
+            [
+                new()
+                {
+                    Name = "PLAINTEXT",
+                    Host = "h",
+                    Port = 40_000,
+                },
+            ],
+            LogDirs = [new Uuid(1)],
+        };
 
     /// <summary>A leader that is alone in the ISR stays leader while its broker restarts.</summary>
     [Theory]
@@ -93,14 +103,51 @@ public sealed class MetadataImageBuilderTests
     public void A_partition_change_affects_only_the_fields_that_it_sets()
     {
         Apply(Topic("t", Id), Partition(Id));
-        var shrunk = Apply(new PartitionChangeRecord { TopicId = Id, PartitionId = 0, Isr = [2] }).FindTopic("t")!.Partitions[0];
+        var shrunk = Apply(
+                new PartitionChangeRecord
+                {
+                    TopicId = Id,
+                    PartitionId = 0,
+                    Isr = [2],
+                }
+            )
+            .FindTopic("t")!
+            .Partitions[0];
         Assert.Equal([new NodeId(2)], shrunk.InSyncReplicas.AsEnumerable());
         Assert.Equal((1, 3, 5), (shrunk.Leader.Value, shrunk.LeaderEpoch.Value, shrunk.PartitionEpoch));
-        var moved = Apply(new PartitionChangeRecord { TopicId = Id, PartitionId = 0, Leader = 2 }).FindTopic("t")!.Partitions[0];
+        var moved = Apply(
+                new PartitionChangeRecord
+                {
+                    TopicId = Id,
+                    PartitionId = 0,
+                    Leader = 2,
+                }
+            )
+            .FindTopic("t")!
+            .Partitions[0];
         Assert.Equal((2, 4, 6), (moved.Leader.Value, moved.LeaderEpoch.Value, moved.PartitionEpoch));
-        var same = Apply(new PartitionChangeRecord { TopicId = Id, PartitionId = 0, Leader = 2 }).FindTopic("t")!.Partitions[0];
+        var same = Apply(
+                new PartitionChangeRecord
+                {
+                    TopicId = Id,
+                    PartitionId = 0,
+                    Leader = 2,
+                }
+            )
+            .FindTopic("t")!
+            .Partitions[0];
         Assert.Equal(5, same.LeaderEpoch.Value);
-        var none = Apply(new PartitionChangeRecord { TopicId = Id, PartitionId = 0, Leader = -1, LeaderRecoveryState = 1 }).FindTopic("t")!.Partitions[0];
+        var none = Apply(
+                new PartitionChangeRecord
+                {
+                    TopicId = Id,
+                    PartitionId = 0,
+                    Leader = -1,
+                    LeaderRecoveryState = 1,
+                }
+            )
+            .FindTopic("t")!
+            .Partitions[0];
         Assert.Equal((NodeId.None, 1), (none.Leader, none.LeaderRecoveryState));
         Assert.Equal([new NodeId(1), new NodeId(2)], none.Replicas.AsEnumerable());
         Assert.Equal([new Uuid(1), new Uuid(2)], none.Directories.AsEnumerable());
@@ -111,10 +158,26 @@ public sealed class MetadataImageBuilderTests
     {
         var image = Apply(Broker(1, fenced: true), Broker(2));
         Assert.True(image.Brokers[new NodeId(1)].IsFenced);
-        Assert.Equal(("PLAINTEXT", "h", 40_000), image.Brokers[new NodeId(2)].Endpoints[0] is var endpoint ? (endpoint.Listener, endpoint.Host, endpoint.Port) : default);
+        Assert.Equal(
+            ("PLAINTEXT", "h", 40_000),
+            image.Brokers[new NodeId(2)].Endpoints[0] is var endpoint ? (endpoint.Listener, endpoint.Host, endpoint.Port) : default
+        );
         image = Apply(new UnfenceBrokerRecord { Id = 1, Epoch = 7 }, new FenceBrokerRecord { Id = 2, Epoch = 7 });
         Assert.Equal([false, true], image.Brokers.Values.Select(broker => broker.IsFenced));
-        image = Apply(new BrokerRegistrationChangeRecord { BrokerId = 1, BrokerEpoch = 7, Fenced = 1 }, new BrokerRegistrationChangeRecord { BrokerId = 2, BrokerEpoch = 7, Fenced = -1 });
+        image = Apply(
+            new BrokerRegistrationChangeRecord
+            {
+                BrokerId = 1,
+                BrokerEpoch = 7,
+                Fenced = 1,
+            },
+            new BrokerRegistrationChangeRecord
+            {
+                BrokerId = 2,
+                BrokerEpoch = 7,
+                Fenced = -1,
+            }
+        );
         Assert.Equal([true, false], image.Brokers.Values.Select(broker => broker.IsFenced));
         image = Apply(new UnregisterBrokerRecord { BrokerId = 1, BrokerEpoch = 7 }, new FenceBrokerRecord { Id = 9, Epoch = 1 });
         Assert.Equal([new NodeId(2)], image.Brokers.Keys);
@@ -135,7 +198,8 @@ public sealed class MetadataImageBuilderTests
         var image = Apply(
             new FeatureLevelRecord { Name = "metadata.version", FeatureLevel = 30 },
             new FeatureLevelRecord { Name = "x", FeatureLevel = 1 },
-            new ProducerIdsRecord { BrokerId = 1, NextProducerId = 2_000 });
+            new ProducerIdsRecord { BrokerId = 1, NextProducerId = 2_000 }
+        );
         Assert.Equal(2_000, image.NextProducerId);
         Assert.Equal(30, image.Features["metadata.version"]);
         Assert.Equal(["metadata.version"], Apply(new FeatureLevelRecord { Name = "x", FeatureLevel = 0 }).Features.Keys);
@@ -172,5 +236,11 @@ public sealed class MetadataImageBuilderTests
     }
 
     private static ConfigRecord Config(string topic, string name, string? value) =>
-        new() { ResourceType = ConfigResource.TopicType, ResourceName = topic, Name = name, Value = value };
+        new()
+        {
+            ResourceType = ConfigResource.TopicType,
+            ResourceName = topic,
+            Name = name,
+            Value = value,
+        };
 }

@@ -1,7 +1,8 @@
 namespace LogCluster.Replication.Tests.InSync;
 
 /// <summary>
-/// All records that were ever below a high watermark. Watches the replicas from outside, and fails the test if one of these records changes.
+/// All records that were ever below a high watermark. Watches the replicas from outside, and fails the test if one of these records
+/// changes.
 /// </summary>
 internal sealed class CommittedRecords
 {
@@ -35,8 +36,10 @@ internal sealed class CommittedRecords
             _seen[node] = now;
         }
 
-        return _acknowledged.FindIndex(one => one.Offset < _committed.Count && _committed[(int)one.Offset] != one.Record) is >= 0 and var lost
-            ? $"{_acknowledged[lost].Record} was acknowledged at {_acknowledged[lost].Offset}, where {_committed[(int)_acknowledged[lost].Offset]} is"
+        return
+            _acknowledged.FindIndex(one => one.Offset < _committed.Count && _committed[(int)one.Offset] != one.Record) is >= 0 and var lost
+            ? $"{_acknowledged[lost].Record} was acknowledged at {_acknowledged[lost].Offset}, "
+                + $"where {_committed[(int)_acknowledged[lost].Offset]} is"
             : null;
     }
 

@@ -137,7 +137,9 @@ public sealed class FailOverTests
         Assert.Equal(["0:a"], cluster[2].Records());
     }
 
-    /// <summary>A new leader has all committed records, but may not know yet that they are committed. No replica joins its ISR without them.</summary>
+    /// <summary>
+    /// A new leader has all committed records, but may not know yet that they are committed. No replica joins its ISR without them.
+    /// </summary>
     [Fact]
     public void A_replica_joins_a_new_leader_only_with_all_records_from_before_its_epoch()
     {
@@ -200,8 +202,11 @@ public sealed class FailOverTests
         if (read.Error == ErrorCode.OffsetOutOfRange)
             return cluster[2].TakeBoundsOf(cluster[1]);
         Assert.NotNull(read.Diverging);
-        return cluster[2].Partition.ApplyFetchResponse(
-            position.Epoch, new FetchedPartition(position.Offset, default, read.HighWatermark, read.LogStartOffset, read.Diverging));
+        return cluster[2]
+            .Partition.ApplyFetchResponse(
+                position.Epoch,
+                new FetchedPartition(position.Offset, default, read.HighWatermark, read.LogStartOffset, read.Diverging)
+            );
     }
 
     [Fact]

@@ -6,17 +6,18 @@ namespace LogCluster.Replication.Tests.InSync;
 /// <summary>Mistakes from other implementations or earlier versions, each in one rule.</summary>
 internal static class InSyncMistakes
 {
-    public static IReadOnlyDictionary<string, InSyncRules> All { get; } = new SortedDictionary<string, InSyncRules>(StringComparer.Ordinal)
-    {
-        ["acknowledges before the in-sync set has it"] = new WaitsForNoReplica(),
-        ["takes the high watermark from a follower that is about to leave the set"] = new ShrinksBeforeTheAnswer(),
-        ["does not look at epochs before it appends"] = new NoDivergence(),
-        ["cuts where the leader's epoch ends and not where its own does (KIP-279)"] = new TruncatesByOffsetAlone(),
-        ["lets a replica join before it has what is committed"] = new JoinsAtOnce(),
-        ["lets a replica join a new leader at its old high watermark"] = new JoinsAtOldHighWatermark(),
-        ["believes the leader's high watermark beyond its own log"] = new BelievesMoreThanItHas(),
-        ["counts an offset of which it is not told that it is there"] = new CountsNonMembers(),
-    };
+    public static IReadOnlyDictionary<string, InSyncRules> All { get; } =
+        new SortedDictionary<string, InSyncRules>(StringComparer.Ordinal)
+        {
+            ["acknowledges before the in-sync set has it"] = new WaitsForNoReplica(),
+            ["takes the high watermark from a follower that is about to leave the set"] = new ShrinksBeforeTheAnswer(),
+            ["does not look at epochs before it appends"] = new NoDivergence(),
+            ["cuts where the leader's epoch ends and not where its own does (KIP-279)"] = new TruncatesByOffsetAlone(),
+            ["lets a replica join before it has what is committed"] = new JoinsAtOnce(),
+            ["lets a replica join a new leader at its old high watermark"] = new JoinsAtOldHighWatermark(),
+            ["believes the leader's high watermark beyond its own log"] = new BelievesMoreThanItHas(),
+            ["counts an offset of which it is not told that it is there"] = new CountsNonMembers(),
+        };
 
     private sealed class WaitsForNoReplica : InSyncRules
     {
@@ -25,7 +26,8 @@ internal static class InSyncMistakes
 
     private sealed class ShrinksBeforeTheAnswer : InSyncRules
     {
-        public override bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) => pending?.Contains(broker) ?? isCommitted;
+        public override bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
+            pending?.Contains(broker) ?? isCommitted;
     }
 
     private sealed class NoDivergence : InSyncRules

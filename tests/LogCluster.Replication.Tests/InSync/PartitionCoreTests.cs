@@ -183,7 +183,10 @@ public sealed class PartitionCoreTests
         Assert.Null(cluster[1].Partition.PendingProposal);
         cluster[3].BrokerEpoch = cluster.Controller.EpochOf(new NodeId(3));
         cluster.Replicate(1, 3);
-        Assert.Equal([(1, -1), (2, 100), (3, 101)], cluster[1].Partition.PendingProposal!.Members.Select(member => (member.Broker.Value, member.BrokerEpoch)));
+        Assert.Equal(
+            [(1, -1), (2, 100), (3, 101)],
+            cluster[1].Partition.PendingProposal!.Members.Select(member => (member.Broker.Value, member.BrokerEpoch))
+        );
         cluster[3].BrokerEpoch = 100;
         Assert.Equal(ErrorCode.NotLeaderOrFollower, cluster[3].FetchFrom(cluster[1]));
     }
@@ -213,7 +216,10 @@ public sealed class PartitionCoreTests
         Shrink(cluster, 3);
         cluster.Replicate(1, 3);
         var proposal = cluster[1].Partition.PendingProposal!;
-        Assert.Equal(error == ErrorCode.NotController, cluster[1].Partition.OnAlterPartitionResult(proposal, AlterPartitionResult.Refused(error)));
+        Assert.Equal(
+            error == ErrorCode.NotController,
+            cluster[1].Partition.OnAlterPartitionResult(proposal, AlterPartitionResult.Refused(error))
+        );
         Assert.Equal(staysPending, ReferenceEquals(proposal, cluster[1].Partition.PendingProposal));
         cluster[1].Produce(-1, "b");
         cluster.Replicate(1, 2);
@@ -270,7 +276,10 @@ public sealed class PartitionCoreTests
         cluster[1].Produce(1, "b");
         cluster[1].Partition.CheckFollowers();
         cluster.Propose(1);
-        Assert.Equal(ErrorCode.NotEnoughReplicasAfterAppend, await cluster[1].Partition.Producing.WaitForReplicasAsync(appended, TimeSpan.Zero));
+        Assert.Equal(
+            ErrorCode.NotEnoughReplicasAfterAppend,
+            await cluster[1].Partition.Producing.WaitForReplicasAsync(appended, TimeSpan.Zero)
+        );
     }
 
     [Fact]

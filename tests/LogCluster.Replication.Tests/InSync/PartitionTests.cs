@@ -25,15 +25,23 @@ public sealed class PartitionTests : IDisposable
 
     private LogDirectory Open() => LogDirectory.Open(_disk, "/d", new LogDirectoryOptions());
 
-    private Partition Lead(int epoch, bool isLeader = true, PartitionSettings? settings = null) => new(
-        new Uuid(3),
-        _directory.GetOrCreate(new TopicPartition("t", 0), new Uuid(3), LogConfig.Default, 0),
-        settings ?? PartitionSettings.Default,
-        Leadership(epoch, isLeader),
-        new ReplicationContext(Self, TimeProvider.System, new ReferenceController(Self)));
+    private Partition Lead(int epoch, bool isLeader = true, PartitionSettings? settings = null) =>
+        new(
+            new Uuid(3),
+            _directory.GetOrCreate(new TopicPartition("t", 0), new Uuid(3), LogConfig.Default, 0),
+            settings ?? PartitionSettings.Default,
+            Leadership(epoch, isLeader),
+            new ReplicationContext(Self, TimeProvider.System, new ReferenceController(Self))
+        );
 
     private static PartitionLeadership Leadership(int epoch, bool isLeader = true) =>
-        new(isLeader ? Self : new NodeId(2), new LeaderEpoch(epoch), epoch, isLeader ? [Self] : [Self, new NodeId(2)], [isLeader ? Self : new NodeId(2)]);
+        new(
+            isLeader ? Self : new NodeId(2),
+            new LeaderEpoch(epoch),
+            epoch,
+            isLeader ? [Self] : [Self, new NodeId(2)],
+            [isLeader ? Self : new NodeId(2)]
+        );
 
     private static Memory<byte> Batch(params string[] values)
     {
@@ -45,7 +53,13 @@ public sealed class PartitionTests : IDisposable
 
     private static Memory<byte> TransactionalBatch()
     {
-        using var batch = new RecordBatchBuilder { ProducerId = 7, ProducerEpoch = 0, BaseSequence = 0, IsTransactional = true };
+        using var batch = new RecordBatchBuilder
+        {
+            ProducerId = 7,
+            ProducerEpoch = 0,
+            BaseSequence = 0,
+            IsTransactional = true,
+        };
         batch.Append(1_000, default, Encoding.UTF8.GetBytes("a"));
         return batch.Build().ToArray();
     }
@@ -66,7 +80,10 @@ public sealed class PartitionTests : IDisposable
         using (read.Slice)
             Assert.Equal((ErrorCode.None, 2, 2, true), (read.Error, read.HighWatermark, read.LastStableOffset, read.LengthBytes > 0));
         Assert.Equal((ErrorCode.OffsetOutOfRange, 0), (Read(partition, 3).Error, Read(partition, 3).LengthBytes));
-        Assert.Equal(ErrorCode.None, partition.Reading.FindOffset(OffsetQuery.Latest, readCommitted: false, forReplica: false, out var latest));
+        Assert.Equal(
+            ErrorCode.None,
+            partition.Reading.FindOffset(OffsetQuery.Latest, readCommitted: false, forReplica: false, out var latest)
+        );
         Assert.Equal((2, 4), (latest!.Value.Offset, latest.Value.LeaderEpoch.Value));
     }
 
@@ -101,7 +118,10 @@ public sealed class PartitionTests : IDisposable
     {
         var partition = Lead(epoch: 4);
         Assert.Equal(ErrorCode.None, partition.Producing.Append(TransactionalBatch(), -1, 12, new TransactionGuard(0)).Error);
-        Assert.Equal(ErrorCode.None, partition.Producing.Append(new TransactionMarker(7, 1, new EndTransactionMarker(true, 0), HasOwnEpoch: true)).Error);
+        Assert.Equal(
+            ErrorCode.None,
+            partition.Producing.Append(new TransactionMarker(7, 1, new EndTransactionMarker(true, 0), HasOwnEpoch: true)).Error
+        );
         partition.Producing.Append(Batch("b"), -1, 12);
         Assert.Equal(3, partition.LastStableOffset);
 

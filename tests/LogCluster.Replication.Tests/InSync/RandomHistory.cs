@@ -99,7 +99,9 @@ internal sealed class RandomHistory : IDisposable
             _unacknowledged.Add((node, outcome, values));
     }
 
-    /// <summary>Acknowledges records like a waiting producer request: only the leader that appended them may do it, while it is the leader.</summary>
+    /// <summary>
+    /// Acknowledges records like a waiting producer request: only the leader that appended them may do it, while it is the leader.
+    /// </summary>
     private void Acknowledge()
     {
         foreach (var (node, outcome, values) in _unacknowledged.ToList())
@@ -135,7 +137,10 @@ internal sealed class RandomHistory : IDisposable
             read.Slice?.Dispose();
         else if (OneIn(8) && read.Slice is null)
             _lateAnswers.Add((node, node.Partition, position, read));
-        else if (node.Take(position, read) == ErrorCode.OffsetOutOfRange && leader.Partition.Reading.CheckLeader(position.Epoch) == ErrorCode.None)
+        else if (
+            node.Take(position, read) == ErrorCode.OffsetOutOfRange
+            && leader.Partition.Reading.CheckLeader(position.Epoch) == ErrorCode.None
+        )
             node.TakeBoundsOf(leader);
     }
 
@@ -159,7 +164,9 @@ internal sealed class RandomHistory : IDisposable
             node.Partition.OnAlterPartitionResult(proposal, response);
     }
 
-    /// <summary>The last member of the ISR is killed and keeps its records. Without it no replica can promise to have all of them.</summary>
+    /// <summary>
+    /// The last member of the ISR is killed and keeps its records. Without it no replica can promise to have all of them.
+    /// </summary>
     private void Crash(ReplicaNode node)
     {
         var others = _cluster.Controller.State.InSyncReplicas.Count(id => id != node.Id);
@@ -188,11 +195,16 @@ internal sealed class RandomHistory : IDisposable
             Acknowledge();
             if (_committed.Check(_cluster.Nodes) is { } violation)
                 return $"during the repair: {violation}";
-            if (_cluster.Controller.State.InSyncReplicas.Length == 3 && _cluster.Nodes.All(node => node.HighWatermark == node.End && node.End == _cluster[leader].End))
+            if (
+                _cluster.Controller.State.InSyncReplicas.Length == 3
+                && _cluster.Nodes.All(node => node.HighWatermark == node.End && node.End == _cluster[leader].End)
+            )
                 return null;
         }
 
-        return $"the replicas do not become equal: {string.Join(' ', _cluster.Nodes.Select(node => $"{node.Id}: {node.HighWatermark}/{node.End}"))}, in sync {string.Join(',', _cluster.Controller.State.InSyncReplicas)}";
+        return "the replicas do not become equal: "
+            + $"{string.Join(' ', _cluster.Nodes.Select(node => $"{node.Id}: {node.HighWatermark}/{node.End}"))}, "
+            + $"in sync {string.Join(',', _cluster.Controller.State.InSyncReplicas)}";
     }
 
     public void Dispose()

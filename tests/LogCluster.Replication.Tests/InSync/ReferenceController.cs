@@ -25,7 +25,8 @@ internal sealed class ReferenceController : IReplicaBrokers
     public PartitionLeadership State { get; private set; }
 
     /// <summary>
-    /// Replicas that left the ISR while it was smaller than min.insync.replicas of 2 (KIP-966). Nothing is committed without them, so they may lead.
+    /// Replicas that left the ISR while it was smaller than min.insync.replicas of 2 (KIP-966). Nothing is committed without them, so they
+    /// may lead.
     /// </summary>
     public SortedSet<NodeId> EligibleLeaders { get; } = [];
 
@@ -83,7 +84,11 @@ internal sealed class ReferenceController : IReplicaBrokers
             return AlterPartitionResult.Refused(ErrorCode.FencedLeaderEpoch);
         if (proposal.PartitionEpoch != State.PartitionEpoch)
             return AlterPartitionResult.Refused(ErrorCode.InvalidUpdateVersion);
-        if (proposal.Members.Any(member => _fenced.Contains(member.Broker) || (member.BrokerEpoch >= 0 && member.BrokerEpoch != _epochs[member.Broker])))
+        if (
+            proposal.Members.Any(member =>
+                _fenced.Contains(member.Broker) || (member.BrokerEpoch >= 0 && member.BrokerEpoch != _epochs[member.Broker])
+            )
+        )
             return AlterPartitionResult.Refused(ErrorCode.IneligibleReplica);
         // A leader that was elected out of sync must first report, alone in the ISR, that it has recovered.
         if (State.IsRecovering && proposal.Members.Length > 1)
@@ -93,7 +98,8 @@ internal sealed class ReferenceController : IReplicaBrokers
         return new AlterPartitionResult(ErrorCode.None, State.Epoch, State.PartitionEpoch, State.InSyncReplicas);
     }
 
-    private NodeId Choose(ImmutableArray<NodeId> members) => State.Replicas.FirstOrDefault(id => members.Contains(id) && !_fenced.Contains(id), NodeId.None);
+    private NodeId Choose(ImmutableArray<NodeId> members) =>
+        State.Replicas.FirstOrDefault(id => members.Contains(id) && !_fenced.Contains(id), NodeId.None);
 
     private void Change(ImmutableArray<NodeId> members, NodeId leader, bool isNewEpoch = false)
     {

@@ -3,7 +3,9 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.Replication.Tests.InSync;
 
-/// <summary>Three replicas of one partition and their controller. Metadata, fetches and responses arrive only when a test says so.</summary>
+/// <summary>
+/// Three replicas of one partition and their controller. Metadata, fetches and responses arrive only when a test says so.
+/// </summary>
 internal sealed class ReplicaCluster : IDisposable
 {
     public ReplicaCluster(int minInSyncReplicas = 1, InSyncRules? rules = null, int seed = 0)
@@ -29,7 +31,9 @@ internal sealed class ReplicaCluster : IDisposable
             node.Partition.Apply(Controller.State);
     }
 
-    /// <summary>Sends the node's proposal to the controller, and returns the response unless it is lost. Returns null without a proposal.</summary>
+    /// <summary>
+    /// Sends the node's proposal to the controller, and returns the response unless it is lost. Returns null without a proposal.
+    /// </summary>
     public ErrorCode? Propose(int id, bool isAnswerLost = false)
     {
         if (this[id].Partition.PendingProposal is not { } proposal)

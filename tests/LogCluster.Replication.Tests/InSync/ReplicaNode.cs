@@ -24,14 +24,27 @@ internal sealed class ReplicaNode : IDisposable
     private LogDirectory? _directory;
     private Partition? _partition;
 
-    public ReplicaNode(NodeId id, ReferenceController controller, ManualTime time, PartitionSettings settings, InSyncRules rules, int diskSeed = 0)
+    public ReplicaNode(
+        NodeId id,
+        ReferenceController controller,
+        ManualTime time,
+        PartitionSettings settings,
+        InSyncRules rules,
+        int diskSeed = 0
+    )
     {
         Id = id;
         _settings = settings;
         _time = time;
         _directoryId = new Uuid((ulong)id.Value);
         _disk = NewDisk(diskSeed);
-        _context = new ReplicationContext(id, time, controller) { Rules = rules, ReplicaLagMsMax = 30_000, Proposed = _ => { }, Interleave = RunBeforeRead };
+        _context = new ReplicationContext(id, time, controller)
+        {
+            Rules = rules,
+            ReplicaLagMsMax = 30_000,
+            Proposed = _ => { },
+            Interleave = RunBeforeRead,
+        };
         Start(controller.State);
     }
 
@@ -116,8 +129,13 @@ internal sealed class ReplicaNode : IDisposable
         return Take(position, Ask(leader, position));
     }
 
-    public PartitionRead Ask(ReplicaNode leader, FollowerPosition position, bool noteProgress = true) => leader.Partition.Reading.ReadAsReplica(
-        new ReplicaFetch(Id, BrokerEpoch, position.Epoch, position.LastFetchedEpoch, position.Offset, position.LogStartOffset), FetchBytesMax, minOneBatch: true, noteProgress);
+    public PartitionRead Ask(ReplicaNode leader, FollowerPosition position, bool noteProgress = true) =>
+        leader.Partition.Reading.ReadAsReplica(
+            new ReplicaFetch(Id, BrokerEpoch, position.Epoch, position.LastFetchedEpoch, position.Offset, position.LogStartOffset),
+            FetchBytesMax,
+            minOneBatch: true,
+            noteProgress
+        );
 
     public ErrorCode Take(FollowerPosition position, PartitionRead read)
     {
@@ -126,7 +144,12 @@ internal sealed class ReplicaNode : IDisposable
             return read.Error;
         var records = new byte[read.LengthBytes];
         slice?.CopyTo(0, records);
-        return Partition.ApplyFetchResponse(position.Epoch, new FetchedPartition(position.Offset, records, read.HighWatermark, read.LogStartOffset, read.Diverging)).Error;
+        return Partition
+            .ApplyFetchResponse(
+                position.Epoch,
+                new FetchedPartition(position.Offset, records, read.HighWatermark, read.LogStartOffset, read.Diverging)
+            )
+            .Error;
     }
 
     /// <summary>Handles OFFSET_OUT_OF_RANGE.</summary>
@@ -138,7 +161,7 @@ internal sealed class ReplicaNode : IDisposable
     {
         var records = new List<string>();
         var log = Partition.Log;
-        for (var offset = log.LogStartOffset; offset < log.LogEndOffset;)
+        for (var offset = log.LogStartOffset; offset < log.LogEndOffset; )
         {
             var read = log.Read(offset, 1 << 20);
             Assert.Equal(ErrorCode.None, read.Error);

@@ -17,14 +17,21 @@ public sealed class TransactionAppendTests : IDisposable
 
     private static byte[] Batch(short epoch = 0, int sequence = 0)
     {
-        using var batch = new RecordBatchBuilder { ProducerId = Producer, ProducerEpoch = epoch, BaseSequence = sequence, IsTransactional = true };
+        using var batch = new RecordBatchBuilder
+        {
+            ProducerId = Producer,
+            ProducerEpoch = epoch,
+            BaseSequence = sequence,
+            IsTransactional = true,
+        };
         batch.Append(1_000, default, "value"u8.ToArray());
         return batch.Build().ToArray();
     }
 
     private TransactionGuard? Guard(short epoch = 0, int sequence = 0) => Leader.GuardUnknownTransaction(Batch(epoch, sequence));
 
-    private ErrorCode Append(short epoch = 0, int sequence = 0, TransactionGuard? confirmed = null) => Leader.Append(Batch(epoch, sequence), acks: 1, produceVersion: 12, confirmed).Error;
+    private ErrorCode Append(short epoch = 0, int sequence = 0, TransactionGuard? confirmed = null) =>
+        Leader.Append(Batch(epoch, sequence), acks: 1, produceVersion: 12, confirmed).Error;
 
     /// <summary>Appends a batch that its coordinator confirms at once.</summary>
     private void Begin(short epoch = 0) => Assert.Equal(ErrorCode.None, Append(epoch, confirmed: Guard(epoch)));
@@ -56,7 +63,10 @@ public sealed class TransactionAppendTests : IDisposable
         Assert.Null(Leader.GuardUnknownTransaction([]));
     }
 
-    /// <summary>The coordinator confirms the partition; before the batch is appended, the transaction ends. A later batch would begin it again, without an end.</summary>
+    /// <summary>
+    /// The coordinator confirms the partition; before the batch is appended, the transaction ends. A later batch would begin it again,
+    /// without an end.
+    /// </summary>
     [Theory]
     [InlineData(false, ErrorCode.InvalidTxnState)]
     [InlineData(true, ErrorCode.InvalidProducerEpoch)]
@@ -152,7 +162,10 @@ public sealed class TransactionAppendTests : IDisposable
     [Fact]
     public void Only_the_leader_appends_markers()
     {
-        Assert.Equal(ErrorCode.NotLeaderOrFollower, _cluster[2].Partition.Producing.Append(new TransactionMarker(Producer, 0, default, HasOwnEpoch: true)).Error);
+        Assert.Equal(
+            ErrorCode.NotLeaderOrFollower,
+            _cluster[2].Partition.Producing.Append(new TransactionMarker(Producer, 0, default, HasOwnEpoch: true)).Error
+        );
         Assert.Null(_cluster[2].Partition.Producing.GuardUnknownTransaction(Batch()));
     }
 }

@@ -29,7 +29,16 @@ internal sealed class DriverCluster
     public DriverCluster(SimulatedWorld world, int count, SnapshotPolicy? snapshots = null)
     {
         (_world, SnapshotPolicy) = (world, snapshots);
-        _replicas = [.. Enumerable.Range(1, count).Select(id => new Replica(this, world.AddNode($"node-{id}"), new ReplicaKey(new NodeId(id), new Uuid((ulong)(id + 1_000)))))];
+        _replicas =
+        [
+            .. Enumerable
+                .Range(1, count)
+                .Select(id => new Replica(
+                    this,
+                    world.AddNode($"node-{id}"),
+                    new ReplicaKey(new NodeId(id), new Uuid((ulong)(id + 1_000)))
+                )),
+        ];
         _voters = VoterSet.Of(_replicas.Select(replica => new Voter(replica.Key, [])));
         foreach (var replica in _replicas)
             replica.Start();
@@ -52,7 +61,10 @@ internal sealed class DriverCluster
         {
             if (_failure is { } failure)
                 throw new SimulationException($"seed {_world.Seed}: {failure}");
-            Assert.True(_world.Now < deadline && _world.Step(), $"seed {_world.Seed}: {what} did not happen: {string.Join(" | ", _replicas)}");
+            Assert.True(
+                _world.Now < deadline && _world.Step(),
+                $"seed {_world.Seed}: {what} did not happen: {string.Join(" | ", _replicas)}"
+            );
         }
     }
 
@@ -77,23 +89,27 @@ internal sealed class DriverCluster
         /// <summary>The number of snapshot parts that this replica has requested.</summary>
         public int PartsAskedFor { get; private set; }
 
-        public override string ToString() => Raft is null
-            ? $"{Key.Id} is down"
-            : $"{Key.Id} {(Raft.IsLeader ? "leads" : "follows " + Raft.Leader)} in {Raft.LeaderEpoch}, log {Raft.LogStartOffset} to {Raft.LogEndOffset}, committed {Raft.HighWatermark.Current}, applied {Host!.Applied.Current}, {Machine!.Values.Count} values";
+        public override string ToString() =>
+            Raft is null
+                ? $"{Key.Id} is down"
+                : $"{Key.Id} {(Raft.IsLeader ? "leads" : "follows " + Raft.Leader)} in {Raft.LeaderEpoch}, log {Raft.LogStartOffset} "
+                    + $"to {Raft.LogEndOffset}, committed {Raft.HighWatermark.Current}, applied {Host!.Applied.Current}, "
+                    + $"{Machine!.Values.Count} values";
 
-        public void Start() => _ = machine.Run(() =>
-        {
-            try
+        public void Start() =>
+            _ = machine.Run(() =>
             {
-                Open();
-            }
-            catch (SimulatedDiskCrashException)
-            {
-                // A planned crash: the machine is down.
-            }
+                try
+                {
+                    Open();
+                }
+                catch (SimulatedDiskCrashException)
+                {
+                    // A planned crash: the machine is down.
+                }
 
-            return Task.CompletedTask;
-        });
+                return Task.CompletedTask;
+            });
 
         private void Open()
         {
@@ -105,11 +121,24 @@ internal sealed class DriverCluster
             Log = directory.OpenMetadataLog(LogConfig.Default, 0);
             Snapshots = SnapshotStore.Open(disk, Log.Directory, new QuorumRecords());
             Raft = new RaftDriver(
-                Log, Snapshots, disk, Key, cluster._voters, new RaftOptions(), cluster.SnapshotOptions, this, new QuorumRecords(),
-                machine.Time, machine.Random);
+                Log,
+                Snapshots,
+                disk,
+                Key,
+                cluster._voters,
+                new RaftOptions(),
+                cluster.SnapshotOptions,
+                this,
+                new QuorumRecords(),
+                machine.Time,
+                machine.Random
+            );
             Raft.Start();
             Machine = new ListMachine();
-            Host = new StateMachineHost<ListMachine>(new FollowedLog(Raft), Machine, machine.Time) { SnapshotPolicy = cluster.SnapshotPolicy };
+            Host = new StateMachineHost<ListMachine>(new FollowedLog(Raft), Machine, machine.Time)
+            {
+                SnapshotPolicy = cluster.SnapshotPolicy,
+            };
             _ = WatchAsync(Host.Start());
             _ = WatchAsync(Raft.Failed);
         }
@@ -142,7 +171,8 @@ internal sealed class DriverCluster
 
         public async Task<RaftResponse> SendAsync(RaftRequest request)
         {
-            var to = cluster._replicas.Find(replica => replica.Key.Id == request.To.Id) ?? cluster._replicas[cluster._world.Random.Next(cluster._replicas.Count)];
+            var to = cluster._replicas.Find(replica => replica.Key.Id == request.To.Id)
+                ?? cluster._replicas[cluster._world.Random.Next(cluster._replicas.Count)];
             await Delay();
             if (to.Raft is not { } raft || to == this)
                 throw new IOException("The peer is down.");
@@ -159,7 +189,13 @@ internal sealed class DriverCluster
             return (RaftFetchResponse)response.Response with { Batches = QuorumBatches.Parse(bytes, new QuorumRecords()) };
         }
 
-        public async Task<SnapshotChunk> FetchSnapshotAsync(NodeId leader, LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax)
+        public async Task<SnapshotChunk> FetchSnapshotAsync(
+            NodeId leader,
+            LeaderEpoch epoch,
+            OffsetAndEpoch snapshot,
+            long position,
+            int bytesMax
+        )
         {
             var to = cluster._replicas.First(replica => replica.Key.Id == leader);
             PartsAskedFor++;
@@ -180,11 +216,12 @@ internal sealed class DriverCluster
             return done.Task;
         }
 
-        public void Do(Action<RaftDriver> work) => _ = machine.Run(() =>
-        {
-            if (Raft is { } raft)
-                work(raft);
-            return Task.CompletedTask;
-        });
+        public void Do(Action<RaftDriver> work) =>
+            _ = machine.Run(() =>
+            {
+                if (Raft is { } raft)
+                    work(raft);
+                return Task.CompletedTask;
+            });
     }
 }

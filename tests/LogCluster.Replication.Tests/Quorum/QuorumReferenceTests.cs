@@ -14,7 +14,9 @@ public sealed class QuorumReferenceTests
 
     private static ReplicaKey Key(int id) => new(new NodeId(id), new Uuid((ulong)(1_000 + id)));
 
-    /// <summary>The high watermark is the largest offset that is durable on a majority of the current voters, if it is in the current epoch.</summary>
+    /// <summary>
+    /// The high watermark is the largest offset that is durable on a majority of the current voters, if it is in the current epoch.
+    /// </summary>
     [Fact]
     public void The_high_watermark_equals_simple_counting()
     {
@@ -56,7 +58,9 @@ public sealed class QuorumReferenceTests
             Discard(node);
             long DurableOf(ReplicaKey voter) => voter == Self ? flushed : durable.GetValueOrDefault(voter, -1);
             // The voters before this step, which may commit a change of them.
-            var counted = Enumerable.Range(0, (int)node.EndOffset + 1).LastOrDefault(offset => node.Voters.Keys.Count(voter => DurableOf(voter) >= offset) > node.Voters.Count / 2, -1);
+            var counted = Enumerable
+                .Range(0, (int)node.EndOffset + 1)
+                .LastOrDefault(offset => node.Voters.Keys.Count(voter => DurableOf(voter) >= offset) > node.Voters.Count / 2, -1);
             // The version, the voters and the first record of the epoch come first.
             if (counted > 0)
                 expected = Math.Max(expected, counted);
@@ -80,7 +84,19 @@ public sealed class QuorumReferenceTests
             }
 
             foreach (var request in asked.Where(request => request.Epoch == node.Epoch))
-                node.Step(new RaftVoteResponse(request.To, Self, request.RequestId, ErrorCode.None, request.Epoch, NodeId.None, true, request.IsPreVote), nowMs);
+                node.Step(
+                    new RaftVoteResponse(
+                        request.To,
+                        Self,
+                        request.RequestId,
+                        ErrorCode.None,
+                        request.Epoch,
+                        NodeId.None,
+                        true,
+                        request.IsPreVote
+                    ),
+                    nowMs
+                );
             if (asked.Count > 0)
                 continue;
             nowMs = Math.Max(nowMs, node.NextDeadlineMs);
@@ -93,12 +109,12 @@ public sealed class QuorumReferenceTests
 
     private static void Discard(RaftNode node)
     {
-        while (node.TryTakeOutput(out _))
-        {
-        }
+        while (node.TryTakeOutput(out _)) { }
     }
 
-    /// <summary>A replica was caught up when it had everything that the leader had at that time. Its fetch of that time or its next one shows this.</summary>
+    /// <summary>
+    /// A replica was caught up when it had everything that the leader had at that time. Its fetch of that time or its next one shows this.
+    /// </summary>
     [Fact]
     public void The_caught_up_time_follows_from_the_fetches()
     {
@@ -114,7 +130,9 @@ public sealed class QuorumReferenceTests
                 end = random.Next(4) == 0 ? leaderEnd : random.NextInt64(end, leaderEnd + 1);
                 fetches.Add((end, leaderEnd, nowMs));
                 progress.OnFetch(end, leaderEnd, nowMs);
-                var caughtUp = fetches.Where((fetch, i) => fetch.End >= fetch.LeaderEnd || (i + 1 < fetches.Count && fetches[i + 1].End >= fetch.LeaderEnd));
+                var caughtUp = fetches.Where(
+                    (fetch, i) => fetch.End >= fetch.LeaderEnd || (i + 1 < fetches.Count && fetches[i + 1].End >= fetch.LeaderEnd)
+                );
                 Assert.Equal(caughtUp.Select(fetch => fetch.AtMs).DefaultIfEmpty(ReplicaProgress.Never).Max(), progress.LastCaughtUpMs);
             }
         }

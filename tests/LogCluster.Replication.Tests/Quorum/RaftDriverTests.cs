@@ -120,16 +120,28 @@ public sealed class RaftDriverTests
 
         cluster.Until(() => cluster.Leader is not null, "an election");
         cluster.Leader!.Do(raft => raft.TryAppend(Batch(raft, next)));
-        cluster.Until(() => cluster.Replicas.All(replica => replica.Raft is { } raft && raft.HighWatermark.Current == cluster.Leader?.Raft!.LogEndOffset), "catching up");
+        cluster.Until(
+            () =>
+                cluster.Replicas.All(replica =>
+                    replica.Raft is { } raft && raft.HighWatermark.Current == cluster.Leader?.Raft!.LogEndOffset
+                ),
+            "catching up"
+        );
         var values = Values(cluster.Replicas[0].Log!);
         Assert.All(cluster.Replicas, replica => Assert.Equal(values, Values(replica.Log!)));
-        Assert.Equal(committed.OrderBy(record => record.Offset).Select(record => record.Value), values.Where(value => committed.Exists(record => record.Value == value)));
+        Assert.Equal(
+            committed.OrderBy(record => record.Offset).Select(record => record.Value),
+            values.Where(value => committed.Exists(record => record.Value == value))
+        );
     }
 
     private static async Task NoteAsync(RaftDriver raft, long offset, long value, List<(long Offset, long Value)> committed)
     {
         var epoch = raft.LeaderEpoch;
-        if (await raft.HighWatermark.WaitForAsync(offset + 1, TimeSpan.FromSeconds(10)) == LogCluster.Core.Waiting.WaitOutcome.Reached && raft.LeaderEpoch == epoch)
+        if (
+            await raft.HighWatermark.WaitForAsync(offset + 1, TimeSpan.FromSeconds(10)) == LogCluster.Core.Waiting.WaitOutcome.Reached
+            && raft.LeaderEpoch == epoch
+        )
             committed.Add((offset, value));
     }
 

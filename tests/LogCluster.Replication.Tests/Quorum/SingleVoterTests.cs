@@ -12,7 +12,9 @@ using LogCluster.Storage.Directories;
 
 namespace LogCluster.Replication.Tests.Quorum;
 
-/// <summary>A quorum with a single voter: it is the leader at once, commits flushed records, and starts a new epoch with every start.</summary>
+/// <summary>
+/// A quorum with a single voter: it is the leader at once, commits flushed records, and starts a new epoch with every start.
+/// </summary>
 public sealed class SingleVoterTests : IDisposable
 {
     private static readonly ReplicaKey Self = new(new NodeId(1), new Uuid(9));
@@ -33,8 +35,18 @@ public sealed class SingleVoterTests : IDisposable
     {
         var log = _directory.OpenMetadataLog(LogConfig.Default, 0);
         var raft = new RaftDriver(
-            log, SnapshotStore.Open(_disk, log.Directory, new QuorumRecords()), _disk, Self, VoterSet.Of(new Voter(Self, [])), new RaftOptions(),
-            new SnapshotOptions(), new NoOthers(), new QuorumRecords(), time ?? TimeProvider.System, new Random(1));
+            log,
+            SnapshotStore.Open(_disk, log.Directory, new QuorumRecords()),
+            _disk,
+            Self,
+            VoterSet.Of(new Voter(Self, [])),
+            new RaftOptions(),
+            new SnapshotOptions(),
+            new NoOthers(),
+            new QuorumRecords(),
+            time ?? TimeProvider.System,
+            new Random(1)
+        );
         raft.Start();
         return raft;
     }
@@ -139,7 +151,12 @@ public sealed class SingleVoterTests : IDisposable
     {
         public Task<RaftResponse> SendAsync(RaftRequest request) => throw new IOException("nobody");
 
-        public Task<SnapshotChunk> FetchSnapshotAsync(NodeId leader, LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax) =>
-            throw new IOException("nobody");
+        public Task<SnapshotChunk> FetchSnapshotAsync(
+            NodeId leader,
+            LeaderEpoch epoch,
+            OffsetAndEpoch snapshot,
+            long position,
+            int bytesMax
+        ) => throw new IOException("nobody");
     }
 }

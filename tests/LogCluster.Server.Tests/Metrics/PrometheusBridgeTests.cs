@@ -45,7 +45,8 @@ public sealed class PrometheusBridgeTests : IDisposable
             things_waiting -1
 
             """,
-            await ScrapeAsync());
+            await ScrapeAsync()
+        );
     }
 
     [Fact]
@@ -73,7 +74,9 @@ public sealed class PrometheusBridgeTests : IDisposable
                 histogram.Record(seconds);
             foreach (var text in await Task.WhenAll(Task.Run(ScrapeAsync), Task.Run(ScrapeAsync)))
             {
-                var samples = text.Split('\n').Where(line => line.StartsWith("wait", StringComparison.Ordinal)).Select(line => line.Split(' '))
+                var samples = text.Split('\n')
+                    .Where(line => line.StartsWith("wait", StringComparison.Ordinal))
+                    .Select(line => line.Split(' '))
                     .ToDictionary(sample => sample[0], sample => double.Parse(sample[1]));
                 Assert.Equal(3 * round, samples["wait_seconds_bucket{le=\"0.1\"}"]);
                 Assert.Equal(6 * round, samples["wait_seconds_count"]);
@@ -90,7 +93,10 @@ public sealed class PrometheusBridgeTests : IDisposable
         foreach (var values in new long[][] { [7], [2], [], [0] })
         {
             measured = [.. values.Select(value => new Measurement<long>(value))];
-            Assert.Equal(values.Select(value => $"calls_total {value}"), (await ScrapeAsync()).Split('\n').Where(line => line.StartsWith("calls", StringComparison.Ordinal)));
+            Assert.Equal(
+                values.Select(value => $"calls_total {value}"),
+                (await ScrapeAsync()).Split('\n').Where(line => line.StartsWith("calls", StringComparison.Ordinal))
+            );
         }
     }
 
@@ -109,7 +115,9 @@ public sealed class PrometheusBridgeTests : IDisposable
     public async Task An_observed_series_that_ended_disappears()
     {
         var topics = new List<string> { "a", "b" };
-        _collector.Create("test").CreateObservableGauge("size", () => topics.Select(topic => new Measurement<long>(1, Label("topic", topic))));
+        _collector
+            .Create("test")
+            .CreateObservableGauge("size", () => topics.Select(topic => new Measurement<long>(1, Label("topic", topic))));
         Assert.Contains("size{topic=\"a\"}", await ScrapeAsync(), StringComparison.Ordinal);
         topics.Remove("a");
         Assert.DoesNotContain("size{topic=\"a\"}", await ScrapeAsync(), StringComparison.Ordinal);

@@ -9,10 +9,18 @@ internal static class GeneratedFiles
 
     private static readonly string[][] Sound =
     [
-        ["process.roles=broker,controller", "node.id=1", "controller.quorum.voters=1@n1:9093,2@n2:9093",
-            "listeners=PLAINTEXT://:9092,CONTROLLER://:9093"],
-        ["process.roles=broker,controller", "node.id=1", "controller.quorum.bootstrap.servers=n1:9093",
-            "listeners=PLAINTEXT://n1:9092,CONTROLLER://n1:9093"],
+        [
+            "process.roles=broker,controller",
+            "node.id=1",
+            "controller.quorum.voters=1@n1:9093,2@n2:9093",
+            "listeners=PLAINTEXT://:9092,CONTROLLER://:9093",
+        ],
+        [
+            "process.roles=broker,controller",
+            "node.id=1",
+            "controller.quorum.bootstrap.servers=n1:9093",
+            "listeners=PLAINTEXT://n1:9092,CONTROLLER://n1:9093",
+        ],
         ["process.roles=broker", "node.id=3", "controller.quorum.voters=1@n1:9093", "listeners=PLAINTEXT://:9092"],
         ["process.roles=controller", "node.id=1", "controller.quorum.voters=1@n1:9093", "listeners=CONTROLLER://:9093"],
     ];
@@ -28,28 +36,55 @@ internal static class GeneratedFiles
         ("controller.quorum.bootstrap.servers", ["n1:9093,n2:9093", "localhost:9093", "n1", "1@n1:9093"]),
         ("controller.quorum.auto.join.enable", ["true", "FALSE"]),
         ("controller.listener.names", ["CONTROLLER", "CONTROLLER,SECOND", "SECOND", "PLAINTEXT", ""]),
-        ("listeners",
-        [
-            "PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:9093", "PLAINTEXT://[::]:9092,CONTROLLER://:9093", "PLAINTEXT://0.0.0.0:9092",
-            "PLAINTEXT://:9092,CONTROLLER://:9092", "PLAINTEXT://:9092,PLAINTEXT://:9094,CONTROLLER://:9093", "CONTROLLER://0.0.0.0:9093",
-            "PLAINTEXT://10.0.0.1:9092,SECOND://[::1]:9092,CONTROLLER://:9093", "PLAINTEXT://10.0.0.1:9092,SECOND://10.0.0.2:9092",
-            "SECOND://:9092,CONTROLLER://:9093", "SECOND://:9094,CONTROLLER://:9093,PLAINTEXT://:9092",
-            "plaintext://n1:9092, controller://n1:9093",
-            "SSL://:9092,CONTROLLER://:9093", "PLAINTEXT://n1,CONTROLLER://:9093", "n1:9092", "PLAINTEXT://n 1:9092", "PLAINTEXT://:0", "",
-        ]),
-        ("advertised.listeners",
-        [
-            "PLAINTEXT://n1:9092", "PLAINTEXT://:9092", "PLAINTEXT://0.0.0.0:9092", "PLAINTEXT://n1:9092,CONTROLLER://n1:9093",
-            "CONTROLLER://n1:9093",
-            "SECOND://n1:9092", "PLAINTEXT://n1:9092,SECOND://n1:9092", "PLAINTEXT://n1:9092,CONTROLLER://0.0.0.0:9093",
-            "PLAINTEXT://${HOST}:9092", "",
-        ]),
-        ("listener.security.protocol.map",
-        [
-            "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECOND:PLAINTEXT", "plaintext:plaintext, controller : plaintext",
-            "PLAINTEXT:PLAINTEXT",
-            "CONTROLLER:PLAINTEXT", "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OTHER:TLS", "PLAINTEXT",
-        ]),
+        (
+            "listeners",
+            [
+                "PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:9093",
+                "PLAINTEXT://[::]:9092,CONTROLLER://:9093",
+                "PLAINTEXT://0.0.0.0:9092",
+                "PLAINTEXT://:9092,CONTROLLER://:9092",
+                "PLAINTEXT://:9092,PLAINTEXT://:9094,CONTROLLER://:9093",
+                "CONTROLLER://0.0.0.0:9093",
+                "PLAINTEXT://10.0.0.1:9092,SECOND://[::1]:9092,CONTROLLER://:9093",
+                "PLAINTEXT://10.0.0.1:9092,SECOND://10.0.0.2:9092",
+                "SECOND://:9092,CONTROLLER://:9093",
+                "SECOND://:9094,CONTROLLER://:9093,PLAINTEXT://:9092",
+                "plaintext://n1:9092, controller://n1:9093",
+                "SSL://:9092,CONTROLLER://:9093",
+                "PLAINTEXT://n1,CONTROLLER://:9093",
+                "n1:9092",
+                "PLAINTEXT://n 1:9092",
+                "PLAINTEXT://:0",
+                "",
+            ]
+        ),
+        (
+            "advertised.listeners",
+            [
+                "PLAINTEXT://n1:9092",
+                "PLAINTEXT://:9092",
+                "PLAINTEXT://0.0.0.0:9092",
+                "PLAINTEXT://n1:9092,CONTROLLER://n1:9093",
+                "CONTROLLER://n1:9093",
+                "SECOND://n1:9092",
+                "PLAINTEXT://n1:9092,SECOND://n1:9092",
+                "PLAINTEXT://n1:9092,CONTROLLER://0.0.0.0:9093",
+                "PLAINTEXT://${HOST}:9092",
+                "",
+            ]
+        ),
+        (
+            "listener.security.protocol.map",
+            [
+                "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECOND:PLAINTEXT",
+                "plaintext:plaintext, controller : plaintext",
+                "PLAINTEXT:PLAINTEXT",
+                "CONTROLLER:PLAINTEXT",
+                "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL",
+                "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OTHER:TLS",
+                "PLAINTEXT",
+            ]
+        ),
         ("inter.broker.listener.name", ["PLAINTEXT", "PLAINTEXT ", "plaintext", "SECOND", "CONTROLLER"]),
         ("security.inter.broker.protocol", ["PLAINTEXT", "SSL"]),
         ("early.start.listeners", ["CONTROLLER", "SECOND"]),
@@ -74,7 +109,8 @@ internal static class GeneratedFiles
         var random = new Random(1);
         for (var i = 0; i < MixCount; i++)
         {
-            var changes = random.GetItems(Choices, random.Next(5))
+            var changes = random
+                .GetItems(Choices, random.Next(5))
                 .Select(choice => $"{choice.Key}={choice.Values[random.Next(choice.Values.Length)]}");
             yield return [.. sound[i % sound.Length], .. changes];
         }

@@ -15,9 +15,13 @@ public sealed class KafkaValidationTests : IDisposable
     private static readonly string[] OnlyWeRefuse =
     [
         // Not served, and an operator would rely on it.
-        "only PLAINTEXT is supported", "authorizers are not supported", "replica.selector.class is",
+        "only PLAINTEXT is supported",
+        "authorizers are not supported",
+        "replica.selector.class is",
         // Mistakes that Kafka ignores.
-        "class is not set", "controller.quorum.voters names node 1 more than once", "leaves the nodes no time",
+        "class is not set",
+        "controller.quorum.voters names node 1 more than once",
+        "leaves the nodes no time",
         // A broker registers before it listens.
         "has port 0",
     ];
@@ -44,10 +48,12 @@ public sealed class KafkaValidationTests : IDisposable
         var kafka = await RefusalsOfKafkaAsync(files);
         Assert.Equal(files.Count, kafka.Count);
         Assert.InRange(kafka.Count(refusal => refusal.Length == 0), files.Count / 5, files.Count * 4 / 5);
-        var differences = files.Zip(kafka, (lines, theirs) => (Lines: lines, Ours: RefusalOf(lines), Theirs: theirs))
+        var differences = files
+            .Zip(kafka, (lines, theirs) => (Lines: lines, Ours: RefusalOf(lines), Theirs: theirs))
             .Where(file => (file.Ours.Length == 0) != (file.Theirs.Length == 0))
             .Where(file => !OnlyWeRefuse.Any(file.Ours.Contains) && !OnlyKafkaRefuses.Any(file.Theirs.Contains))
-            .Select(file => $"{string.Join(" | ", file.Lines)}\n    we: {file.Ours}\n    Kafka: {file.Theirs}").ToList();
+            .Select(file => $"{string.Join(" | ", file.Lines)}\n    we: {file.Ours}\n    Kafka: {file.Theirs}")
+            .ToList();
         Assert.True(differences.Count == 0, $"{differences.Count} files differ:\n{string.Join('\n', differences.Take(30))}");
     }
 

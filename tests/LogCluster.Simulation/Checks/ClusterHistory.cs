@@ -55,8 +55,8 @@ public sealed class ClusterHistory(SimulatedWorld world)
     }
 
     /// <summary>
-    /// Every in-sync replica of a partition lost power, or its disk, since it last had all records. So acknowledged records may be gone, but
-    /// none below <paramref name="keptEnd"/>. Ignores internal topics, which the cluster creates itself.
+    /// Every in-sync replica of a partition lost power, or its disk, since it last had all records. So acknowledged records may be gone,
+    /// but none below <paramref name="keptEnd"/>. Ignores internal topics, which the cluster creates itself.
     /// </summary>
     /// <param name="keptEnd">-1 if durable records may be gone, too.</param>
     public void OnReplicasLost(Uuid topicId, int partition, long keptEnd)
@@ -108,9 +108,9 @@ public sealed class ClusterHistory(SimulatedWorld world)
 
     private void OnTopicSeen(MetadataResponse.MetadataResponseTopic found)
     {
-        var topic = _topics.Find(topic => topic.Id == found.TopicId) ??
-            _topics.Find(topic => topic.State == TopicState.CreationAsked && topic.Name == found.Name) ??
-            throw Fail($"topic {found.Name} ({found.TopicId}) is in the metadata, but no client created it");
+        var topic = _topics.Find(topic => topic.Id == found.TopicId)
+            ?? _topics.Find(topic => topic.State == TopicState.CreationAsked && topic.Name == found.Name)
+            ?? throw Fail($"topic {found.Name} ({found.TopicId}) is in the metadata, but no client created it");
         if (topic.State == TopicState.CreationAsked)
             topic.OnCreated(found.TopicId);
         if (found.Partitions.Count != topic.Plan.PartitionCount)

@@ -7,7 +7,14 @@ public static class FetchedRecords
 {
     /// <summary>Returns the next offset to fetch.</summary>
     public static long Check(
-        ClusterHistory cluster, PartitionHistory partition, ReadOnlySpan<byte> bytes, long fetchOffset, long highWatermark, KnownState sent, ProducerOrder? order = null)
+        ClusterHistory cluster,
+        PartitionHistory partition,
+        ReadOnlySpan<byte> bytes,
+        long fetchOffset,
+        long highWatermark,
+        KnownState sent,
+        ProducerOrder? order = null
+    )
     {
         var next = fetchOffset;
         var epoch = -1;
@@ -16,13 +23,20 @@ public static class FetchedRecords
         {
             var header = batches.Current.Header;
             if (next == fetchOffset ? header.BaseOffset > next || header.LastOffset < next : header.BaseOffset != next)
-                throw cluster.Fail($"{partition}: a fetch from {fetchOffset} has a batch {header.BaseOffset}-{header.LastOffset} where offset {next} is next");
+                throw cluster.Fail(
+                    $"{partition}: a fetch from {fetchOffset} has a batch {header.BaseOffset}-{header.LastOffset} where offset "
+                        + $"{next} is next"
+                );
             if (!batches.Current.IsCrcValid())
                 throw cluster.Fail($"{partition}: the batch at {header.BaseOffset} has a wrong checksum");
             if (header.LastOffset >= highWatermark)
-                throw cluster.Fail($"{partition}: the batch {header.BaseOffset}-{header.LastOffset} is above the high watermark {highWatermark}");
+                throw cluster.Fail(
+                    $"{partition}: the batch {header.BaseOffset}-{header.LastOffset} is above the high watermark {highWatermark}"
+                );
             if (header.LeaderEpoch.Value < epoch)
-                throw cluster.Fail($"{partition}: the batch at {header.BaseOffset} has leader epoch {header.LeaderEpoch}, the one before has {epoch}");
+                throw cluster.Fail(
+                    $"{partition}: the batch at {header.BaseOffset} has leader epoch {header.LeaderEpoch}, the one before has {epoch}"
+                );
             epoch = header.LeaderEpoch.Value;
             order?.OnBatch(header);
             CheckRecords(cluster, partition, batches.Current, sent, order);
@@ -33,10 +47,18 @@ public static class FetchedRecords
             cluster.Trace($"read {partition} {fetchOffset} to {next} of {highWatermark} in epoch {epoch}");
         return batches.Status == BatchReadStatus.Complete
             ? next
-            : throw cluster.Fail($"{partition}: a fetch from {fetchOffset} ends in {batches.Status} after {batches.Position} of {bytes.Length} bytes");
+            : throw cluster.Fail(
+                $"{partition}: a fetch from {fetchOffset} ends in {batches.Status} after {batches.Position} of {bytes.Length} bytes"
+            );
     }
 
-    private static void CheckRecords(ClusterHistory cluster, PartitionHistory partition, in RecordBatchView batch, KnownState sent, ProducerOrder? order)
+    private static void CheckRecords(
+        ClusterHistory cluster,
+        PartitionHistory partition,
+        in RecordBatchView batch,
+        KnownState sent,
+        ProducerOrder? order
+    )
     {
         var offset = batch.BaseOffset;
         using var records = new RecordReader(batch);
@@ -71,7 +93,10 @@ public sealed class ProducerOrder(ClusterHistory cluster, PartitionHistory parti
             return;
         var known = _last.TryGetValue(_current, out var last);
         if (known && header.BaseSequence != ProducerSequence.Add(last.LastSequence, 1))
-            throw cluster.Fail($"{partition}: producer {header.ProducerId} has sequence {header.BaseSequence} at {header.BaseOffset} after {last.LastSequence}");
+            throw cluster.Fail(
+                $"{partition}: producer {header.ProducerId} has sequence {header.BaseSequence} at {header.BaseOffset} after "
+                    + $"{last.LastSequence}"
+            );
         _last[_current] = (header.LastSequence, known ? last.LastRecordId : 0);
     }
 

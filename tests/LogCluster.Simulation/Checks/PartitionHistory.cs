@@ -2,8 +2,8 @@ namespace LogCluster.Simulation.Checks;
 
 /// <summary>
 /// The known state of a partition's log, from acknowledgements and reads: the record at each offset, and how far the log must reach,
-/// normally (<see cref="CertainEnd"/>) and after a power loss (<see cref="DurableEnd"/>). A log has no gaps, so a record at an offset proves
-/// that all offsets below it exist. After a power loss, records that were not durable are uncertain until a client reads them again.
+/// normally (<see cref="CertainEnd"/>) and after a power loss (<see cref="DurableEnd"/>). A log has no gaps, so a record at an offset
+/// proves that all offsets below it exist. After a power loss, records that were not durable are uncertain until a client reads them again.
 /// </summary>
 public sealed class PartitionHistory
 {
@@ -66,7 +66,13 @@ public sealed class PartitionHistory
     public void OnLeaderEpoch(int epoch) => _leaderEpoch = Math.Max(_leaderEpoch, epoch);
 
     /// <summary>The records of a batch were acknowledged at these offsets.</summary>
-    public void OnAcknowledged(long baseOffset, IReadOnlyList<long> recordIds, IReadOnlyList<long>? timestampsMs, long appendTimeMs, KnownState sent)
+    public void OnAcknowledged(
+        long baseOffset,
+        IReadOnlyList<long> recordIds,
+        IReadOnlyList<long>? timestampsMs,
+        long appendTimeMs,
+        KnownState sent
+    )
     {
         var end = baseOffset + recordIds.Count;
         // The log flushes all records when flush.messages of them are unflushed.
@@ -152,7 +158,9 @@ public sealed class PartitionHistory
         if (known.RecordId != 0 && !isSame)
         {
             if (known.IsCertain)
-                throw Fail($"offset {offset} holds record {recordId} of leader epoch {epoch}, but held {known.RecordId} of epoch {known.Epoch}");
+                throw Fail(
+                    $"offset {offset} holds record {recordId} of leader epoch {epoch}, but held {known.RecordId} of epoch {known.Epoch}"
+                );
             if (epoch >= 0 && known.Epoch > epoch)
                 throw Fail($"offset {offset} was lost and replaced in leader epoch {epoch}, after {known.Epoch}");
             ForgetUncertainFrom(offset);
@@ -173,7 +181,12 @@ public sealed class PartitionHistory
             MakeCertainBelow(offset);
         // An acknowledgement after a loss may mean the old copy or a new one.
         var knownEpoch = known.IsCertain ? known.Epoch : -1;
-        _entries[(int)offset] = new Entry(recordId, timestampMs >= 0 ? timestampMs : known.TimestampMs, epoch >= 0 ? epoch : knownEpoch, isCertain);
+        _entries[(int)offset] = new Entry(
+            recordId,
+            timestampMs >= 0 ? timestampMs : known.TimestampMs,
+            epoch >= 0 ? epoch : knownEpoch,
+            isCertain
+        );
         _offsetOf[recordId] = offset;
     }
 

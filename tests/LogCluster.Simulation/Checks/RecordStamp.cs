@@ -24,12 +24,18 @@ public readonly record struct RecordStamp(long Id, int Topic, int Partition)
     public static bool TryRead(ReadOnlySpan<byte> value, out RecordStamp stamp)
     {
         stamp = default;
-        if (value.Length < SizeBytesMin || BinaryPrimitives.ReadInt32LittleEndian(value[14..]) != value.Length || value[18] != 0x5a || value[19] != 0x5a)
+        if (
+            value.Length < SizeBytesMin
+            || BinaryPrimitives.ReadInt32LittleEndian(value[14..]) != value.Length
+            || value[18] != 0x5a
+            || value[19] != 0x5a
+        )
             return false;
         stamp = new RecordStamp(
             BinaryPrimitives.ReadInt64LittleEndian(value),
             BinaryPrimitives.ReadInt32LittleEndian(value[8..]),
-            BinaryPrimitives.ReadInt16LittleEndian(value[12..]));
+            BinaryPrimitives.ReadInt16LittleEndian(value[12..])
+        );
         return IsFill(value[SizeBytesMin..], stamp.Id);
     }
 

@@ -73,7 +73,9 @@ public enum TopicState
 /// <summary>The configuration of a topic in a scenario.</summary>
 /// <param name="FlushMessages">flush.messages; null leaves flushing to the operating system.</param>
 /// <param name="Codec">compression.type; null keeps the codec of the producer.</param>
-/// <param name="IsStable">True if the topic exists until the end of the scenario. Only then may clients use its name instead of its id.</param>
+/// <param name="IsStable">
+/// True if the topic exists until the end of the scenario. Only then may clients use its name instead of its id.
+/// </param>
 public sealed record TopicPlan(
     string Name,
     int PartitionCount,
@@ -83,7 +85,8 @@ public sealed record TopicPlan(
     int SegmentBytes,
     int IndexIntervalBytes,
     CompressionCodec? Codec,
-    bool IsStable)
+    bool IsStable
+)
 {
     /// <summary>cleanup.policy=compact</summary>
     public bool IsCompacted { get; init; }

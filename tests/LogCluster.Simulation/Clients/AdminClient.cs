@@ -34,7 +34,11 @@ internal sealed class AdminClient(Workload workload, string name, ScenarioPlan p
     public static async Task CheckMetadataAsync(BrokerClient broker, ClusterHistory history)
     {
         var expected = history.ExpectedTopics();
-        using var response = await broker.SendAsync(new MetadataRequest { Topics = null, AllowAutoTopicCreation = false }, MetadataVersion, RequestTimeout);
+        using var response = await broker.SendAsync(
+            new MetadataRequest { Topics = null, AllowAutoTopicCreation = false },
+            MetadataVersion,
+            RequestTimeout
+        );
         history.OnMetadata(response.Body, expected);
     }
 
@@ -60,7 +64,12 @@ internal sealed class AdminClient(Workload workload, string name, ScenarioPlan p
                     Name = wanted.Name,
                     NumPartitions = wanted.PartitionCount,
                     ReplicationFactor = 1,
-                    Configs = [.. wanted.Configs().Select(config => new CreateTopicsRequest.CreatableTopicConfig { Name = config.Name, Value = config.Value })],
+                    Configs =
+                    [
+                        .. wanted
+                            .Configs()
+                            .Select(config => new CreateTopicsRequest.CreatableTopicConfig { Name = config.Name, Value = config.Value }),
+                    ],
                 },
             ],
         };
@@ -79,7 +88,9 @@ internal sealed class AdminClient(Workload workload, string name, ScenarioPlan p
 
     private async Task ChurnAsync(BrokerClient broker)
     {
-        var unstable = History.Topics.Where(topic => !topic.Plan.IsStable && topic.State is TopicState.Exists or TopicState.DeletionAsked).ToList();
+        var unstable = History
+            .Topics.Where(topic => !topic.Plan.IsStable && topic.State is TopicState.Exists or TopicState.DeletionAsked)
+            .ToList();
         if (unstable.Count == 0)
             return;
         var topic = unstable[Random.Next(unstable.Count)];
@@ -92,7 +103,11 @@ internal sealed class AdminClient(Workload workload, string name, ScenarioPlan p
     private async Task DeleteAsync(BrokerClient broker, TopicHistory topic)
     {
         topic.OnDeletionAsked();
-        using var response = await broker.SendAsync(new DeleteTopicsRequest { Topics = [new() { TopicId = topic.Id }], TimeoutMs = 5_000 }, DeleteVersion, RequestTimeout);
+        using var response = await broker.SendAsync(
+            new DeleteTopicsRequest { Topics = [new() { TopicId = topic.Id }], TimeoutMs = 5_000 },
+            DeleteVersion,
+            RequestTimeout
+        );
         var result = response.Body.Responses[0];
         Workload.World.Trace($"{Name}: delete {topic.Name} {topic.Id} -> {result.ErrorCode}");
         // The response to an earlier attempt may have been lost.

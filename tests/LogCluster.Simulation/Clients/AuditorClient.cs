@@ -56,7 +56,9 @@ internal sealed class AuditorClient(Workload workload, string name) : SimulatedC
         }
     }
 
-    /// <summary>Returns the next offset to fetch: the same one at the end of the log, <see cref="Deleted"/> if retention has deleted it.</summary>
+    /// <summary>
+    /// Returns the next offset to fetch: the same one at the end of the log, <see cref="Deleted"/> if retention has deleted it.
+    /// </summary>
     private async Task<long> FetchAsync(BrokerClient broker, PartitionHistory partition, long offset, ProducerOrder? order)
     {
         var request = new FetchRequest
@@ -67,7 +69,15 @@ internal sealed class AuditorClient(Workload workload, string name) : SimulatedC
                 new()
                 {
                     TopicId = partition.Topic.Id,
-                    Partitions = [new() { Partition = partition.Index, FetchOffset = offset, PartitionMaxBytes = Random.Next(1, 6_000) }],
+                    Partitions =
+                    [
+                        new()
+                        {
+                            Partition = partition.Index,
+                            FetchOffset = offset,
+                            PartitionMaxBytes = Random.Next(1, 6_000),
+                        },
+                    ],
                 },
             ],
         };
@@ -80,6 +90,8 @@ internal sealed class AuditorClient(Workload workload, string name) : SimulatedC
             throw History.Fail($"{partition}: the fetch from {offset} failed with {data.ErrorCode}");
         partition.OnEnd(data.HighWatermark, sent);
         var next = FetchedRecords.Check(History, partition, data.Records.Memory.Span, offset, data.HighWatermark, sent, order);
-        return next > offset || offset == data.HighWatermark ? next : throw History.Fail($"{partition}: no records at {offset}, below the high watermark {data.HighWatermark}");
+        return next > offset || offset == data.HighWatermark
+            ? next
+            : throw History.Fail($"{partition}: no records at {offset}, below the high watermark {data.HighWatermark}");
     }
 }

@@ -16,9 +16,20 @@ internal sealed class BatchSource(ClusterHistory history, Random random)
     /// <summary>Brokers accept zstd from version 7 of Produce (KIP-110).</summary>
     public short ProduceVersionMin => (short)(_codec == CompressionCodec.Zstd ? 7 : 3);
 
-    public SentBatch Make(PartitionHistory partition, long nowMs, long producerId, int baseSequence, short epoch = 0, bool isTransactional = false)
+    public SentBatch Make(
+        PartitionHistory partition,
+        long nowMs,
+        long producerId,
+        int baseSequence,
+        short epoch = 0,
+        bool isTransactional = false
+    )
     {
-        using var batch = new RecordBatchBuilder { Codec = random.Next(3) == 0 ? CompressionCodec.None : _codec, IsTransactional = isTransactional };
+        using var batch = new RecordBatchBuilder
+        {
+            Codec = random.Next(3) == 0 ? CompressionCodec.None : _codec,
+            IsTransactional = isTransactional,
+        };
         if (producerId >= 0)
             (batch.ProducerId, batch.ProducerEpoch, batch.BaseSequence) = (producerId, epoch, baseSequence);
         var ids = new long[random.Next(1, RecordsMax)];

@@ -15,12 +15,20 @@ internal static class OffsetQueries
 
     /// <summary>Null if the response had an error that a fault excuses.</summary>
     public static async Task<ListOffsetsResponse.ListOffsetsPartitionResponse?> FindAsync(
-        BrokerClient broker, Workload workload, PartitionHistory partition, long timestampMs, TimeSpan timeout)
+        BrokerClient broker,
+        Workload workload,
+        PartitionHistory partition,
+        long timestampMs,
+        TimeSpan timeout
+    )
     {
         var request = new ListOffsetsRequest
         {
             ReplicaId = -1,
-            Topics = [new() { Name = partition.Topic.Name, Partitions = [new() { PartitionIndex = partition.Index, Timestamp = timestampMs }] }],
+            Topics =
+            [
+                new() { Name = partition.Topic.Name, Partitions = [new() { PartitionIndex = partition.Index, Timestamp = timestampMs }] },
+            ],
         };
         var sent = partition.CurrentState();
         using var response = await broker.SendAsync(request, Version, timeout);

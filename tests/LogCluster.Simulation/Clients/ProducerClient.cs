@@ -68,7 +68,10 @@ internal sealed class ProducerClient(Workload workload, string name, bool isIdem
 
     private PartitionHistory? ChoosePartition()
     {
-        var live = History.Topics.Where(topic => topic.IsLive && (topic.Plan.IsStable || _version >= TopicIdVersion)).SelectMany(topic => topic.Partitions).ToList();
+        var live = History
+            .Topics.Where(topic => topic.IsLive && (topic.Plan.IsStable || _version >= TopicIdVersion))
+            .SelectMany(topic => topic.Partitions)
+            .ToList();
         return live.Count == 0 ? null : live[Random.Next(live.Count)];
     }
 
@@ -87,7 +90,11 @@ internal sealed class ProducerClient(Workload workload, string name, bool isIdem
         _pending.Clear();
         _nextSequence.Clear();
         _faultsBefore = (History.PowerLossCount, History.DiskFaultCount);
-        using var response = await broker.SendAsync(new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = 1000 }, 4, RequestTimeout);
+        using var response = await broker.SendAsync(
+            new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = 1000 },
+            4,
+            RequestTimeout
+        );
         if (response.Body.ErrorCode != ErrorCode.None)
         {
             await Delay(50);
@@ -144,12 +151,19 @@ internal sealed class ProducerClient(Workload workload, string name, bool isIdem
     {
         batch.IsCompleted = true;
         var partition = batch.Partition;
-        Workload.World.Trace($"{Name}: {partition} records {batch.RecordIds[0]}+{batch.RecordIds.Length} -> {answer.ErrorCode} {answer.BaseOffset}");
+        Workload.World.Trace(
+            $"{Name}: {partition} records {batch.RecordIds[0]}+{batch.RecordIds.Length} -> {answer.ErrorCode} {answer.BaseOffset}"
+        );
         switch (answer.ErrorCode)
         {
             case ErrorCode.None:
                 partition.OnAcknowledged(
-                    answer.BaseOffset, batch.RecordIds, partition.Topic.Plan.HasLogAppendTime ? null : batch.TimestampsMs, answer.LogAppendTimeMs, sent);
+                    answer.BaseOffset,
+                    batch.RecordIds,
+                    partition.Topic.Plan.HasLogAppendTime ? null : batch.TimestampsMs,
+                    answer.LogAppendTimeMs,
+                    sent
+                );
                 return;
             case ErrorCode.OutOfOrderSequenceNumber or ErrorCode.UnknownProducerId:
                 if (!_mustReset && _faultsBefore == (History.PowerLossCount, History.DiskFaultCount))

@@ -45,7 +45,12 @@ internal sealed class ReaderClient(Workload workload, string name) : SimulatedCl
     {
         foreach (var partition in History.Topics.Where(topic => topic.IsLive).SelectMany(topic => topic.Partitions))
             _positions.TryAdd((partition.Topic.Ordinal, partition.Index), new Position(partition));
-        return [.. _positions.Values.Where(position => position.Partition.Topic.IsLive && (position.Partition.Topic.Plan.IsStable || _version >= TopicIdVersion))];
+        return
+        [
+            .. _positions.Values.Where(position =>
+                position.Partition.Topic.IsLive && (position.Partition.Topic.Plan.IsStable || _version >= TopicIdVersion)
+            ),
+        ];
     }
 
     private async Task FetchAsync(BrokerClient broker)
@@ -64,13 +69,29 @@ internal sealed class ReaderClient(Workload workload, string name) : SimulatedCl
             SessionId = _sessionId,
             SessionEpoch = _version >= SessionVersion ? _sessionEpoch : -1,
         };
-        foreach (var topic in wanted.Where(position => !isIncremental || !position.IsInSession).GroupBy(position => position.Partition.Topic))
-            request.Topics.Add(new() { Topic = topic.Key.Name, TopicId = topic.Key.Id, Partitions = [.. topic.Select(Describe)] });
+        foreach (
+            var topic in wanted.Where(position => !isIncremental || !position.IsInSession).GroupBy(position => position.Partition.Topic)
+        )
+            request.Topics.Add(
+                new()
+                {
+                    Topic = topic.Key.Name,
+                    TopicId = topic.Key.Id,
+                    Partitions = [.. topic.Select(Describe)],
+                }
+            );
         foreach (var position in wanted)
             position.IsInSession = true;
         foreach (var gone in _positions.Values.Where(position => isIncremental && position.IsInSession && !wanted.Contains(position)))
         {
-            request.ForgottenTopicsData.Add(new() { Topic = gone.Partition.Topic.Name, TopicId = gone.Partition.Topic.Id, Partitions = [gone.Partition.Index] });
+            request.ForgottenTopicsData.Add(
+                new()
+                {
+                    Topic = gone.Partition.Topic.Name,
+                    TopicId = gone.Partition.Topic.Id,
+                    Partitions = [gone.Partition.Index],
+                }
+            );
             gone.IsInSession = false;
         }
 
@@ -78,12 +99,13 @@ internal sealed class ReaderClient(Workload workload, string name) : SimulatedCl
         await OnAnswerAsync(broker, response.Body);
     }
 
-    private static FetchRequest.FetchPartition Describe(Position position) => new()
-    {
-        Partition = position.Partition.Index,
-        FetchOffset = position.Offset,
-        PartitionMaxBytes = 8_000,
-    };
+    private static FetchRequest.FetchPartition Describe(Position position) =>
+        new()
+        {
+            Partition = position.Partition.Index,
+            FetchOffset = position.Offset,
+            PartitionMaxBytes = 8_000,
+        };
 
     private async Task OnAnswerAsync(BrokerClient broker, FetchResponse answer)
     {
@@ -104,8 +126,14 @@ internal sealed class ReaderClient(Workload workload, string name) : SimulatedCl
         {
             foreach (var data in topic.Partitions)
             {
-                var position = _positions.Values.First(position => position.Partition.Index == data.PartitionIndex &&
-                    (_version >= TopicIdVersion ? position.Partition.Topic.Id == topic.TopicId : position.Partition.Topic.Name == topic.Topic && position.Partition.Topic.Plan.IsStable));
+                var position = _positions.Values.First(position =>
+                    position.Partition.Index == data.PartitionIndex
+                    && (
+                        _version >= TopicIdVersion
+                            ? position.Partition.Topic.Id == topic.TopicId
+                            : position.Partition.Topic.Name == topic.Topic && position.Partition.Topic.Plan.IsStable
+                    )
+                );
                 await OnPartitionAsync(broker, position, data);
             }
         }
@@ -119,7 +147,14 @@ internal sealed class ReaderClient(Workload workload, string name) : SimulatedCl
             case ErrorCode.None:
                 partition.OnEnd(data.HighWatermark, position.Sent);
                 partition.OnStart(data.LogStartOffset);
-                var next = FetchedRecords.Check(History, partition, data.Records.Memory.Span, position.SentOffset, data.HighWatermark, position.Sent);
+                var next = FetchedRecords.Check(
+                    History,
+                    partition,
+                    data.Records.Memory.Span,
+                    position.SentOffset,
+                    data.HighWatermark,
+                    position.Sent
+                );
                 if (next != position.SentOffset)
                     position.MoveTo(Random.Next(12) == 0 ? Random.NextInt64(Math.Min(partition.StartOffset, next), next + 1) : next);
                 break;
@@ -147,7 +182,9 @@ internal sealed class ReaderClient(Workload workload, string name) : SimulatedCl
 
     private async Task LookUpAsync(BrokerClient broker)
     {
-        var stable = _positions.Values.Where(position => position.Partition.Topic.Plan.IsStable && position.Partition.Topic.IsLive).ToList();
+        var stable = _positions
+            .Values.Where(position => position.Partition.Topic.Plan.IsStable && position.Partition.Topic.IsLive)
+            .ToList();
         if (stable.Count == 0)
             return;
         var timestampMs = Random.Next(5) == 0 ? OffsetQueries.Latest : NowMs - Random.Next(10_000);

@@ -23,7 +23,13 @@ internal abstract class SimulatedClient(Workload workload, string name) : Client
         {
             try
             {
-                using var broker = await BrokerClient.ConnectAsync(Network, Preferred ?? Workload.AnyBroker(Random), Name, Time, RequestTimeout);
+                using var broker = await BrokerClient.ConnectAsync(
+                    Network,
+                    Preferred ?? Workload.AnyBroker(Random),
+                    Name,
+                    Time,
+                    RequestTimeout
+                );
                 await UseAsync(broker);
                 return;
             }

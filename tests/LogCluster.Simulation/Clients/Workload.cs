@@ -33,8 +33,11 @@ internal sealed record Workload(SimulatedWorld World, ClusterHistory History, IR
     {
         var isDiskFault = History.DiskFaultCount > 0 && error == Core.ErrorCode.KafkaStorageError;
         var isGone = !topic.IsLive && error is Core.ErrorCode.UnknownTopicId or Core.ErrorCode.UnknownTopicOrPartition;
-        var isRejected = IsNodeStopping && error is Core.ErrorCode.UnknownTopicOrPartition or Core.ErrorCode.NotLeaderOrFollower or Core.ErrorCode.KafkaStorageError;
-        var mayBeWritten = error == Core.ErrorCode.NotEnoughReplicasAfterAppend && (!topic.IsLive || IsNodeStopping || History.DiskFaultCount > 0);
+        var isRejected =
+            IsNodeStopping
+            && error is Core.ErrorCode.UnknownTopicOrPartition or Core.ErrorCode.NotLeaderOrFollower or Core.ErrorCode.KafkaStorageError;
+        var mayBeWritten =
+            error == Core.ErrorCode.NotEnoughReplicasAfterAppend && (!topic.IsLive || IsNodeStopping || History.DiskFaultCount > 0);
         if (!isDiskFault && !isGone && !isRejected && !mayBeWritten)
             throw History.Fail($"{what} failed with {error}, and the state of topic {topic.Name} is {topic.State}");
     }

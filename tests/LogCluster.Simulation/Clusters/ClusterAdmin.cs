@@ -5,8 +5,8 @@ using LogCluster.Simulation.Checks;
 namespace LogCluster.Simulation.Clusters;
 
 /// <summary>
-/// Creates the scenario's topics. Then it deletes, re-creates, expands, moves and configures them, and triggers elections. Any node forwards
-/// the requests to the controller. If a response is lost, the metadata shows the result.
+/// Creates the scenario's topics. Then it deletes, re-creates, expands, moves and configures them, and triggers elections. Any node
+/// forwards the requests to the controller. If a response is lost, the metadata shows the result.
 /// </summary>
 internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : ClusterClient(workload, name)
 {
@@ -68,7 +68,12 @@ internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : Clus
                     Name = wanted.Name,
                     NumPartitions = wanted.PartitionCount,
                     ReplicationFactor = (short)wanted.ReplicationFactor,
-                    Configs = [.. wanted.Configs().Select(config => new CreateTopicsRequest.CreatableTopicConfig { Name = config.Name, Value = config.Value })],
+                    Configs =
+                    [
+                        .. wanted
+                            .Configs()
+                            .Select(config => new CreateTopicsRequest.CreatableTopicConfig { Name = config.Name, Value = config.Value }),
+                    ],
                 },
             ],
         };
@@ -77,7 +82,11 @@ internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : Clus
         Workload.World.Trace($"{Name}: create {wanted.Name} -> {result.ErrorCode} {result.TopicId}");
         if (result.ErrorCode == ErrorCode.None)
             topic.OnCreated(result.TopicId);
-        else if (result.ErrorCode == ErrorCode.TopicAlreadyExists && await FetchTopicAsync(AnyNode(), topic) is { } found && History.Topics.All(other => other.Id != found.TopicId))
+        else if (
+            result.ErrorCode == ErrorCode.TopicAlreadyExists
+            && await FetchTopicAsync(AnyNode(), topic) is { } found
+            && History.Topics.All(other => other.Id != found.TopicId)
+        )
             topic.OnCreated(found.TopicId);
         if (topic.IsLive)
             _toCreate.Dequeue();
@@ -87,7 +96,11 @@ internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : Clus
     {
         topic.OnDeletionAsked();
         using var response = await CallAsync(
-            AnyNode(), new DeleteTopicsRequest { Topics = [new() { TopicId = topic.Id }], TimeoutMs = OperationTimeoutMs }, DeleteVersion, RequestTimeout);
+            AnyNode(),
+            new DeleteTopicsRequest { Topics = [new() { TopicId = topic.Id }], TimeoutMs = OperationTimeoutMs },
+            DeleteVersion,
+            RequestTimeout
+        );
         var error = response.Body.Responses[0].ErrorCode;
         Workload.World.Trace($"{Name}: delete {topic.Name} {topic.Id} -> {error}");
         if (error is ErrorCode.None or ErrorCode.UnknownTopicId)
@@ -116,7 +129,19 @@ internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : Clus
                 await ConfigureAsync(topic);
                 break;
             default:
-                using (await CallAsync(AnyNode(), new ElectLeadersRequest { ElectionType = Preferred, TopicPartitions = null, TimeoutMs = OperationTimeoutMs }, 2, RequestTimeout))
+                using (
+                    await CallAsync(
+                        AnyNode(),
+                        new ElectLeadersRequest
+                        {
+                            ElectionType = Preferred,
+                            TopicPartitions = null,
+                            TimeoutMs = OperationTimeoutMs,
+                        },
+                        2,
+                        RequestTimeout
+                    )
+                )
                     Workload.World.Trace($"{Name}: elected preferred leaders");
                 break;
         }
@@ -125,13 +150,23 @@ internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : Clus
     /// <summary>Elects any replica, as an operator does who prefers lost records to an offline partition.</summary>
     private async Task ElectAnyAsync()
     {
-        var wanted = Cluster.Truth.Forgotten.Select(key => (Topic: Cluster.Truth.Newest.FindTopic(key.Topic), key.Partition)).Where(found => found.Topic is not null);
+        var wanted = Cluster
+            .Truth.Forgotten.Select(key => (Topic: Cluster.Truth.Newest.FindTopic(key.Topic), key.Partition))
+            .Where(found => found.Topic is not null);
         var request = new ElectLeadersRequest
         {
             ElectionType = Unclean,
             TimeoutMs = OperationTimeoutMs,
-            TopicPartitions = [.. wanted.GroupBy(found => found.Topic!.Name, StringComparer.Ordinal)
-                .Select(topic => new ElectLeadersRequest.ElectableTopic { Topic = topic.Key, Partitions = [.. topic.Select(found => found.Partition)] })],
+            TopicPartitions =
+            [
+                .. wanted
+                    .GroupBy(found => found.Topic!.Name, StringComparer.Ordinal)
+                    .Select(topic => new ElectLeadersRequest.ElectableTopic
+                    {
+                        Topic = topic.Key,
+                        Partitions = [.. topic.Select(found => found.Partition)],
+                    }),
+            ],
         };
         using var response = await CallAsync(AnyNode(), request, 2, RequestTimeout);
         Workload.World.Trace($"{Name}: elected any leader of {request.TopicPartitions.Count} topics -> {response.Body.ErrorCode}");
@@ -140,7 +175,19 @@ internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : Clus
     private async Task AddPartitionAsync(TopicHistory topic)
     {
         var count = topic.Partitions.Count + 1;
-        var request = new CreatePartitionsRequest { Topics = [new() { Name = topic.Name, Count = count, Assignments = null }], TimeoutMs = OperationTimeoutMs };
+        var request = new CreatePartitionsRequest
+        {
+            Topics =
+            [
+                new()
+                {
+                    Name = topic.Name,
+                    Count = count,
+                    Assignments = null,
+                },
+            ],
+            TimeoutMs = OperationTimeoutMs,
+        };
         using var response = await CallAsync(AnyNode(), request, 3, RequestTimeout);
         var error = response.Body.Results[0].ErrorCode;
         Workload.World.Trace($"{Name}: {topic.Name} to {count} partitions -> {error}");
@@ -164,10 +211,27 @@ internal sealed class ClusterAdmin(ClusterWorkload workload, string name) : Clus
 
     private async Task ConfigureAsync(TopicHistory topic)
     {
-        var (key, value) = Random.Next(2) == 0 ? ("min.insync.replicas", Random.Next(1, 3)) : ("index.interval.bytes", Random.Next(0, 1_000));
+        var (key, value) =
+            Random.Next(2) == 0 ? ("min.insync.replicas", Random.Next(1, 3)) : ("index.interval.bytes", Random.Next(0, 1_000));
         var request = new IncrementalAlterConfigsRequest
         {
-            Resources = [new() { ResourceType = TopicResource, ResourceName = topic.Name, Configs = [new() { Name = key, ConfigOperation = SetConfig, Value = $"{value}" }] }],
+            Resources =
+            [
+                new()
+                {
+                    ResourceType = TopicResource,
+                    ResourceName = topic.Name,
+                    Configs =
+                    [
+                        new()
+                        {
+                            Name = key,
+                            ConfigOperation = SetConfig,
+                            Value = $"{value}",
+                        },
+                    ],
+                },
+            ],
         };
         using var response = await CallAsync(AnyNode(), request, 1, RequestTimeout);
         Workload.World.Trace($"{Name}: {topic.Name} {key}={value} -> {response.Body.Responses[0].ErrorCode}");

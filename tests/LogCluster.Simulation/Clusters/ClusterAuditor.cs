@@ -19,7 +19,8 @@ internal sealed class ClusterAuditor(ClusterWorkload workload, string name) : Cl
     {
         foreach (var partition in History.Topics.Where(topic => topic.IsLive).SelectMany(topic => topic.Partitions))
         {
-            var placement = Cluster.Truth.Find(partition.Topic.Id, partition.Index) ?? throw History.Fail($"{partition} is not in the metadata");
+            var placement = Cluster.Truth.Find(partition.Topic.Id, partition.Index)
+                ?? throw History.Fail($"{partition} is not in the metadata");
             var order = new ProducerOrder(History, partition);
             var read = await ReadAllAsync(partition, placement.Leader.Value, long.MaxValue, order);
             if (read.End < partition.CertainEnd)
@@ -28,7 +29,9 @@ internal sealed class ClusterAuditor(ClusterWorkload workload, string name) : Cl
             {
                 var other = await ReadAllAsync(partition, replica.Value, read.End, null);
                 if (other.Hash != read.Hash)
-                    throw History.Fail($"{partition}: replicas {placement.Leader} and {replica} differ below the high watermark {read.End}");
+                    throw History.Fail(
+                        $"{partition}: replicas {placement.Leader} and {replica} differ below the high watermark {read.End}"
+                    );
             }
         }
 
@@ -55,7 +58,9 @@ internal sealed class ClusterAuditor(ClusterWorkload workload, string name) : Cl
             }
 
             if (++attempts > AttemptsMax)
-                throw History.Fail($"{partition}: node {node} has no records at {offset} of {until}: {data.ErrorCode}, high watermark {data.HighWatermark}");
+                throw History.Fail(
+                    $"{partition}: node {node} has no records at {offset} of {until}: {data.ErrorCode}, high watermark {data.HighWatermark}"
+                );
             if (attempts > 1)
                 await Delay(100);
         }
@@ -79,7 +84,23 @@ internal sealed class ClusterAuditor(ClusterWorkload workload, string name) : Cl
         {
             MaxBytes = 1 << 20,
             SessionEpoch = -1,
-            Topics = [new() { TopicId = partition.Topic.Id, Partitions = [new() { Partition = partition.Index, CurrentLeaderEpoch = -1, FetchOffset = offset, PartitionMaxBytes = 100_000 }] }],
+            Topics =
+            [
+                new()
+                {
+                    TopicId = partition.Topic.Id,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            Partition = partition.Index,
+                            CurrentLeaderEpoch = -1,
+                            FetchOffset = offset,
+                            PartitionMaxBytes = 100_000,
+                        },
+                    ],
+                },
+            ],
         };
         try
         {

@@ -27,9 +27,16 @@ internal abstract class ClusterClient(ClusterWorkload workload, string name) : C
 
     protected int AnyNode() => Random.Next(1, Cluster.Ids.Count + 1);
 
-    /// <summary>Throws <see cref="IOException"/>. Metadata requests have their own connection, so that they do not wait behind long polls.</summary>
+    /// <summary>
+    /// Throws <see cref="IOException"/>. Metadata requests have their own connection, so that they do not wait behind long polls.
+    /// </summary>
     protected Task<BrokerResponse<TResponse>> CallAsync<TRequest, TResponse>(
-        int node, IRequest<TRequest, TResponse> request, short version, TimeSpan timeout, bool isMetadata = false)
+        int node,
+        IRequest<TRequest, TResponse> request,
+        short version,
+        TimeSpan timeout,
+        bool isMetadata = false
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
@@ -47,7 +54,10 @@ internal abstract class ClusterClient(ClusterWorkload workload, string name) : C
             if (await FetchTopicAsync(AnyNode(), partition.Topic) is not { } topic)
                 return null;
             foreach (var found in topic.Partitions.Where(found => found.PartitionIndex < partition.Topic.Partitions.Count))
-                Learn(partition.Topic.Partitions[found.PartitionIndex], new Placement(found.LeaderId, found.LeaderEpoch, [.. found.ReplicaNodes]));
+                Learn(
+                    partition.Topic.Partitions[found.PartitionIndex],
+                    new Placement(found.LeaderId, found.LeaderEpoch, [.. found.ReplicaNodes])
+                );
         }
         catch (IOException)
         {
@@ -94,9 +104,14 @@ internal sealed record FetchedData(ErrorCode ErrorCode, long HighWatermark, byte
     /// <summary>The aborted transactions among the records, for read_committed.</summary>
     public IReadOnlyList<FetchResponse.AbortedTransaction> Aborted { get; private init; } = [];
 
-    public static FetchedData Of(FetchResponse response) => response is { ErrorCode: ErrorCode.None, Responses: [{ Partitions: [var only] }] }
-        ? new FetchedData(only.ErrorCode, only.HighWatermark, only.Records.Memory.ToArray()) { LastStableOffset = only.LastStableOffset, Aborted = only.AbortedTransactions ?? [] }
-        : new FetchedData(response.ErrorCode == ErrorCode.None ? ErrorCode.UnknownServerError : response.ErrorCode, -1, []);
+    public static FetchedData Of(FetchResponse response) =>
+        response is { ErrorCode: ErrorCode.None, Responses: [{ Partitions: [var only] }] }
+            ? new FetchedData(only.ErrorCode, only.HighWatermark, only.Records.Memory.ToArray())
+            {
+                LastStableOffset = only.LastStableOffset,
+                Aborted = only.AbortedTransactions ?? [],
+            }
+            : new FetchedData(response.ErrorCode == ErrorCode.None ? ErrorCode.UnknownServerError : response.ErrorCode, -1, []);
 }
 
 /// <summary>The state that all clients of a cluster share.</summary>

@@ -46,7 +46,9 @@ public enum ClusterFault
     FlushError,
     DiskFull,
 
-    /// <summary>Partitions have no disk space for a while, but the metadata log does. The node keeps running, and must recover by itself.</summary>
+    /// <summary>
+    /// Partitions have no disk space for a while, but the metadata log does. The node keeps running, and must recover by itself.
+    /// </summary>
     NoRoomForPartitions,
 
     /// <summary>In logs, indexes, checkpoints and the quorum state, while the node is down.</summary>

@@ -15,39 +15,66 @@ public static class ClusterMistakeList
 {
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
     {
-        ["acknowledges-before-the-in-sync-replicas-have-it"] = ClusterMistake.OfRules(new WaitsForNoReplica()).Under(ClusterFault.CutFromNodes),
-        ["acknowledges-with-too-few-in-sync"] = ClusterMistake.OfRules(new NeedsOneInSync())
-            .Under(ClusterFault.KillOne).With(plan => plan.WithReplicas(2, minInSync: 2)),
+        ["acknowledges-before-the-in-sync-replicas-have-it"] = ClusterMistake
+            .OfRules(new WaitsForNoReplica())
+            .Under(ClusterFault.CutFromNodes),
+        ["acknowledges-with-too-few-in-sync"] = ClusterMistake
+            .OfRules(new NeedsOneInSync())
+            .Under(ClusterFault.KillOne)
+            .With(plan => plan.WithReplicas(2, minInSync: 2)),
         ["takes-requests-of-any-leader-epoch"] = ClusterMistake.OfRules(new AcceptsAnyEpoch()),
         ["high-watermark-of-who-is-not-in-sync"] = ClusterMistake.OfRules(new WaitsForReplicasOutOfSync()).Under(ClusterFault.CutFromNodes),
         ["shrinks-before-the-answer"] = ClusterMistake.OfRules(new ShrinksAtOnce()).Under(ClusterFault.CutFromNodes),
-        ["joins-before-it-has-caught-up"] = ClusterMistake.OfRules(new JoinsAtOnce())
-            .Under(ClusterFault.RollingRestart).With(plan => plan with { MoreSettings = [("replica.fetch.max.bytes", "1")] }),
+        ["joins-before-it-has-caught-up"] = ClusterMistake
+            .OfRules(new JoinsAtOnce())
+            .Under(ClusterFault.RollingRestart)
+            .With(plan => plan with { MoreSettings = [("replica.fetch.max.bytes", "1")] }),
         ["no-epoch-check-on-truncation"] = ClusterMistake.OfRules(new IgnoresEpochs()).Under(ClusterFault.CutFromNodes),
         ["truncates-nothing"] = ClusterMistake.OfRules(new NeverTruncates()).Under(ClusterFault.CutFromNodes),
-        ["follower-commits-all-that-it-has"] = ClusterMistake.OfRules(new FollowerCommitsAll())
-            .Under(ClusterFault.BadNetwork, ClusterFault.OneDirectionCut, ClusterFault.KillLeader).With(plan => plan with { FaultCount = 8, Overlaps = true }),
-        ["no-crc-check-of-old-segments"] = new ClusterMistake { OnDisk = () => new NoCrcCheckInRecovery(onlySealed: true) }.Under(ClusterFault.BitFlips),
+        ["follower-commits-all-that-it-has"] = ClusterMistake
+            .OfRules(new FollowerCommitsAll())
+            .Under(ClusterFault.BadNetwork, ClusterFault.OneDirectionCut, ClusterFault.KillLeader)
+            .With(plan => plan with { FaultCount = 8, Overlaps = true }),
+        ["no-crc-check-of-old-segments"] = new ClusterMistake { OnDisk = () => new NoCrcCheckInRecovery(onlySealed: true) }.Under(
+            ClusterFault.BitFlips
+        ),
         ["repairs-only-a-part-of-the-damage"] = ClusterMistake.OfRules(new RepairsNothing()).Under(ClusterFault.BitFlips),
         ["unclean-replica-elected"] = new ClusterMistake { Settings = [("unclean.leader.election.enable", "true")] }
-            .Under(ClusterFault.DeathOfTheLastInSync).With(plan => plan.WithReplicas(2, minInSync: 1)),
-        ["producers-forgotten"] = new ClusterMistake { Settings = [("producer.id.expiration.ms", "1"), ("producer.id.expiration.check.interval.ms", "1")] }
-            .Under(ClusterFault.LeaderToFollowersCut),
+            .Under(ClusterFault.DeathOfTheLastInSync)
+            .With(plan => plan.WithReplicas(2, minInSync: 1)),
+        ["producers-forgotten"] = new ClusterMistake
+        {
+            Settings = [("producer.id.expiration.ms", "1"), ("producer.id.expiration.check.interval.ms", "1")],
+        }.Under(ClusterFault.LeaderToFollowersCut),
         ["leads-on-after-its-epoch"] = new() { Probe = KeepsLeading.ProbeOf },
-        ["commits-of-groups-acknowledged-before-the-high-watermark"] = new ClusterMistake { Probe = _ => new() { CoordinatorLog = log => new CommittedAtOnce(log) } }
-            .Under(ClusterFault.CutFromNodes).With(plan => plan with { FaultCount = 8 }),
+        ["commits-of-groups-acknowledged-before-the-high-watermark"] = new ClusterMistake
+        {
+            Probe = _ => new() { CoordinatorLog = log => new CommittedAtOnce(log) },
+        }
+            .Under(ClusterFault.CutFromNodes)
+            .With(plan => plan with { FaultCount = 8 }),
         ["coordinator-answers-on-after-it-led"] = new ClusterMistake
         {
             Probe = node => new() { Coordinated = KeepsLeading.ProbeOf(node).Seen, CoordinatorLog = log => new AlwaysLeader(log) },
         }.Under(ClusterFault.PauseLeader, ClusterFault.CutFromNodes),
-        ["host-answers-before-the-high-watermark"] = ClusterMistake.OfHost(new RespondsBeforeCommit())
-            .Under(ClusterFault.CutFromNodes).With(plan => plan with { FaultCount = 8 }),
+        ["host-answers-before-the-high-watermark"] = ClusterMistake
+            .OfHost(new RespondsBeforeCommit())
+            .Under(ClusterFault.CutFromNodes)
+            .With(plan => plan with { FaultCount = 8 }),
         ["controller-keeps-its-state-after-it-led"] = new ClusterMistake { Probe = _ => new() { ControllerHost = new KeepsState() } }
-            .Under(ClusterFault.PauseController, ClusterFault.CutFromNodes).With(plan => plan with { FaultCount = 8, Churns = true }),
+            .Under(ClusterFault.PauseController, ClusterFault.CutFromNodes)
+            .With(plan => plan with { FaultCount = 8, Churns = true }),
         ["controller-decides-before-it-knows-the-log"] = new() { Probe = _ => new() { ControllerHost = new SkipsReplay() } },
-        ["failed-log-keeps-its-place"] = new ClusterMistake { Probe = _ => new() { Replication = context => context with { ReplicaFailed = null } } }
-            .Under(ClusterFault.BitFlips).With(plan => plan with { FaultCount = 2 }),
-        ["new-disk-with-the-old-id"] = new ClusterMistake { OnDisk = () => new NewDiskWithOldId() }.Under(ClusterFault.KillAll, ClusterFault.NewDiskAfterDeathOfAll),
+        ["failed-log-keeps-its-place"] = new ClusterMistake
+        {
+            Probe = _ => new() { Replication = context => context with { ReplicaFailed = null } },
+        }
+            .Under(ClusterFault.BitFlips)
+            .With(plan => plan with { FaultCount = 2 }),
+        ["new-disk-with-the-old-id"] = new ClusterMistake { OnDisk = () => new NewDiskWithOldId() }.Under(
+            ClusterFault.KillAll,
+            ClusterFault.NewDiskAfterDeathOfAll
+        ),
         ["counts-records-before-the-journal-is-flushed"] = new()
         {
             OnDisk = () => new DiskMistake(disk => new UnflushedFiles(disk, DataFiles.IsJournal)),
@@ -63,8 +90,10 @@ public static class ClusterMistakeList
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static ClusterMistake Find(string? name) => name is null ? ClusterMistake.None
-        : All.TryGetValue(name, out var mistake) ? mistake : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+    internal static ClusterMistake Find(string? name) =>
+        name is null ? ClusterMistake.None
+        : All.TryGetValue(name, out var mistake) ? mistake
+        : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
     private sealed class RespondsBeforeCommit : HostRules
     {
@@ -103,7 +132,8 @@ public static class ClusterMistakeList
 
     private sealed class ShrinksAtOnce : InSyncRules
     {
-        public override bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) => pending?.Contains(broker) ?? isCommitted;
+        public override bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
+            pending?.Contains(broker) ?? isCommitted;
     }
 
     private sealed class JoinsAtOnce : InSyncRules
@@ -137,15 +167,11 @@ internal sealed record ClusterMistake
 {
     public static ClusterMistake None { get; } = new();
 
-    public static ClusterMistake OfRules(InSyncRules rules) => new()
-    {
-        Probe = _ => new NodeProbe { Replication = context => context with { Rules = rules } },
-    };
+    public static ClusterMistake OfRules(InSyncRules rules) =>
+        new() { Probe = _ => new NodeProbe { Replication = context => context with { Rules = rules } } };
 
-    public static ClusterMistake OfHost(HostRules rules) => new()
-    {
-        Probe = _ => new NodeProbe { Groups = settings => settings with { HostRules = rules } },
-    };
+    public static ClusterMistake OfHost(HostRules rules) =>
+        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
 
     /// <summary>Returns the probe for a node id.</summary>
     public Func<int, NodeProbe> Probe { get; init; } = _ => new NodeProbe();
@@ -196,8 +222,8 @@ internal sealed class KeepsLeading(int node)
 }
 
 /// <summary>
-/// A node that deletes records of a partition that leaves it, and closes the partition only then. It may still lead meanwhile, and then its followers truncate
-/// their logs, too.
+/// A node that deletes records of a partition that leaves it, and closes the partition only then. It may still lead meanwhile, and then its
+/// followers truncate their logs, too.
 /// </summary>
 internal sealed class EarlyDeletion(int node)
 {

@@ -39,12 +39,13 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
     /// <summary>Repairs all faults. Completes when the cluster is healthy.</summary>
     public Task Repair() => _self.Run(RepairAsync);
 
-    public Task StartAll() => _self.Run(async () =>
-    {
-        foreach (var id in cluster.Ids)
-            _ = cluster[id].Launch();
-        await WaitUntilHealthyAsync();
-    });
+    public Task StartAll() =>
+        _self.Run(async () =>
+        {
+            foreach (var id in cluster.Ids)
+                _ = cluster[id].Launch();
+            await WaitUntilHealthyAsync();
+        });
 
     private Task Delay(int milliseconds) => Task.Delay(TimeSpan.FromMilliseconds(milliseconds), _self.Time);
 
@@ -324,7 +325,10 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
             return;
         // If another node is down meanwhile, only the third one is intact.
         var away = _random.Next(3) == 0 ? CrashAsync([AnyNode()], powerLoss: false) : null;
-        var damage = new DiskDamage(cluster[id].Machine.Disk, _random, keepsQuorum: plan.Roles[id - 1] == ClusterNodes.BothRoles, Trace) { SparesQuorum = away is not null };
+        var damage = new DiskDamage(cluster[id].Machine.Disk, _random, keepsQuorum: plan.Roles[id - 1] == ClusterNodes.BothRoles, Trace)
+        {
+            SparesQuorum = away is not null,
+        };
         var copy = damage.Copy();
         if (fault == ClusterFault.StaleDirectory)
             await Delay(_random.Next(500, 5_000));
@@ -340,7 +344,12 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
         {
             // The node does not start with the damaged files, so it gets an empty disk, like a replaced machine.
             cluster[id].Crash(powerLoss: false);
-            new DiskDamage(cluster[id].Machine.Disk, _random, keepsQuorum: damage.SparesQuorum && plan.Roles[id - 1] == ClusterNodes.BothRoles, Trace).Wipe();
+            new DiskDamage(
+                cluster[id].Machine.Disk,
+                _random,
+                keepsQuorum: damage.SparesQuorum && plan.Roles[id - 1] == ClusterNodes.BothRoles,
+                Trace
+            ).Wipe();
             _ = cluster[id].Launch();
         }
 
@@ -364,14 +373,21 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
         foreach (var id in taken)
             cluster[id].Crash(powerLoss);
         cluster.Losses.OnMachineLost(replaced, isDamaged: true);
-        new DiskDamage(cluster[replaced].Machine.Disk, _random, keepsQuorum: plan.Roles[replaced - 1] == ClusterNodes.BothRoles, Trace).Replace();
+        new DiskDamage(
+            cluster[replaced].Machine.Disk,
+            _random,
+            keepsQuorum: plan.Roles[replaced - 1] == ClusterNodes.BothRoles,
+            Trace
+        ).Replace();
         // No node may lose power while it starts: the controller could not know which of them lost the end of its logs.
-        await Task.WhenAll(taken.Select(async id =>
-        {
-            await Delay(_random.Next(DownMsMin, DownMsMax));
-            _ = cluster[id].Launch();
-            _busy.Remove(id);
-        }));
+        await Task.WhenAll(
+            taken.Select(async id =>
+            {
+                await Delay(_random.Next(DownMsMin, DownMsMax));
+                _ = cluster[id].Launch();
+                _busy.Remove(id);
+            })
+        );
         await WaitUntilHealthyAsync();
     }
 

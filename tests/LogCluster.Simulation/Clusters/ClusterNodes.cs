@@ -14,9 +14,11 @@ public static class ClusterNodes
     public static string NameOf(int id) => $"node{id}";
 
     /// <summary>controller.quorum.voters, from the process.roles of node 1, 2, ...</summary>
-    public static string Voters(IReadOnlyList<string> roles) => string.Join(',', Enumerable.Range(1, roles.Count)
-        .Where(id => IsController(roles[id - 1]))
-        .Select(id => $"{id}@{NameOf(id)}:{ControllerPort}"));
+    public static string Voters(IReadOnlyList<string> roles) =>
+        string.Join(
+            ',',
+            Enumerable.Range(1, roles.Count).Where(id => IsController(roles[id - 1])).Select(id => $"{id}@{NameOf(id)}:{ControllerPort}")
+        );
 
     public static NodeConfig Config(int id, string roles, string voters, IEnumerable<(string Key, string Value)> settings)
     {
@@ -25,8 +27,7 @@ public static class ClusterNodes
             listeners.Add($"PLAINTEXT://{NameOf(id)}:{BrokerPort}");
         if (IsController(roles))
             listeners.Add($"CONTROLLER://{NameOf(id)}:{ControllerPort}");
-        return NodeConfig.Of(
-        [
+        return NodeConfig.Of([
             ("node.id", $"{id}"),
             ("process.roles", roles),
             ("log.dirs", SimulatedBroker.DataDirectory),
@@ -37,7 +38,9 @@ public static class ClusterNodes
             ("group.initial.rebalance.delay.ms", "0"),
             .. settings,
         ]) with
-        { HostName = new Lazy<string>(NameOf(id)) };
+        {
+            HostName = new Lazy<string>(NameOf(id)),
+        };
     }
 
     private static bool IsController(string roles) => roles.Contains("controller", StringComparison.Ordinal);

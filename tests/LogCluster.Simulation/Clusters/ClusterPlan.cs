@@ -5,7 +5,9 @@ namespace LogCluster.Simulation.Clusters;
 
 /// <summary>The settings of a cluster scenario, which follow from the seed.</summary>
 /// <param name="Roles">process.roles of node 1, 2, ...</param>
-/// <param name="FlushesAll">True if a record is durable on a node before the node counts it. Then not even a power loss of all nodes loses records.</param>
+/// <param name="FlushesAll">
+/// True if a record is durable on a node before the node counts it. Then not even a power loss of all nodes loses records.
+/// </param>
 /// <param name="Overlaps">True if faults may overlap.</param>
 internal sealed record ClusterPlan(
     IReadOnlyList<string> Roles,
@@ -18,7 +20,8 @@ internal sealed record ClusterPlan(
     int Readers,
     int Members,
     bool Churns,
-    int FetchSessions)
+    int FetchSessions
+)
 {
     /// <summary>The group commits offsets of this topic.</summary>
     public const string GroupTopic = Groups.GroupPlan.Topic;
@@ -31,7 +34,8 @@ internal sealed record ClusterPlan(
     public bool FlushesInGroups { get; init; }
 
     /// <summary>The faults that may happen. The last ones need a special cluster.</summary>
-    public IReadOnlyList<ClusterFault> Faults { get; init; } = [.. Enum.GetValues<ClusterFault>().Where(fault => fault <= ClusterFault.NewDiskAfterDeathOfAll)];
+    public IReadOnlyList<ClusterFault> Faults { get; init; } =
+    [.. Enum.GetValues<ClusterFault>().Where(fault => fault <= ClusterFault.NewDiskAfterDeathOfAll)];
 
     /// <summary>The longest pause between two changes of topics.</summary>
     public int AdminPauseMsMax { get; init; } = 2_000;
@@ -44,65 +48,105 @@ internal sealed record ClusterPlan(
 
     /// <summary>Short times, because nothing else happens while they pass.</summary>
     public IReadOnlyList<(string Key, string Value)> Settings =>
-    [
-        ("auto.create.topics.enable", "false"),
-        ("logcluster.scrub.interval.ms", "1000"),
-        ("replica.lag.time.max.ms", "4000"),
-        ("broker.session.timeout.ms", "3000"),
-        ("broker.heartbeat.interval.ms", "500"),
-        ("initial.broker.registration.timeout.ms", "600000"),
-        ("offsets.topic.num.partitions", "1"),
-        ("offsets.topic.replication.factor", $"{InternalReplicationFactor}"),
-        ("transaction.state.log.num.partitions", "2"),
-        ("transaction.state.log.replication.factor", $"{InternalReplicationFactor}"),
-        ("transaction.state.log.min.isr", $"{Math.Min(2, Roles.Count)}"),
-        ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
-        ("min.insync.replicas", $"{Math.Min(2, Roles.Count)}"),
-        ("log.flush.interval.messages", FlushesAll && !FlushesInGroups ? "1" : $"{long.MaxValue}"),
-        ("log.flush.policy", FlushesInGroups ? "group" : "async"),
-        ("max.incremental.fetch.session.cache.slots", $"{FetchSessions}"),
-        .. MoreSettings,
-    ];
+        [
+            ("auto.create.topics.enable", "false"),
+            ("logcluster.scrub.interval.ms", "1000"),
+            ("replica.lag.time.max.ms", "4000"),
+            ("broker.session.timeout.ms", "3000"),
+            ("broker.heartbeat.interval.ms", "500"),
+            ("initial.broker.registration.timeout.ms", "600000"),
+            ("offsets.topic.num.partitions", "1"),
+            ("offsets.topic.replication.factor", $"{InternalReplicationFactor}"),
+            ("transaction.state.log.num.partitions", "2"),
+            ("transaction.state.log.replication.factor", $"{InternalReplicationFactor}"),
+            ("transaction.state.log.min.isr", $"{Math.Min(2, Roles.Count)}"),
+            ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
+            ("min.insync.replicas", $"{Math.Min(2, Roles.Count)}"),
+            ("log.flush.interval.messages", FlushesAll && !FlushesInGroups ? "1" : $"{long.MaxValue}"),
+            ("log.flush.policy", FlushesInGroups ? "group" : "async"),
+            ("max.incremental.fetch.session.cache.slots", $"{FetchSessions}"),
+            .. MoreSettings,
+        ];
 
     /// <summary>A cluster whose topics have flush.policy=group. Most of its faults take what is not durable.</summary>
-    public static ClusterPlan WithJournal(Random random) => Of(random, inGroups: true) with
-    {
-        Faults =
-        [
-            ClusterFault.PowerLossOfAll, ClusterFault.PowerLossOfAll, ClusterFault.PowerLossOfAll, ClusterFault.PowerLossOfMinority, ClusterFault.PowerLossOfOne,
-            ClusterFault.SilentPowerLoss, ClusterFault.CrashWhileWriting, ClusterFault.CrashWhileWriting, ClusterFault.DeathOfTheLastInSync, ClusterFault.KillAll,
-            ClusterFault.KillLeader, ClusterFault.PauseLeader, ClusterFault.LeaderToFollowersCut, ClusterFault.CleanRestart, ClusterFault.WriteError,
-            ClusterFault.FlushError, ClusterFault.DiskFull, ClusterFault.NoRoomForPartitions,
-        ],
-    };
+    public static ClusterPlan WithJournal(Random random) =>
+        Of(random, inGroups: true) with
+        {
+            Faults =
+            [
+                ClusterFault.PowerLossOfAll,
+                ClusterFault.PowerLossOfAll,
+                ClusterFault.PowerLossOfAll,
+                ClusterFault.PowerLossOfMinority,
+                ClusterFault.PowerLossOfOne,
+                ClusterFault.SilentPowerLoss,
+                ClusterFault.CrashWhileWriting,
+                ClusterFault.CrashWhileWriting,
+                ClusterFault.DeathOfTheLastInSync,
+                ClusterFault.KillAll,
+                ClusterFault.KillLeader,
+                ClusterFault.PauseLeader,
+                ClusterFault.LeaderToFollowersCut,
+                ClusterFault.CleanRestart,
+                ClusterFault.WriteError,
+                ClusterFault.FlushError,
+                ClusterFault.DiskFull,
+                ClusterFault.NoRoomForPartitions,
+            ],
+        };
 
     /// <summary>
-    /// A cluster whose partitions come, go and move all the time, while log directories fail and brokers die. Two brokers are not controllers, so all replicas of a
-    /// partition may die while the controllers live.
+    /// A cluster whose partitions come, go and move all the time, while log directories fail and brokers die. Two brokers are not
+    /// controllers, so all replicas of a partition may die while the controllers live.
     /// </summary>
-    public static ClusterPlan WithReassignments(Random random) => Of(random) with
-    {
-        Roles = [ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BrokerRole, ClusterNodes.BrokerRole],
-        Churns = true,
-        AdminPauseMsMax = 100,
-        InterruptsChanges = true,
-        Faults =
-        [
-            ClusterFault.NewDiskAfterDeathOfReplicas, ClusterFault.NewDiskAfterDeathOfReplicas, ClusterFault.BrokenDirectory, ClusterFault.NoRoomForPartitions,
-            ClusterFault.KillLeader, ClusterFault.PowerLossOfOne, ClusterFault.CleanRestart, ClusterFault.PauseLeader, ClusterFault.CutFromController,
-        ],
-        MoreSettings = [("log.dirs", $"{SimulatedBroker.DataDirectory},{SimulatedBroker.SecondDirectory}")],
-    };
+    public static ClusterPlan WithReassignments(Random random) =>
+        Of(random) with
+        {
+            Roles =
+            [
+                ClusterNodes.BothRoles,
+                ClusterNodes.BothRoles,
+                ClusterNodes.BothRoles,
+                ClusterNodes.BrokerRole,
+                ClusterNodes.BrokerRole,
+            ],
+            Churns = true,
+            AdminPauseMsMax = 100,
+            InterruptsChanges = true,
+            Faults =
+            [
+                ClusterFault.NewDiskAfterDeathOfReplicas,
+                ClusterFault.NewDiskAfterDeathOfReplicas,
+                ClusterFault.BrokenDirectory,
+                ClusterFault.NoRoomForPartitions,
+                ClusterFault.KillLeader,
+                ClusterFault.PowerLossOfOne,
+                ClusterFault.CleanRestart,
+                ClusterFault.PauseLeader,
+                ClusterFault.CutFromController,
+            ],
+            MoreSettings = [("log.dirs", $"{SimulatedBroker.DataDirectory},{SimulatedBroker.SecondDirectory}")],
+        };
 
-    public static ClusterPlan Of(Random random) => Of(random, inGroups: random.Next(6) switch { 0 => false, 1 => true, _ => null });
+    public static ClusterPlan Of(Random random) =>
+        Of(
+            random,
+            inGroups: random.Next(6) switch
+            {
+                0 => false,
+                1 => true,
+                _ => null,
+            }
+        );
 
     /// <summary>A small cluster with few kinds of faults, so that a run is quick and most of the faults matter.</summary>
-    public static ClusterPlan Under(Random random, IReadOnlyList<ClusterFault> faults) => Of(random) with
-    {
-        Roles = [ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BothRoles],
-        FaultCount = 4,
-        Faults = faults,
-    };
+    public static ClusterPlan Under(Random random, IReadOnlyList<ClusterFault> faults) =>
+        Of(random) with
+        {
+            Roles = [ClusterNodes.BothRoles, ClusterNodes.BothRoles, ClusterNodes.BothRoles],
+            FaultCount = 4,
+            Faults = faults,
+        };
 
     /// <param name="inGroups">How records become durable before they count; null if they do not.</param>
     private static ClusterPlan Of(Random random, bool? inGroups)
@@ -127,16 +171,18 @@ internal sealed record ClusterPlan(
             Readers: random.Next(1, 3),
             members,
             Churns: random.Next(2) == 0,
-            FetchSessions: random.Next(3) == 0 ? 2 : 1_000)
+            FetchSessions: random.Next(3) == 0 ? 2 : 1_000
+        )
         {
             FlushesInGroups = inGroups == true,
         };
     }
 
-    public ClusterPlan WithReplicas(int count, int minInSync) => this with
-    {
-        Topics = [.. Topics.Select(topic => topic with { ReplicationFactor = count, MinInSyncReplicas = minInSync })],
-    };
+    public ClusterPlan WithReplicas(int count, int minInSync) =>
+        this with
+        {
+            Topics = [.. Topics.Select(topic => topic with { ReplicationFactor = count, MinInSyncReplicas = minInSync })],
+        };
 
     /// <summary>Each partition has one replica, so a broker that returns needs more elections than a small turn allows.</summary>
     public static ClusterPlan Unreplicated(Random random)
@@ -145,19 +191,21 @@ internal sealed record ClusterPlan(
         return plan with { Topics = [plan.Topics[0] with { PartitionCount = 18 }], FaultCount = 2, Members = 0, Churns = false };
     }
 
-    private static TopicPlan Topic(string name, Random random, bool? inGroups, bool isStable) => new(
-        name,
-        PartitionCount: random.Next(1, 3),
-        inGroups == false ? 1 : null,
-        HasLogAppendTime: random.Next(4) == 0,
-        RetentionBytes: null,
-        SegmentBytes: random.Next(4_000, 16_000),
-        IndexIntervalBytes: random.Next(0, 800),
-        Codec: null,
-        isStable)
-    {
-        FlushesInGroups = inGroups == true,
-        ReplicationFactor = ReplicationFactor,
-        MinInSyncReplicas = random.Next(5) == 0 ? 1 : 2,
-    };
+    private static TopicPlan Topic(string name, Random random, bool? inGroups, bool isStable) =>
+        new(
+            name,
+            PartitionCount: random.Next(1, 3),
+            inGroups == false ? 1 : null,
+            HasLogAppendTime: random.Next(4) == 0,
+            RetentionBytes: null,
+            SegmentBytes: random.Next(4_000, 16_000),
+            IndexIntervalBytes: random.Next(0, 800),
+            Codec: null,
+            isStable
+        )
+        {
+            FlushesInGroups = inGroups == true,
+            ReplicationFactor = ReplicationFactor,
+            MinInSyncReplicas = random.Next(5) == 0 ? 1 : 2,
+        };
 }

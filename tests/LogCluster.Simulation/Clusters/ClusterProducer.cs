@@ -74,7 +74,12 @@ internal sealed class ClusterProducer(ClusterWorkload workload, string name, boo
             return true;
         try
         {
-            using var response = await CallAsync(AnyNode(), new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = 1000 }, InitVersion, RequestTimeout);
+            using var response = await CallAsync(
+                AnyNode(),
+                new InitProducerIdRequest { TransactionalId = null, TransactionTimeoutMs = 1000 },
+                InitVersion,
+                RequestTimeout
+            );
             if (response.Body.ErrorCode != ErrorCode.None)
                 return false;
             History.OnProducerId(response.Body.ProducerId);
@@ -107,7 +112,10 @@ internal sealed class ClusterProducer(ClusterWorkload workload, string name, boo
         {
             Acks = acks,
             TimeoutMs = BrokerTimeoutMs,
-            TopicData = [new() { TopicId = partition.Topic.Id, PartitionData = [new() { Index = partition.Index, Records = batch.Sent.Bytes }] }],
+            TopicData =
+            [
+                new() { TopicId = partition.Topic.Id, PartitionData = [new() { Index = partition.Index, Records = batch.Sent.Bytes }] },
+            ],
         };
         var sent = new Sending(leader, Workload.World.Now, partition.CurrentState(), LastLedEpoch(leader, partition))
         {
@@ -118,7 +126,10 @@ internal sealed class ClusterProducer(ClusterWorkload workload, string name, boo
             using var response = await CallAsync(leader, request, ProduceVersion, RequestTimeout);
             var answer = response.Body.Responses[0].PartitionResponses[0];
             batch.Answer = answer.ErrorCode;
-            Workload.World.Trace($"{Name}: {partition} records {batch.Sent.RecordIds[0]}+{batch.Sent.RecordIds.Length} to {leader} -> {answer.ErrorCode} {answer.BaseOffset}");
+            Workload.World.Trace(
+                $"{Name}: {partition} records {batch.Sent.RecordIds[0]}+{batch.Sent.RecordIds.Length} to {leader} -> "
+                    + $"{answer.ErrorCode} {answer.BaseOffset}"
+            );
             if (answer.ErrorCode == ErrorCode.None)
                 OnAcknowledged(batch.Sent, answer, sent);
         }
@@ -134,10 +145,17 @@ internal sealed class ClusterProducer(ClusterWorkload workload, string name, boo
     {
         var (partition, topic) = (batch.Partition, batch.Partition.Topic);
         if (!Cluster.Truth.HasLedSince(sent.Leader, topic.Id, partition.Index, sent.At) && topic.IsLive)
-            throw History.Fail($"{Name}: node {sent.Leader} acknowledged records of {partition}, although it knew that it was not the leader");
+            throw History.Fail(
+                $"{Name}: node {sent.Leader} acknowledged records of {partition}, although it knew that it was not the leader"
+            );
         // If the epoch changed meanwhile, the leader may have appended the batch in either one.
         if (acks == 1)
-            Shared.SingleCopies.OnAcknowledged(partition, answer.BaseOffset, batch.RecordIds, Math.Min(sent.LedEpoch, LastLedEpoch(sent.Leader, partition)));
+            Shared.SingleCopies.OnAcknowledged(
+                partition,
+                answer.BaseOffset,
+                batch.RecordIds,
+                Math.Min(sent.LedEpoch, LastLedEpoch(sent.Leader, partition))
+            );
         else
             OnReplicated(batch, answer, sent);
     }
@@ -164,7 +182,11 @@ internal sealed class ClusterProducer(ClusterWorkload workload, string name, boo
     }
 
     private static bool IsBroken(LaneBatch batch) =>
-        batch.Answer is ErrorCode.OutOfOrderSequenceNumber or ErrorCode.UnknownProducerId or ErrorCode.DuplicateSequenceNumber or ErrorCode.InvalidProducerEpoch;
+        batch.Answer
+            is ErrorCode.OutOfOrderSequenceNumber
+                or ErrorCode.UnknownProducerId
+                or ErrorCode.DuplicateSequenceNumber
+                or ErrorCode.InvalidProducerEpoch;
 
     /// <summary>
     /// All earlier batches were acknowledged, so a leader must know them. For a resent batch, the node may remember too little: a snapshot

@@ -36,7 +36,8 @@ internal sealed class ClusterReader(ClusterWorkload workload, string name) : Clu
         try
         {
             // A leader has all committed records until the cluster elects a leader of a later epoch.
-            var mustHaveAll = fromLeader && Cluster.Truth.Find(partition.Topic.Id, partition.Index)?.LeaderEpoch.Value == placement.LeaderEpoch;
+            var mustHaveAll =
+                fromLeader && Cluster.Truth.Find(partition.Topic.Id, partition.Index)?.LeaderEpoch.Value == placement.LeaderEpoch;
             var (data, sent) = await FetchAsync(node, partition, offset, fromLeader ? placement.LeaderEpoch : -1);
             if (IsOutdated(node, partition))
                 return;
@@ -86,7 +87,16 @@ internal sealed class ClusterReader(ClusterWorkload workload, string name) : Clu
                 new()
                 {
                     TopicId = partition.Topic.Id,
-                    Partitions = [new() { Partition = partition.Index, CurrentLeaderEpoch = leaderEpoch, FetchOffset = offset, PartitionMaxBytes = 8_000 }],
+                    Partitions =
+                    [
+                        new()
+                        {
+                            Partition = partition.Index,
+                            CurrentLeaderEpoch = leaderEpoch,
+                            FetchOffset = offset,
+                            PartitionMaxBytes = 8_000,
+                        },
+                    ],
                 },
             ],
         };

@@ -21,19 +21,28 @@ public static class ClusterScenario
     private static readonly TimeSpan ProgressMax = TimeSpan.FromSeconds(90);
 
     private static readonly ClusterFault[] LastFaults =
-        [ClusterFault.KillAll, ClusterFault.PowerLossOfAll, ClusterFault.RollingRestart, ClusterFault.KillMinority];
+    [
+        ClusterFault.KillAll,
+        ClusterFault.PowerLossOfAll,
+        ClusterFault.RollingRestart,
+        ClusterFault.KillMinority,
+    ];
 
     /// <param name="mistake">A name from <see cref="ClusterMistakeList"/>; null plants no mistake.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) => Run(seed, ClusterMistakeList.Find(mistake).Plan, mistake, keepTrace);
+    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
+        Run(seed, ClusterMistakeList.Find(mistake).Plan, mistake, keepTrace);
 
     /// <summary>Runs a seed like one with this mistake, but without it. If that fails too, the seed has caught something else.</summary>
-    public static SimulationResult RunWithout(int seed, string mistake) => Run(seed, ClusterMistakeList.Find(mistake).Plan, mistake: null, keepTrace: false);
+    public static SimulationResult RunWithout(int seed, string mistake) =>
+        Run(seed, ClusterMistakeList.Find(mistake).Plan, mistake: null, keepTrace: false);
 
     /// <summary>Runs a cluster in which only the journals keep records from being lost with the power.</summary>
-    public static SimulationResult RunWithJournal(int seed, string? mistake = null, bool keepTrace = false) => Run(seed, ClusterPlan.WithJournal, mistake, keepTrace);
+    public static SimulationResult RunWithJournal(int seed, string? mistake = null, bool keepTrace = false) =>
+        Run(seed, ClusterPlan.WithJournal, mistake, keepTrace);
 
     /// <summary>Runs a cluster whose partitions come, go and move all the time.</summary>
-    public static SimulationResult RunWithReassignments(int seed, string? mistake = null, bool keepTrace = false) => Run(seed, ClusterPlan.WithReassignments, mistake, keepTrace);
+    public static SimulationResult RunWithReassignments(int seed, string? mistake = null, bool keepTrace = false) =>
+        Run(seed, ClusterPlan.WithReassignments, mistake, keepTrace);
 
     /// <summary>Runs a cluster in which many partitions have no leader while a broker is away.</summary>
     public static SimulationResult RunUnreplicated(int seed, string? mistake = null, bool keepTrace = false) =>
@@ -44,15 +53,25 @@ public static class ClusterScenario
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var history = new ClusterHistory(world);
         var cluster = new SimulatedCluster(world, history, plan(world.Random), ClusterMistakeList.Find(mistake));
-        var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses)
-        {
-            IsNodeStopping = true,
-            MayBeOutdated = cluster.IsOutdatedCoordinator,
-            ReplacedSince = cluster.CoordinatorReplacedSince,
-        });
+        var workload = new ClusterWorkload(
+            cluster,
+            new Workload(world, history, cluster.Addresses)
+            {
+                IsNodeStopping = true,
+                MayBeOutdated = cluster.IsOutdatedCoordinator,
+                ReplacedSince = cluster.CoordinatorReplacedSince,
+            }
+        );
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload));
         return new SimulationResult(
-            seed, violation, world.TraceHash, world.EventCount, history.AcknowledgedRecords, history.RecordsRead, world.TraceLines)
+            seed,
+            violation,
+            world.TraceHash,
+            world.EventCount,
+            history.AcknowledgedRecords,
+            history.RecordsRead,
+            world.TraceLines
+        )
         {
             SingleCopyRecords = workload.SingleCopies.AcknowledgedRecords,
             SingleCopyRecordsLost = workload.SingleCopies.LostRecords,

@@ -89,8 +89,9 @@ internal sealed class ClusterTruth(SimulatedWorld world)
     /// <summary>An unfenced broker is ready, so no partition may still wait for it. A later election would hide that.</summary>
     private void CheckUnfenced(MetadataImage image)
     {
-        var unfenced = image.Brokers.Values
-            .Where(broker => broker.IsActive && Newest.Brokers.GetValueOrDefault(broker.Id)?.IsFenced == true);
+        var unfenced = image.Brokers.Values.Where(broker =>
+            broker.IsActive && Newest.Brokers.GetValueOrDefault(broker.Id)?.IsFenced == true
+        );
         foreach (var (broker, topic) in unfenced.SelectMany(broker => image.Topics.Values.Select(topic => (broker, topic))))
         {
             foreach (var (index, partition) in topic.Partitions)
@@ -110,7 +111,8 @@ internal sealed class ClusterTruth(SimulatedWorld world)
             { EligibleLeaderReplicas.IsEmpty: false } => partition.EligibleLeaderReplicas,
             _ => partition.LastKnownEligibleLeaderReplicas,
         };
-        return partition.Leader == NodeId.None && candidates.Contains(broker.Id)
+        return partition.Leader == NodeId.None
+            && candidates.Contains(broker.Id)
             && DirectoryIds.IsOnline(partition.DirectoryOf(broker.Id), broker.LogDirectories);
     }
 
@@ -122,8 +124,11 @@ internal sealed class ClusterTruth(SimulatedWorld world)
             {
                 if (partition.Leader != NodeId.None && Forgotten.Remove((topic.Id, index)))
                     ElectedUnclean?.Invoke(topic.Id, index);
-                else if (partition.Leader == NodeId.None && partition.LastKnownEligibleLeaderReplicas.IsEmpty
-                    && Find(topic.Id, index) is { LastKnownEligibleLeaderReplicas.IsEmpty: false })
+                else if (
+                    partition.Leader == NodeId.None
+                    && partition.LastKnownEligibleLeaderReplicas.IsEmpty
+                    && Find(topic.Id, index) is { LastKnownEligibleLeaderReplicas.IsEmpty: false }
+                )
                     Forgotten.Add((topic.Id, index));
             }
         }
@@ -147,10 +152,15 @@ internal sealed class ClusterTruth(SimulatedWorld world)
     private void OnPartition(int node, TopicImage topic, int index, PartitionImage partition)
     {
         var name = $"{topic.Name}-{index} ({topic.Id})";
-        if (!_leaderOf.TryAdd((topic.Id, index, partition.LeaderEpoch.Value), partition.Leader)
-            && _leaderOf[(topic.Id, index, partition.LeaderEpoch.Value)] is var other && other != partition.Leader)
+        if (
+            !_leaderOf.TryAdd((topic.Id, index, partition.LeaderEpoch.Value), partition.Leader)
+            && _leaderOf[(topic.Id, index, partition.LeaderEpoch.Value)] is var other
+            && other != partition.Leader
+        )
             throw world.Fail($"{name} has two leaders in epoch {partition.LeaderEpoch}: {other} and {partition.Leader}");
-        var state = $"leader {partition.Leader} in epoch {partition.LeaderEpoch}, in sync {string.Join(' ', partition.InSyncReplicas)} of {string.Join(' ', partition.Replicas)}";
+        var state =
+            $"leader {partition.Leader} in epoch {partition.LeaderEpoch}, "
+            + $"in sync {string.Join(' ', partition.InSyncReplicas)} of {string.Join(' ', partition.Replicas)}";
         if (_stateOf.TryAdd((topic.Id, index, partition.PartitionEpoch), state))
             world.Trace($"{name}: partition epoch {partition.PartitionEpoch}: {state}");
         else if (_stateOf[(topic.Id, index, partition.PartitionEpoch)] is var known && known != state)
@@ -182,7 +192,8 @@ internal sealed class ClusterTruth(SimulatedWorld world)
         _led.TryGetValue((node, topic, partition), out var led) && led.Until >= since;
 
     /// <summary>The last leader epoch in which the node knew itself as the leader; -1 if it never did.</summary>
-    public int LastLedEpoch(int node, Uuid topic, int partition) => _led.TryGetValue((node, topic, partition), out var led) ? led.Epoch : -1;
+    public int LastLedEpoch(int node, Uuid topic, int partition) =>
+        _led.TryGetValue((node, topic, partition), out var led) ? led.Epoch : -1;
 
     /// <summary>The leader epoch in which the node knows itself as the leader; -1 if it does not.</summary>
     public int LedEpochNow(int node, Uuid topic, int partition) =>

@@ -24,15 +24,20 @@ internal sealed class DiskDamage(SimulatedDisk disk, Random random, bool keepsQu
     private const int FlipsMax = 4;
 
     /// <summary>
-    /// Flips bits in a few files. In the metadata log it damages only the last segment, which a start after a crash reads completely, and spares
-    /// base offsets and leader epochs, which no checksum covers. Returns the damaged files.
+    /// Flips bits in a few files. In the metadata log it damages only the last segment, which a start after a crash reads completely, and
+    /// spares base offsets and leader epochs, which no checksum covers. Returns the damaged files.
     /// </summary>
     public IReadOnlyList<string> FlipBits()
     {
         var damaged = new List<string>();
         for (var left = random.Next(1, FlipsMax); left > 0; left--)
         {
-            if (Choose() is { } path && disk.Stat(path).LengthBytes is var length and > 0 && random.NextInt64(length) is var position && !IsUncovered(path, position))
+            if (
+                Choose() is { } path
+                && disk.Stat(path).LengthBytes is var length and > 0
+                && random.NextInt64(length) is var position
+                && !IsUncovered(path, position)
+            )
             {
                 trace($"flipped a bit of {path} at {position}");
                 disk.CorruptByte(path, position, (byte)(1 << random.Next(8)));
@@ -74,13 +79,20 @@ internal sealed class DiskDamage(SimulatedDisk disk, Random random, bool keepsQu
     /// <summary>Chooses any file but the one with the ids: a node does not start with the directory of another node.</summary>
     private string? Choose()
     {
-        var files = Files(SimulatedBroker.DataDirectory).Where(path => Path.GetFileName(path) is not MetaProperties.FileName && !(SparesQuorum && IsKept(path))).ToList();
-        var chosen = files.GroupBy(path => Path.GetExtension(path), StringComparer.Ordinal).OrderBy(group => group.Key, StringComparer.Ordinal).ToList();
+        var files = Files(SimulatedBroker.DataDirectory)
+            .Where(path => Path.GetFileName(path) is not MetaProperties.FileName && !(SparesQuorum && IsKept(path)))
+            .ToList();
+        var chosen = files
+            .GroupBy(path => Path.GetExtension(path), StringComparer.Ordinal)
+            .OrderBy(group => group.Key, StringComparer.Ordinal)
+            .ToList();
         if (chosen.Count == 0)
             return null;
         var kind = chosen[random.Next(chosen.Count)].ToList();
         var path = kind[random.Next(kind.Count)];
-        return DataFiles.Has(path, ".log") && DataFiles.IsMetadata(path) ? DataFiles.Files(disk, Path.GetDirectoryName(path)!, ".log")[^1] : path;
+        return DataFiles.Has(path, ".log") && DataFiles.IsMetadata(path)
+            ? DataFiles.Files(disk, Path.GetDirectoryName(path)!, ".log")[^1]
+            : path;
     }
 
     private IEnumerable<string> Files(string directory)
@@ -92,13 +104,18 @@ internal sealed class DiskDamage(SimulatedDisk disk, Random random, bool keepsQu
     }
 
     private bool IsKept(string path) =>
-        keepsQuorum && (path.Contains($"/{MetadataDirectory}/", StringComparison.Ordinal) || Path.GetFileName(path) is MetaProperties.FileName);
+        keepsQuorum
+        && (path.Contains($"/{MetadataDirectory}/", StringComparison.Ordinal) || Path.GetFileName(path) is MetaProperties.FileName);
 
     public void Wipe()
     {
         foreach (var path in Files(SimulatedBroker.DataDirectory).Where(path => !IsKept(path)).ToList())
             disk.DeleteFile(path);
-        foreach (var name in disk.ListDirectories(SimulatedBroker.DataDirectory).Where(name => !keepsQuorum || name != MetadataDirectory).ToList())
+        foreach (
+            var name in disk.ListDirectories(SimulatedBroker.DataDirectory)
+                .Where(name => !keepsQuorum || name != MetadataDirectory)
+                .ToList()
+        )
         {
             disk.FlushDirectory($"{SimulatedBroker.DataDirectory}/{name}");
             disk.DeleteDirectory($"{SimulatedBroker.DataDirectory}/{name}");
@@ -118,7 +135,8 @@ internal sealed class DiskDamage(SimulatedDisk disk, Random random, bool keepsQu
     }
 
     /// <summary>A copy like a backup.</summary>
-    public IReadOnlyList<(string Path, byte[] Content)> Copy() => [.. Files(SimulatedBroker.DataDirectory).Where(path => !IsKept(path)).Select(path => (path, DataFiles.Read(disk, path)))];
+    public IReadOnlyList<(string Path, byte[] Content)> Copy() =>
+        [.. Files(SimulatedBroker.DataDirectory).Where(path => !IsKept(path)).Select(path => (path, DataFiles.Read(disk, path)))];
 
     public void Restore(IReadOnlyList<(string Path, byte[] Content)> copy)
     {

@@ -39,16 +39,39 @@ internal sealed class LateFollower(ClusterWorkload workload, string name) : Clus
         var epoch = Random.Next(led);
         var request = new FetchRequest
         {
-            ReplicaState = new() { ReplicaId = follower.Value, ReplicaEpoch = Cluster.Truth.Newest.Brokers.TryGetValue(follower, out var broker) ? broker.Epoch : -1 },
+            ReplicaState = new()
+            {
+                ReplicaId = follower.Value,
+                ReplicaEpoch = Cluster.Truth.Newest.Brokers.TryGetValue(follower, out var broker) ? broker.Epoch : -1,
+            },
             MaxBytes = 1 << 20,
             SessionEpoch = -1,
-            Topics = [new() { TopicId = topic, Partitions = [new() { Partition = index, CurrentLeaderEpoch = epoch, LastFetchedEpoch = -1, FetchOffset = 0, PartitionMaxBytes = 1_000 }] }],
+            Topics =
+            [
+                new()
+                {
+                    TopicId = topic,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            Partition = index,
+                            CurrentLeaderEpoch = epoch,
+                            LastFetchedEpoch = -1,
+                            FetchOffset = 0,
+                            PartitionMaxBytes = 1_000,
+                        },
+                    ],
+                },
+            ],
         };
         try
         {
             using var response = await CallAsync(leader, request, FetchVersion, RequestTimeout);
             if (FetchedData.Of(response.Body).ErrorCode == ErrorCode.None)
-                throw History.Fail($"{partition}: node {leader}, which leads in epoch {led}, took a fetch of broker {follower} under epoch {epoch}");
+                throw History.Fail(
+                    $"{partition}: node {leader}, which leads in epoch {led}, took a fetch of broker {follower} under epoch {epoch}"
+                );
         }
         catch (IOException)
         {

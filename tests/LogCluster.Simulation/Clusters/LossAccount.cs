@@ -25,8 +25,8 @@ internal sealed class LossAccount(ClusterHistory history, ClusterTruth truth, Fu
     private readonly SortedDictionary<(Uuid Topic, int Partition), long> _lost = [];
 
     /// <summary>
-    /// The in-sync replicas when all of them died. Until a broker that started later leads the partition, nothing else is committed, whatever
-    /// the metadata says.
+    /// The in-sync replicas when all of them died. Until a broker that started later leads the partition, nothing else is committed,
+    /// whatever the metadata says.
     /// </summary>
     private readonly SortedDictionary<(Uuid Topic, int Partition), (ImmutableArray<NodeId> InSync, long Offset)> _atDeathOfAll = [];
 
@@ -44,7 +44,11 @@ internal sealed class LossAccount(ClusterHistory history, ClusterTruth truth, Fu
             if (!_suspects.TryGetValue(key, out var suspects))
                 _suspects[key] = suspects = [];
             var keptEnd = isDamaged ? KeptNothing : KeptEnd(node, key);
-            suspects[id] = new Suspicion(brokerEpoch, partition.PartitionEpoch, suspects.TryGetValue(id, out var known) ? Math.Min(keptEnd, known.KeptEnd) : keptEnd);
+            suspects[id] = new Suspicion(
+                brokerEpoch,
+                partition.PartitionEpoch,
+                suspects.TryGetValue(id, out var known) ? Math.Min(keptEnd, known.KeptEnd) : keptEnd
+            );
             var complete = CompleteReplicas(key, partition, truth.Newest);
             // The partition does not miss what another replica loses.
             if (complete.Contains(id))
@@ -61,7 +65,8 @@ internal sealed class LossAccount(ClusterHistory history, ClusterTruth truth, Fu
         return new[] { $"{SimulatedBroker.DataDirectory}/{name}", $"{SimulatedBroker.SecondDirectory}/{name}" }
             .Where(directory => disk.DirectoryExists(directory) && PartitionMetadata.Read(disk, directory) == key.Topic)
             .Select(directory => DataFiles.SoundEnd(disk, directory))
-            .DefaultIfEmpty(0).Max();
+            .DefaultIfEmpty(0)
+            .Max();
     }
 
     /// <summary>Call it before these nodes die at once.</summary>
@@ -115,8 +120,13 @@ internal sealed class LossAccount(ClusterHistory history, ClusterTruth truth, Fu
     {
         foreach (var (node, suspicion) in suspects.ToList())
         {
-            if (partition.InSyncReplicas.Contains(node) && partition.PartitionEpoch > suspicion.PartitionEpoch
-                && image.Brokers.TryGetValue(node, out var broker) && broker.IsActive && broker.Epoch > suspicion.BrokerEpoch)
+            if (
+                partition.InSyncReplicas.Contains(node)
+                && partition.PartitionEpoch > suspicion.PartitionEpoch
+                && image.Brokers.TryGetValue(node, out var broker)
+                && broker.IsActive
+                && broker.Epoch > suspicion.BrokerEpoch
+            )
                 suspects.Remove(node);
         }
     }
@@ -133,12 +143,19 @@ internal sealed class LossAccount(ClusterHistory history, ClusterTruth truth, Fu
         }
 
         // A replica with a damaged disk does not lead while there is another one.
-        var keptEnd = complete.Select(replica => suspects[replica].KeptEnd).Where(end => end != KeptNothing).DefaultIfEmpty(KeptNothing).Min();
+        var keptEnd = complete
+            .Select(replica => suspects[replica].KeptEnd)
+            .Where(end => end != KeptNothing)
+            .DefaultIfEmpty(KeptNothing)
+            .Min();
         if (_lost.TryGetValue(key, out var known) && known <= keptEnd)
             return;
         _lost[key] = keptEnd;
         Count++;
-        history.Trace($"{truth.Newest.FindTopic(key.Topic)?.Name}-{key.Partition} may have lost {(keptEnd == KeptNothing ? "all records" : $"unflushed records from offset {keptEnd} on")}");
+        history.Trace(
+            $"{truth.Newest.FindTopic(key.Topic)?.Name}-{key.Partition} may have lost "
+                + $"{(keptEnd == KeptNothing ? "all records" : $"unflushed records from offset {keptEnd} on")}"
+        );
         history.OnReplicasLost(key.Topic, key.Partition, keptEnd);
     }
 

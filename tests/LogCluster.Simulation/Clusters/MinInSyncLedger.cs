@@ -29,7 +29,9 @@ internal sealed class MinInSyncLedger(SimulatedWorld world, ClusterTruth truth)
         }
     }
 
-    /// <summary>True if enough replicas are in sync now, according to this node or the newest metadata. Call it when you send a request.</summary>
+    /// <summary>
+    /// True if enough replicas are in sync now, according to this node or the newest metadata. Call it when you send a request.
+    /// </summary>
     public bool IsEnoughNow(int node, Uuid topic, int partition) =>
         IsEnough(truth.Newest, topic, partition) || (truth.SeenBy(node) is { } seen && IsEnough(seen, topic, partition));
 
@@ -50,8 +52,15 @@ internal sealed class MinInSyncLedger(SimulatedWorld world, ClusterTruth truth)
         {
             _claims.Dequeue();
             var key = (claim.Partition.Topic.Id, claim.Partition.Index);
-            if (claim.Partition.Topic.IsLive && !(_lastEnough.TryGetValue(key, out var last) && last >= claim.SentAt) && !IsEnough(truth.Newest, key.Id, key.Index))
-                throw world.Fail($"{claim.Partition}: records sent at {claim.SentAt.TotalSeconds} s were acknowledged with acks=all at offset {claim.Offset} while too few replicas were in sync");
+            if (
+                claim.Partition.Topic.IsLive
+                && !(_lastEnough.TryGetValue(key, out var last) && last >= claim.SentAt)
+                && !IsEnough(truth.Newest, key.Id, key.Index)
+            )
+                throw world.Fail(
+                    $"{claim.Partition}: records sent at {claim.SentAt.TotalSeconds} s were acknowledged with acks=all at offset "
+                        + $"{claim.Offset} while too few replicas were in sync"
+                );
         }
     }
 
@@ -62,7 +71,9 @@ internal sealed class MinInSyncLedger(SimulatedWorld world, ClusterTruth truth)
         partition.InSyncReplicas.Length >= Math.Min(MinInSync(image, topic.Name), partition.Replicas.Length);
 
     private static int MinInSync(MetadataImage image, string topic) =>
-        image.ConfigsOf(ConfigResource.Topic(topic)).TryGetValue("min.insync.replicas", out var value) ? int.Parse(value, System.Globalization.CultureInfo.InvariantCulture) : 1;
+        image.ConfigsOf(ConfigResource.Topic(topic)).TryGetValue("min.insync.replicas", out var value)
+            ? int.Parse(value, System.Globalization.CultureInfo.InvariantCulture)
+            : 1;
 
     private sealed record Claim(PartitionHistory Partition, long Offset, TimeSpan SentAt, TimeSpan AcknowledgedAt);
 }

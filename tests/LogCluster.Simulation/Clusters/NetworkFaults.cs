@@ -59,7 +59,9 @@ internal sealed class NetworkFaults(SimulatedWorld world, SimulatedCluster clust
             case ClusterFault.LeaderToFollowersCut:
                 var leader = cluster.AnyLeader(random);
                 // Sometimes the followers still reach the leader, but get no responses.
-                return random.Next(2) == 0 ? [.. Others(leader).Select(id => (leader, id))] : Both(leader, Others(leader).Where(id => id != cluster.ActiveController));
+                return random.Next(2) == 0
+                    ? [.. Others(leader).Select(id => (leader, id))]
+                    : Both(leader, Others(leader).Where(id => id != cluster.ActiveController));
             case ClusterFault.CutFromController:
                 var controller = cluster.ActiveController ?? AnyNode();
                 var victim = random.Next(2) == 0 ? cluster.AnyLeader(random) : AnyNode();

@@ -50,7 +50,12 @@ internal sealed class SimulatedCluster
 
     private SimulatedBroker Make(int id, string voters, ClusterMistake mistake)
     {
-        var config = ClusterNodes.Config(id, Plan.Roles[id - 1], voters, [.. SimulatedBroker.ShortIntervals, .. Plan.Settings, .. mistake.Settings]);
+        var config = ClusterNodes.Config(
+            id,
+            Plan.Roles[id - 1],
+            voters,
+            [.. SimulatedBroker.ShortIntervals, .. Plan.Settings, .. mistake.Settings]
+        );
         var probe = mistake.Probe(id);
         return new SimulatedBroker(World, ClusterNodes.NameOf(id), config, mistake.OnDisk?.Invoke())
         {
@@ -81,17 +86,29 @@ internal sealed class SimulatedCluster
     /// <summary>A node that leads some partition; any node if there is none.</summary>
     public int AnyLeader(Random random)
     {
-        var leaders = Truth.Newest.Topics.Values.SelectMany(topic => topic.Partitions.Values).Select(partition => partition.Leader.Value).Where(id => id > 0).Distinct().Order().ToList();
+        var leaders = Truth
+            .Newest.Topics.Values.SelectMany(topic => topic.Partitions.Values)
+            .Select(partition => partition.Leader.Value)
+            .Where(id => id > 0)
+            .Distinct()
+            .Order()
+            .ToList();
         return leaders.Count > 0 ? leaders[random.Next(leaders.Count)] : random.Next(1, Ids.Count + 1);
     }
 
-    /// <summary>All replicas of a partition, if the active controller and a majority of the voters are not among them; null if there is no such partition.</summary>
+    /// <summary>
+    /// All replicas of a partition, if the active controller and a majority of the voters are not among them; null if there is no such
+    /// partition.
+    /// </summary>
     public IReadOnlyCollection<int>? FindReplicasWithoutQuorum()
     {
         var voters = Ids.Where(id => Plan.Roles[id - 1] == ClusterNodes.BothRoles).ToList();
-        return Truth.Newest.Topics.Values.SelectMany(topic => topic.Partitions.Values)
+        return Truth
+            .Newest.Topics.Values.SelectMany(topic => topic.Partitions.Values)
             .Select(partition => partition.Replicas.Select(replica => replica.Value).ToList())
-            .FirstOrDefault(replicas => !replicas.Contains(ActiveController ?? 0) && replicas.Count(voters.Contains) <= (voters.Count - 1) / 2);
+            .FirstOrDefault(replicas =>
+                !replicas.Contains(ActiveController ?? 0) && replicas.Count(voters.Contains) <= (voters.Count - 1) / 2
+            );
     }
 
     /// <summary>True for a broker that is not the coordinator of the groups in the newest metadata.</summary>
@@ -108,11 +125,15 @@ internal sealed class SimulatedCluster
     public int CoordinatorReplacedSince(PeerAddress broker)
     {
         var id = Ids.First(id => AddressOf(id) == broker);
-        return Truth.SeenBy(id)?.FindTopic(OffsetsTopic) is { } topic && topic.Partitions[0] is var partition && partition.Leader.Value != id ? partition.LeaderEpoch.Value : -1;
+        return
+            Truth.SeenBy(id)?.FindTopic(OffsetsTopic) is { } topic && topic.Partitions[0] is var partition && partition.Leader.Value != id
+            ? partition.LeaderEpoch.Value
+            : -1;
     }
 
     /// <summary>The node that believes that it is the active controller, if there is one.</summary>
-    public int? ActiveController => _nodes.Where(node => node.Value.IsUp && node.Value.IsActiveController).Select(node => (int?)node.Key).FirstOrDefault();
+    public int? ActiveController =>
+        _nodes.Where(node => node.Value.IsUp && node.Value.IsActiveController).Select(node => (int?)node.Key).FirstOrDefault();
 
     /// <summary>The first problem that keeps the cluster from being healthy; null if there is none.</summary>
     public string? FindProblem()
@@ -133,7 +154,8 @@ internal sealed class SimulatedCluster
             foreach (var (index, partition) in topic.Partitions)
             {
                 if (partition.Leader == NodeId.None || partition.InSyncReplicas.Length < partition.Replicas.Length || partition.IsMoving)
-                    return $"{topic.Name}-{index} has leader {partition.Leader}, in sync {string.Join(' ', partition.InSyncReplicas)} of {string.Join(' ', partition.Replicas)}";
+                    return $"{topic.Name}-{index} has leader {partition.Leader}, "
+                        + $"in sync {string.Join(' ', partition.InSyncReplicas)} of {string.Join(' ', partition.Replicas)}";
             }
         }
 

@@ -33,7 +33,9 @@ internal sealed class SingleCopyLedger(SimulatedCluster cluster)
             if (lost.Count > 0 && now.Value <= entry.LeaderEpoch)
             {
                 throw cluster.World.Fail(
-                    $"{entry.Partition}: record {lost[0]} was acknowledged with acks=1 at {entry.BaseOffset} in leader epoch {entry.LeaderEpoch}, which has not ended, but the record is missing");
+                    $"{entry.Partition}: record {lost[0]} was acknowledged with acks=1 at {entry.BaseOffset} in leader epoch "
+                        + $"{entry.LeaderEpoch}, which has not ended, but the record is missing"
+                );
             }
         }
     }

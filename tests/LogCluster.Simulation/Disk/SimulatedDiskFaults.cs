@@ -83,7 +83,9 @@ public sealed class SimulatedDiskFaults
     internal void Clear() => (Unreadable, Unrenamable, Full, WithoutHandle) = (null, null, null, null);
 
     internal bool IsBroken(string path) =>
-        BrokenDirectory is { } broken && path.StartsWith(broken, StringComparison.Ordinal) && (path.Length == broken.Length || path[broken.Length] == '/');
+        BrokenDirectory is { } broken
+        && path.StartsWith(broken, StringComparison.Ordinal)
+        && (path.Length == broken.Length || path[broken.Length] == '/');
 
     internal bool WriteFails() => FailWriteIn > 0 && --FailWriteIn == 0;
 

@@ -4,7 +4,8 @@ using Microsoft.Win32.SafeHandles;
 namespace LogCluster.Simulation.Disk;
 
 /// <summary>An open file. A crash closes it.</summary>
-internal sealed class SimulatedDiskHandle(SimulatedDisk disk, SimulatedDiskFile file, string path, bool writable, int incarnation) : IDiskFile
+internal sealed class SimulatedDiskHandle(SimulatedDisk disk, SimulatedDiskFile file, string path, bool writable, int incarnation)
+    : IDiskFile
 {
     private bool _disposed;
 

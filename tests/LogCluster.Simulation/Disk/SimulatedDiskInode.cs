@@ -79,7 +79,12 @@ internal sealed class SimulatedDiskFile : SimulatedDiskInode
     public override void LosePower(Random random)
     {
         var length = _durable.Length;
-        var percentKept = random.Next(4) switch { 0 => 0, 1 => 100, _ => random.Next(101) };
+        var percentKept = random.Next(4) switch
+        {
+            0 => 0,
+            1 => 100,
+            _ => random.Next(101),
+        };
         foreach (var (offset, bytes) in _unflushed)
         {
             if (bytes is null)
@@ -89,7 +94,7 @@ internal sealed class SimulatedDiskFile : SimulatedDiskInode
                 continue;
             }
 
-            for (var at = 0; at < bytes.Length;)
+            for (var at = 0; at < bytes.Length; )
             {
                 var count = Math.Min(bytes.Length - at, SectorBytes - (int)((offset + at) % SectorBytes));
                 if (random.Next(100) < percentKept)
@@ -150,11 +155,12 @@ internal sealed class SimulatedDiskDirectory : SimulatedDiskInode
 
     public void Unlink(string name) => Change(names => names.Remove(name));
 
-    public void Rename(string from, string to) => Change(names =>
-    {
-        if (names.Remove(from, out var inode))
-            names[to] = inode;
-    });
+    public void Rename(string from, string to) =>
+        Change(names =>
+        {
+            if (names.Remove(from, out var inode))
+                names[to] = inode;
+        });
 
     private void Change(Action<SortedDictionary<string, SimulatedDiskInode>> change)
     {

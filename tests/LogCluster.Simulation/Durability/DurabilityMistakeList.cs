@@ -9,7 +9,10 @@ using LogCluster.Storage.Segments;
 
 namespace LogCluster.Simulation.Durability;
 
-/// <summary>All mistakes that can be planted into the journal, compaction and the checks for damage, by name. A test asserts that the simulator catches each.</summary>
+/// <summary>
+/// All mistakes that can be planted into the journal, compaction and the checks for damage, by name. A test asserts that the simulator
+/// catches each.
+/// </summary>
 public static class DurabilityMistakeList
 {
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
@@ -31,11 +34,14 @@ public static class DurabilityMistakeList
     public static IEnumerable<string> Names => All.Keys;
 
     internal static ClusterMistake Find(string? name) =>
-        name is null ? ClusterMistake.None : All.GetValueOrDefault(name) ?? throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+        name is null
+            ? ClusterMistake.None
+            : All.GetValueOrDefault(name) ?? throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
     private static ClusterMistake OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskMistake(wrap) };
 
-    private static ClusterMistake BeforeStart(Action<SimulatedDisk, string> change) => new() { OnDisk = () => new ChangedPartitions(change) };
+    private static ClusterMistake BeforeStart(Action<SimulatedDisk, string> change) =>
+        new() { OnDisk = () => new ChangedPartitions(change) };
 
     private static void DeleteSwaps(SimulatedDisk disk, string directory)
     {
@@ -52,7 +58,9 @@ public static class DurabilityMistakeList
     private static void RaiseCompactedOffset(SimulatedDisk disk, string directory)
     {
         const string Checkpoint = $"{SimulatedBroker.DataDirectory}/{OffsetCheckpoint.CleanerFile}";
-        var raised = OffsetCheckpoint.Read(disk, Checkpoint).Select(entry => new KeyValuePair<TopicPartition, long>(entry.Key, long.MaxValue));
+        var raised = OffsetCheckpoint
+            .Read(disk, Checkpoint)
+            .Select(entry => new KeyValuePair<TopicPartition, long>(entry.Key, long.MaxValue));
         OffsetCheckpoint.Write(disk, Checkpoint, raised);
     }
 

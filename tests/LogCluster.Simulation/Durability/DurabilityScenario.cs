@@ -8,8 +8,9 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Simulation.Durability;
 
 /// <summary>
-/// Writes a compacted topic and a plain one with flush.policy=group, on one node or three, while their disks fail in every way. No acknowledged record may be lost, and no
-/// damaged one served. The only excuse for a loss is a changed bit in the only copy, so a single node gets that fault last.
+/// Writes a compacted topic and a plain one with flush.policy=group, on one node or three, while their disks fail in every way. No
+/// acknowledged record may be lost, and no damaged one served. The only excuse for a loss is a changed bit in the only copy, so a single
+/// node gets that fault last.
 /// </summary>
 public static class DurabilityScenario
 {
@@ -28,7 +29,15 @@ public static class DurabilityScenario
         var cluster = new SimulatedCluster(world, history, plan.Cluster, DurabilityMistakeList.Find(mistake));
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload, new KeyLedger(history), plan));
-        return new SimulationResult(seed, violation, world.TraceHash, world.EventCount, history.AcknowledgedRecords, history.RecordsRead, world.TraceLines);
+        return new SimulationResult(
+            seed,
+            violation,
+            world.TraceHash,
+            world.EventCount,
+            history.AcknowledgedRecords,
+            history.RecordsRead,
+            world.TraceLines
+        );
     }
 
     private static void Run(ClusterWorkload workload, KeyLedger ledger, DurabilityPlan plan)
@@ -44,7 +53,9 @@ public static class DurabilityScenario
         while (!admin.HasCreated)
             world.RunFor(TimeSpan.FromMilliseconds(100));
         var (table, events) = (workload.History.Topics[0].Partitions[0], workload.History.Topics[1].Partitions[0]);
-        clients.AddRange(new[] { table, table, events }.Select((partition, id) => new KeyedProducer(workload, ledger, partition, id).Start()));
+        clients.AddRange(
+            new[] { table, table, events }.Select((partition, id) => new KeyedProducer(workload, ledger, partition, id).Start())
+        );
         clients.Add(new PassReader(workload, ledger, plan, "reader").Start());
         world.RunUntil(nemesis.Start(), WorkMax, "the work");
 
@@ -62,24 +73,31 @@ public static class DurabilityScenario
             world.RunUntil(nemesis.Repair(), ProgressMax, "the second repair");
         Audit(1);
 
-        void Audit(int round) => world.RunUntil(new PassReader(workload, ledger, plan, $"auditor-{round}").Start(), 2 * ProgressMax, "reading everything");
+        void Audit(int round) =>
+            world.RunUntil(new PassReader(workload, ledger, plan, $"auditor-{round}").Start(), 2 * ProgressMax, "reading everything");
     }
 
-    /// <summary>Flips bits after a power loss or a clean stop. Indexes, snapshots and checkpoints follow from the logs, so their damage excuses nothing.</summary>
+    /// <summary>
+    /// Flips bits after a power loss or a clean stop. Indexes, snapshots and checkpoints follow from the logs, so their damage excuses
+    /// nothing.
+    /// </summary>
     private static void DamageOnlyCopy(SimulatedWorld world, SimulatedBroker node, KeyLedger ledger)
     {
         var isOrderly = false;
         if (world.Random.Next(3) == 0)
             world.RunUntil(world.Nemesis!.Run(async () => isOrderly = await node.StopAsync(world.Nemesis)), ProgressMax, "the clean stop");
         node.Crash(powerLoss: true, isOrderly);
-        var damaged = new DiskDamage(node.Machine.Disk, world.Random, keepsQuorum: true, what => world.Trace($"nemesis: {what}")).FlipBits();
+        var damaged = new DiskDamage(node.Machine.Disk, world.Random, keepsQuorum: true, what =>
+            world.Trace($"nemesis: {what}")
+        ).FlipBits();
         ledger.ExcusesLoss = damaged.Any(path => DataFiles.IsLog(path) || DataFiles.IsJournal(path) || DataFiles.IsMetadata(path));
         var epochFiles = damaged.Where(path => Path.GetFileName(path) == LeaderEpochCheckpoint.FileName).ToList();
         (node.HasDiskFault, node.WasDamaged) = (ledger.ExcusesLoss, ledger.ExcusesLoss || epochFiles.Count > 0);
         Start(world, node);
         if (ledger.ExcusesLoss || epochFiles.Count == 0)
             return;
-        // A node cannot always tell whether this file is wrong or a batch, and then refuses the batch. Without the file it must serve everything again.
+        // A node cannot always tell whether this file is wrong or a batch, and then refuses the batch. Without the file it must serve
+        // everything again.
         node.Crash(powerLoss: false);
         epochFiles.ForEach(node.Machine.Disk.DeleteFile);
         node.WasDamaged = false;
@@ -107,24 +125,62 @@ internal sealed record DurabilityPlan(ClusterPlan Cluster, int CompactionLagMs, 
 
     private static readonly ClusterFault[] OfOneNode =
     [
-        ClusterFault.PowerLossOfAll, ClusterFault.PowerLossOfAll, ClusterFault.CrashWhileWriting, ClusterFault.CrashWhileWriting, ClusterFault.CrashWhileWriting, ClusterFault.KillOne,
-        ClusterFault.CleanRestart, ClusterFault.WriteError, ClusterFault.FlushError, ClusterFault.DiskFull, ClusterFault.NoRoomForPartitions,
+        ClusterFault.PowerLossOfAll,
+        ClusterFault.PowerLossOfAll,
+        ClusterFault.CrashWhileWriting,
+        ClusterFault.CrashWhileWriting,
+        ClusterFault.CrashWhileWriting,
+        ClusterFault.KillOne,
+        ClusterFault.CleanRestart,
+        ClusterFault.WriteError,
+        ClusterFault.FlushError,
+        ClusterFault.DiskFull,
+        ClusterFault.NoRoomForPartitions,
     ];
 
-    private static readonly ClusterFault[] OfCluster = [.. OfOneNode, ClusterFault.KillLeader, ClusterFault.SlowDisk, .. Enumerable.Repeat(ClusterFault.BitFlips, 6)];
+    private static readonly ClusterFault[] OfCluster =
+    [
+        .. OfOneNode,
+        ClusterFault.KillLeader,
+        ClusterFault.SlowDisk,
+        .. Enumerable.Repeat(ClusterFault.BitFlips, 6),
+    ];
 
     public static DurabilityPlan Of(Random random, int nodes)
     {
-        var (lagMs, retentionMs) = (random.Next(4) == 0 ? random.Next(2_000) : 0, nodes == 1 ? random.Next(2_000, 5_000) : ClusterDeleteRetentionMs);
+        var (lagMs, retentionMs) = (
+            random.Next(4) == 0 ? random.Next(2_000) : 0,
+            nodes == 1 ? random.Next(2_000, 5_000) : ClusterDeleteRetentionMs
+        );
         var events = new TopicPlan(
-            "events", PartitionCount: 1, FlushMessages: null, HasLogAppendTime: false, RetentionBytes: null, SegmentBytes: random.Next(4_000, 30_000), random.Next(800), Codec: null, IsStable: true)
+            "events",
+            PartitionCount: 1,
+            FlushMessages: null,
+            HasLogAppendTime: false,
+            RetentionBytes: null,
+            SegmentBytes: random.Next(4_000, 30_000),
+            random.Next(800),
+            Codec: null,
+            IsStable: true
+        )
         {
             FlushesInGroups = true,
             ReplicationFactor = nodes,
         };
         var table = events with { Name = "table", IsCompacted = true, SegmentBytes = random.Next(2_000, 8_000) };
         var cluster = new ClusterPlan(
-            [.. Enumerable.Repeat(ClusterNodes.BothRoles, nodes)], [table, events], FlushesAll: true, FaultCount: random.Next(2, 5), Overlaps: false, 0, 0, 0, 0, Churns: false, FetchSessions: 1_000)
+            [.. Enumerable.Repeat(ClusterNodes.BothRoles, nodes)],
+            [table, events],
+            FlushesAll: true,
+            FaultCount: random.Next(2, 5),
+            Overlaps: false,
+            0,
+            0,
+            0,
+            0,
+            Churns: false,
+            FetchSessions: 1_000
+        )
         {
             FlushesInGroups = true,
             Faults = nodes == 1 ? OfOneNode : OfCluster,

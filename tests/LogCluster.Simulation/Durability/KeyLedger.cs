@@ -3,8 +3,8 @@ using LogCluster.Simulation.Checks;
 namespace LogCluster.Simulation.Durability;
 
 /// <summary>
-/// Every record that producers sent, with its offset once a response has shown it. Each record has its own timestamp, which also identifies a tombstone.
-/// A key has one producer, so its records are in the order in which they were sent.
+/// Every record that producers sent, with its offset once a response has shown it. Each record has its own timestamp, which also identifies
+/// a tombstone. A key has one producer, so its records are in the order in which they were sent.
 /// </summary>
 internal sealed class KeyLedger(ClusterHistory history)
 {

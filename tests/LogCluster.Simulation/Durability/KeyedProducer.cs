@@ -7,8 +7,11 @@ using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Simulation.Durability;
 
-/// <summary>An idempotent producer of values and tombstones for its own keys in one partition. It repeats each batch until it is acknowledged.</summary>
-internal sealed class KeyedProducer(ClusterWorkload workload, KeyLedger ledger, PartitionHistory partition, int id) : ClusterClient(workload, $"producer-{id}")
+/// <summary>
+/// An idempotent producer of values and tombstones for its own keys in one partition. It repeats each batch until it is acknowledged.
+/// </summary>
+internal sealed class KeyedProducer(ClusterWorkload workload, KeyLedger ledger, PartitionHistory partition, int id)
+    : ClusterClient(workload, $"producer-{id}")
 {
     private const short ProduceVersion = 11;
     private const int Keys = 40;
@@ -53,7 +56,13 @@ internal sealed class KeyedProducer(ClusterWorkload workload, KeyLedger ledger, 
     private byte[] Build(List<KeyedRecord> records)
     {
         var codec = Random.Next(4) == 0 ? (CompressionCodec)Random.Next(5) : CompressionCodec.None;
-        using var batch = new RecordBatchBuilder { Codec = codec, ProducerId = id, ProducerEpoch = 0, BaseSequence = _sequence };
+        using var batch = new RecordBatchBuilder
+        {
+            Codec = codec,
+            ProducerId = id,
+            ProducerEpoch = 0,
+            BaseSequence = _sequence,
+        };
         foreach (var record in records)
             batch.Append(record.TimestampMs, new[] { record.Key }, record.Value is null ? NullableBytes.Null : record.Value.AsSpan());
         return batch.Build().ToArray();
@@ -68,7 +77,10 @@ internal sealed class KeyedProducer(ClusterWorkload workload, KeyLedger ledger, 
         {
             Acks = -1,
             TimeoutMs = TimeoutMs,
-            TopicData = [new() { Name = partition.Topic.Name, PartitionData = [new() { Index = partition.Index, Records = new RecordData(batch) }] }],
+            TopicData =
+            [
+                new() { Name = partition.Topic.Name, PartitionData = [new() { Index = partition.Index, Records = new RecordData(batch) }] },
+            ],
         };
         try
         {

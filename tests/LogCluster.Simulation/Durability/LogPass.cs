@@ -3,7 +3,10 @@ using LogCluster.Simulation.Checks;
 
 namespace LogCluster.Simulation.Durability;
 
-/// <summary>Checks one pass through a replica from its start. Each record must be as it was sent, and compaction must explain each one that is missing.</summary>
+/// <summary>
+/// Checks one pass through a replica from its start. Each record must be as it was sent, and compaction must explain each one that is
+/// missing.
+/// </summary>
 internal sealed class LogPass(ClusterHistory history, KeyLedger ledger, DurabilityPlan plan, PartitionHistory partition, long startedMs)
 {
     /// <summary>The keys that have a value, for a consumer that builds a table.</summary>
@@ -33,8 +36,13 @@ internal sealed class LogPass(ClusterHistory history, KeyLedger ledger, Durabili
 
     private void OnRecord(in RecordView record, long nowMs)
     {
-        if (ledger.Find(record.TimestampMs) is not { } sent || sent.Partition != partition || !record.Key.Span.SequenceEqual([sent.Key]) ||
-            record.Value.IsNull != (sent.Value is null) || !record.Value.Span.SequenceEqual(sent.Value))
+        if (
+            ledger.Find(record.TimestampMs) is not { } sent
+            || sent.Partition != partition
+            || !record.Key.Span.SequenceEqual([sent.Key])
+            || record.Value.IsNull != (sent.Value is null)
+            || !record.Value.Span.SequenceEqual(sent.Value)
+        )
             throw history.Fail($"{partition}: no producer sent the record at offset {record.Offset}");
         ledger.OnSeen(sent, record.Offset);
         SkipTo(record.Offset, nowMs);

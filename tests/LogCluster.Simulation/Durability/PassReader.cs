@@ -5,8 +5,12 @@ using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Simulation.Durability;
 
-/// <summary>Reads one replica after the other from its start while the work goes on. After the work, every replica must have everything that was acknowledged.</summary>
-internal sealed class PassReader(ClusterWorkload workload, KeyLedger ledger, DurabilityPlan plan, string name) : ClusterClient(workload, name)
+/// <summary>
+/// Reads one replica after the other from its start while the work goes on. After the work, every replica must have everything that was
+/// acknowledged.
+/// </summary>
+internal sealed class PassReader(ClusterWorkload workload, KeyLedger ledger, DurabilityPlan plan, string name)
+    : ClusterClient(workload, name)
 {
     private const short FetchVersion = 17;
     private const int PauseMsMax = 3_000;
@@ -35,10 +39,17 @@ internal sealed class PassReader(ClusterWorkload workload, KeyLedger ledger, Dur
     {
         foreach (var node in Cluster.Ids)
         {
-            for (var attempt = 1; await ReadAsync(partition, node) is var (end, error) && end != ledger.EndOf(partition) && !ledger.ExcusesLoss; attempt++)
+            for (
+                var attempt = 1;
+                await ReadAsync(partition, node) is var (end, error) && end != ledger.EndOf(partition) && !ledger.ExcusesLoss;
+                attempt++
+            )
             {
                 if (attempt == AttemptsMax)
-                    throw History.Fail($"{partition}: reading node {node} ends at {end} with {error}, but records up to {ledger.EndOf(partition)} were acknowledged");
+                    throw History.Fail(
+                        $"{partition}: reading node {node} ends at {end} with {error}, "
+                            + $"but records up to {ledger.EndOf(partition)} were acknowledged"
+                    );
                 await Delay(RetryMs);
             }
         }
@@ -60,8 +71,19 @@ internal sealed class PassReader(ClusterWorkload workload, KeyLedger ledger, Dur
 
     private async Task<FetchedData> FetchAsync(PartitionHistory partition, int node, long offset)
     {
-        var wanted = new FetchRequest.FetchPartition { Partition = partition.Index, CurrentLeaderEpoch = -1, FetchOffset = offset, PartitionMaxBytes = Random.Next(1, FetchBytesMax) };
-        var request = new FetchRequest { MaxBytes = FetchBytesMax, SessionEpoch = -1, Topics = [new() { TopicId = partition.Topic.Id, Partitions = [wanted] }] };
+        var wanted = new FetchRequest.FetchPartition
+        {
+            Partition = partition.Index,
+            CurrentLeaderEpoch = -1,
+            FetchOffset = offset,
+            PartitionMaxBytes = Random.Next(1, FetchBytesMax),
+        };
+        var request = new FetchRequest
+        {
+            MaxBytes = FetchBytesMax,
+            SessionEpoch = -1,
+            Topics = [new() { TopicId = partition.Topic.Id, Partitions = [wanted] }],
+        };
         try
         {
             using var response = await CallAsync(node, request, FetchVersion, RequestTimeout);

@@ -54,7 +54,10 @@ internal sealed class GroupHistory(string name, int partitionCount, ClusterHisto
         foreach (var partition in partitions)
         {
             if (!_owners.TryAdd((generation, partition), member) && _owners[(generation, partition)] != member)
-                throw cluster.Fail($"partition {partition} of group {Name} has two owners in generation {generation}: {_owners[(generation, partition)]} and {member}");
+                throw cluster.Fail(
+                    $"partition {partition} of group {Name} has two owners in generation {generation}: "
+                        + $"{_owners[(generation, partition)]} and {member}"
+                );
         }
     }
 
@@ -75,20 +78,30 @@ internal sealed class GroupHistory(string name, int partitionCount, ClusterHisto
     }
 
     /// <summary>The offsets that the response to a request must have, if it is sent now.</summary>
-    /// <param name="mayBeOutdated">True if the broker may not know yet that another one is the coordinator. Then it may return older offsets.</param>
+    /// <param name="mayBeOutdated">
+    /// True if the broker may not know yet that another one is the coordinator. Then it may return older offsets.
+    /// </param>
     public ExpectedCommits Expect(bool mayBeOutdated)
     {
         ForgetAfterPowerLoss();
-        return new ExpectedCommits([.. _committed.Select(committed => mayBeOutdated || _isUncertain ? null : committed)], cluster.PowerLossCount, _deletionCount);
+        return new ExpectedCommits(
+            [.. _committed.Select(committed => mayBeOutdated || _isUncertain ? null : committed)],
+            cluster.PowerLossCount,
+            _deletionCount
+        );
     }
 
     public void OnFetched(string member, int partition, long offset, ExpectedCommits expected)
     {
         if (offset > _attempted[partition])
-            throw cluster.Fail($"{member} read the committed offset {offset} of partition {partition} of group {Name}, but no client committed it");
+            throw cluster.Fail(
+                $"{member} read the committed offset {offset} of partition {partition} of group {Name}, but no client committed it"
+            );
         var isExcused = _isUncertain || expected.Deletions != _deletionCount || MayBeLost(expected.PowerLosses);
         if (!isExcused && expected.Floors[partition] is { } least && offset < least)
-            throw cluster.Fail($"{member} read the committed offset {offset} of partition {partition} of group {Name}, but {least} was acknowledged before");
+            throw cluster.Fail(
+                $"{member} read the committed offset {offset} of partition {partition} of group {Name}, but {least} was acknowledged before"
+            );
     }
 
     /// <summary>A member that was replaced, or whose generation has ended, got the response of a current member.</summary>
@@ -96,7 +109,10 @@ internal sealed class GroupHistory(string name, int partitionCount, ClusterHisto
     public void OnPastMembershipAccepted(string member, PastMembership past, int powerLosses)
     {
         if (!MayBeLost(powerLosses))
-            throw cluster.Fail($"group {Name} accepted a request of {member} as {past.MemberId} in generation {past.Generation}, although a later membership had begun");
+            throw cluster.Fail(
+                $"group {Name} accepted a request of {member} as {past.MemberId} in generation {past.Generation}, "
+                    + "although a later membership had begun"
+            );
     }
 
     /// <summary>The coordinator knows the member, and renewed its session at <paramref name="sentAt"/> or later.</summary>
@@ -106,9 +122,8 @@ internal sealed class GroupHistory(string name, int partitionCount, ClusterHisto
     public void OnMayHaveLeft(string member) => _contacts.Remove(member);
 
     /// <summary>Members whose sessions have not expired at <paramref name="at"/>.</summary>
-    public IReadOnlyDictionary<string, TimeSpan> LiveMembers(TimeSpan at) => _contacts
-        .Where(contact => at < contact.Value + TimeSpan.FromMilliseconds(GroupMember.SessionTimeoutMs))
-        .ToDictionary();
+    public IReadOnlyDictionary<string, TimeSpan> LiveMembers(TimeSpan at) =>
+        _contacts.Where(contact => at < contact.Value + TimeSpan.FromMilliseconds(GroupMember.SessionTimeoutMs)).ToDictionary();
 
     /// <summary>The coordinator allowed an operation that needs an empty group.</summary>
     /// <param name="liveBefore">The live members when the request was sent.</param>
@@ -117,7 +132,14 @@ internal sealed class GroupHistory(string name, int partitionCount, ClusterHisto
         if (!commitsAreDurable && cluster.PowerLossCount > 0)
             return;
         var live = LiveMembers(at);
-        if (liveBefore.FirstOrDefault(before => live.ContainsKey(before.Key) && at < before.Value + TimeSpan.FromMilliseconds(GroupMember.SessionTimeoutMs)).Key is { } member)
+        if (
+            liveBefore
+                .FirstOrDefault(before =>
+                    live.ContainsKey(before.Key) && at < before.Value + TimeSpan.FromMilliseconds(GroupMember.SessionTimeoutMs)
+                )
+                .Key is
+            { } member
+        )
             throw cluster.Fail($"the coordinator allowed {what} of group {Name} while {member} was a member");
     }
 

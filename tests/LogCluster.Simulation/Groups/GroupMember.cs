@@ -175,7 +175,13 @@ internal sealed class GroupMember(Workload workload, string name, GroupHistory g
 
     private async Task HeartbeatAsync(BrokerClient broker)
     {
-        var request = new HeartbeatRequest { GroupId = group.Name, GenerationId = _generation, MemberId = _memberId, GroupInstanceId = instanceId };
+        var request = new HeartbeatRequest
+        {
+            GroupId = group.Name,
+            GenerationId = _generation,
+            MemberId = _memberId,
+            GroupInstanceId = instanceId,
+        };
         var (sentAt, replaced) = (Workload.World.Now, Workload.ReplacedSince(broker.Remote));
         using var response = await broker.SendAsync(request, HeartbeatVersion, RequestTimeout);
         CheckReplaced(broker, replaced, response.Body.ErrorCode, "heartbeat");
@@ -188,7 +194,10 @@ internal sealed class GroupMember(Workload workload, string name, GroupHistory g
     {
         if (_owned.Count == 0)
             return;
-        var positions = _owned.Where(_ => Random.Next(2) == 0).Select(partition => (Partition: partition, Offset: group.NextPosition(partition))).ToList();
+        var positions = _owned
+            .Where(_ => Random.Next(2) == 0)
+            .Select(partition => (Partition: partition, Offset: group.NextPosition(partition)))
+            .ToList();
         var (powerLosses, replaced) = (History.PowerLossCount, Workload.ReplacedSince(broker.Remote));
         using var response = await broker.SendAsync(Commit(_memberId, _generation, positions), CommitVersion, RequestTimeout);
         foreach (var answer in response.Body.Topics.SelectMany(topic => topic.Partitions))
@@ -196,7 +205,11 @@ internal sealed class GroupMember(Workload workload, string name, GroupHistory g
             CheckReplaced(broker, replaced, answer.ErrorCode, "commit");
             Workload.Loads.OnAnswer(broker.Remote, answer.ErrorCode);
             if (answer.ErrorCode == ErrorCode.None)
-                group.OnCommitAcknowledged(answer.PartitionIndex, positions.First(position => position.Partition == answer.PartitionIndex).Offset, powerLosses);
+                group.OnCommitAcknowledged(
+                    answer.PartitionIndex,
+                    positions.First(position => position.Partition == answer.PartitionIndex).Offset,
+                    powerLosses
+                );
             else
                 await OnErrorAsync(answer.ErrorCode, "commit");
         }
@@ -208,7 +221,11 @@ internal sealed class GroupMember(Workload workload, string name, GroupHistory g
     private async Task CheckCommitsAsync(BrokerClient broker)
     {
         var (expected, replaced) = (group.Expect(mayBeOutdated: false), Workload.ReplacedSince(broker.Remote));
-        using var response = await broker.SendAsync(GroupProtocol.FetchOffsets(group.Name, group.PartitionCount), GroupProtocol.FetchOffsetsVersion, RequestTimeout);
+        using var response = await broker.SendAsync(
+            GroupProtocol.FetchOffsets(group.Name, group.PartitionCount),
+            GroupProtocol.FetchOffsetsVersion,
+            RequestTimeout
+        );
         var answer = response.Body.Groups[0];
         Workload.Loads.OnAnswer(broker.Remote, answer.ErrorCode);
         CheckReplaced(broker, replaced, answer.ErrorCode, "offset fetch");
@@ -233,12 +250,19 @@ internal sealed class GroupMember(Workload workload, string name, GroupHistory g
     private void CheckReplaced(BrokerClient broker, int replaced, ErrorCode error, string what)
     {
         if (error == ErrorCode.None && replaced >= 0 && Workload.ReplacedSince(broker.Remote) == replaced)
-            throw History.Fail($"{broker.Remote} accepted the {what} of {Name}, although it knew since epoch {replaced} that it was not the coordinator of group {group.Name}");
+            throw History.Fail(
+                $"{broker.Remote} accepted the {what} of {Name}, "
+                    + $"although it knew since epoch {replaced} that it was not the coordinator of group {group.Name}"
+            );
     }
 
     private async Task LeaveAsync(BrokerClient broker)
     {
-        var request = new LeaveGroupRequest { GroupId = group.Name, Members = [new() { MemberId = _memberId, GroupInstanceId = instanceId }] };
+        var request = new LeaveGroupRequest
+        {
+            GroupId = group.Name,
+            Members = [new() { MemberId = _memberId, GroupInstanceId = instanceId }],
+        };
         Forget();
         using var response = await broker.SendAsync(request, LeaveVersion, RequestTimeout);
         await Delay(Random.Next(AbsenceMsMax));

@@ -14,7 +14,9 @@ public static class GroupMistakeList
     private const int OffsetAt = sizeof(short);
 
     private static readonly SortedDictionary<string, GroupMistake> All = new(
-        MistakenGroupRules.All.ToDictionary(mistaken => mistaken.Name, mistaken => GroupMistake.OfRules(mistaken.Rules)), StringComparer.Ordinal)
+        MistakenGroupRules.All.ToDictionary(mistaken => mistaken.Name, mistaken => GroupMistake.OfRules(mistaken.Rules)),
+        StringComparer.Ordinal
+    )
     {
         ["answers-before-the-append"] = new() { OnDisk = () => new LostLastBatches() },
         ["host-leads-before-it-knows-the-log"] = GroupMistake.OfHost(new SkipsReplay()),
@@ -28,13 +30,17 @@ public static class GroupMistakeList
         ["commits-not-flushed"] = OnDisk(disk => new UnflushedFiles(disk, DataFiles.IsLog)),
         ["commits-acknowledged-from-memory"] = OnDisk(disk => new LateWrites(disk)),
         ["names-of-partitions-not-flushed"] = OnDisk(disk => new UnflushedDirectories(disk, path => Path.GetDirectoryName(path) == "/")),
-        ["metadata-log-not-flushed"] = OnDisk(disk => new UnflushedFiles(disk, path => DataFiles.IsMetadata(path) && DataFiles.Has(path, ".log"))),
+        ["metadata-log-not-flushed"] = OnDisk(disk => new UnflushedFiles(disk, path =>
+            DataFiles.IsMetadata(path) && DataFiles.Has(path, ".log")
+        )),
     };
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static GroupMistake? Find(string? name) => name is null ? null
-        : All.TryGetValue(name, out var mistake) ? mistake : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+    internal static GroupMistake? Find(string? name) =>
+        name is null ? null
+        : All.TryGetValue(name, out var mistake) ? mistake
+        : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
     private sealed class SkipsReplay : HostRules
     {
@@ -74,7 +80,9 @@ internal sealed record GroupMistake
 
     public NodeProbe Probe { get; init; } = new();
 
-    public static GroupMistake OfRules(GroupRules rules) => new() { Probe = new NodeProbe { Groups = settings => settings with { Rules = rules } } };
+    public static GroupMistake OfRules(GroupRules rules) =>
+        new() { Probe = new NodeProbe { Groups = settings => settings with { Rules = rules } } };
 
-    public static GroupMistake OfHost(HostRules rules) => new() { Probe = new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
+    public static GroupMistake OfHost(HostRules rules) =>
+        new() { Probe = new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
 }

@@ -9,7 +9,8 @@ namespace LogCluster.Simulation.Groups;
 /// A client outside all groups that interferes with them: it describes and deletes them, deletes their offsets and commits for them. The
 /// coordinator must refuse all changes while a group has members. The client also commits once for a group that never has members.
 /// </summary>
-internal sealed class GroupOutsider(Workload workload, string name, IReadOnlyList<GroupHistory> groups, GroupHistory emptyGroup) : SimulatedClient(workload, name)
+internal sealed class GroupOutsider(Workload workload, string name, IReadOnlyList<GroupHistory> groups, GroupHistory emptyGroup)
+    : SimulatedClient(workload, name)
 {
     private const short DescribeVersion = 5;
     private const short DeleteVersion = 2;
@@ -37,7 +38,9 @@ internal sealed class GroupOutsider(Workload workload, string name, IReadOnlyLis
             else if (choice < 90)
                 await DeleteAsync(group, "the deletion", () => DeleteGroupAsync(broker, group));
             else
-                await DeleteAsync(group, "the deletion of an offset", () => DeleteOffsetAsync(broker, group, Random.Next(group.PartitionCount)));
+                await DeleteAsync(group, "the deletion of an offset", () =>
+                    DeleteOffsetAsync(broker, group, Random.Next(group.PartitionCount))
+                );
             await Delay(Random.Next(PauseMsMax));
         }
     }
@@ -46,7 +49,11 @@ internal sealed class GroupOutsider(Workload workload, string name, IReadOnlyLis
     public static async Task<IReadOnlyList<long>?> CheckCommitsAsync(BrokerClient broker, GroupHistory group, string name)
     {
         var expected = group.Expect(mayBeOutdated: false);
-        using var response = await broker.SendAsync(GroupProtocol.FetchOffsets(group.Name, group.PartitionCount), GroupProtocol.FetchOffsetsVersion, RequestTimeout);
+        using var response = await broker.SendAsync(
+            GroupProtocol.FetchOffsets(group.Name, group.PartitionCount),
+            GroupProtocol.FetchOffsetsVersion,
+            RequestTimeout
+        );
         var answer = response.Body.Groups[0];
         if (answer.ErrorCode != ErrorCode.None)
             return null;
@@ -64,7 +71,10 @@ internal sealed class GroupOutsider(Workload workload, string name, IReadOnlyLis
             return;
         if (described.GroupState is "Dead" or "Empty")
             group.OnEmptyGroupOperation($"the state {described.GroupState}", live, Workload.World.Now);
-        var owned = described.GroupState == "Stable" ? described.Members.SelectMany(member => GroupProtocol.Decode(member.MemberAssignment.Span)).ToList() : [];
+        var owned =
+            described.GroupState == "Stable"
+                ? described.Members.SelectMany(member => GroupProtocol.Decode(member.MemberAssignment.Span)).ToList()
+                : [];
         if (owned.Distinct().Count() != owned.Count)
             throw History.Fail($"group {group.Name} is described with partitions of two owners: {string.Join(' ', owned)}");
     }
@@ -74,7 +84,10 @@ internal sealed class GroupOutsider(Workload workload, string name, IReadOnlyLis
         var (live, powerLosses) = (group.LiveMembers(Workload.World.Now), History.PowerLossCount);
         var offset = group.NextPosition(partition);
         using var response = await broker.SendAsync(
-            GroupProtocol.Commit(group.Name, "", null, OutsiderGeneration, [(partition, offset)]), CommitVersion, RequestTimeout);
+            GroupProtocol.Commit(group.Name, "", null, OutsiderGeneration, [(partition, offset)]),
+            CommitVersion,
+            RequestTimeout
+        );
         if (response.Body.Topics[0].Partitions[0].ErrorCode != ErrorCode.None)
             return false;
         group.OnEmptyGroupOperation("a commit by a non-member", live, Workload.World.Now);

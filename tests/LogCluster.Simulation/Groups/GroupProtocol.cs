@@ -21,39 +21,64 @@ internal static class GroupProtocol
 
     /// <summary>Assigns the partitions to the members in turn.</summary>
     public static List<SyncGroupRequest.SyncGroupRequestAssignment> Assign(JoinGroupResponse joined, int partitionCount) =>
-    [
-        .. joined.Members.Select((member, index) => new SyncGroupRequest.SyncGroupRequestAssignment
-        {
-            MemberId = member.MemberId,
-            Assignment = Encode(Enumerable.Range(0, partitionCount).Where(partition => partition % joined.Members.Count == index)),
-        }),
-    ];
+        [
+            .. joined.Members.Select(
+                (member, index) =>
+                    new SyncGroupRequest.SyncGroupRequestAssignment
+                    {
+                        MemberId = member.MemberId,
+                        Assignment = Encode(
+                            Enumerable.Range(0, partitionCount).Where(partition => partition % joined.Members.Count == index)
+                        ),
+                    }
+            ),
+        ];
 
     /// <summary>A non-member commits with an empty id and generation -1.</summary>
-    public static OffsetCommitRequest Commit(string group, string memberId, string? instanceId, int generation, IEnumerable<(int Partition, long Offset)> positions) => new()
-    {
-        GroupId = group,
-        GenerationIdOrMemberEpoch = generation,
-        MemberId = memberId,
-        GroupInstanceId = instanceId,
-        Topics =
-        [
-            new()
-            {
-                Name = GroupPlan.Topic,
-                Partitions = [.. positions.Select(position => new OffsetCommitRequest.OffsetCommitRequestPartition
+    public static OffsetCommitRequest Commit(
+        string group,
+        string memberId,
+        string? instanceId,
+        int generation,
+        IEnumerable<(int Partition, long Offset)> positions
+    ) =>
+        new()
+        {
+            GroupId = group,
+            GenerationIdOrMemberEpoch = generation,
+            MemberId = memberId,
+            GroupInstanceId = instanceId,
+            Topics =
+            [
+                new()
                 {
-                    PartitionIndex = position.Partition, CommittedOffset = position.Offset, CommittedMetadata = "",
-                })],
-            },
-        ],
-    };
+                    Name = GroupPlan.Topic,
+                    Partitions =
+                    [
+                        .. positions.Select(position => new OffsetCommitRequest.OffsetCommitRequestPartition
+                        {
+                            PartitionIndex = position.Partition,
+                            CommittedOffset = position.Offset,
+                            CommittedMetadata = "",
+                        }),
+                    ],
+                },
+            ],
+        };
 
     /// <summary>Asks for the committed offsets of a group.</summary>
-    public static OffsetFetchRequest FetchOffsets(string group, int partitionCount) => new()
-    {
-        Groups = [new() { GroupId = group, Topics = [new() { Name = GroupPlan.Topic, PartitionIndexes = [.. Enumerable.Range(0, partitionCount)] }] }],
-    };
+    public static OffsetFetchRequest FetchOffsets(string group, int partitionCount) =>
+        new()
+        {
+            Groups =
+            [
+                new()
+                {
+                    GroupId = group,
+                    Topics = [new() { Name = GroupPlan.Topic, PartitionIndexes = [.. Enumerable.Range(0, partitionCount)] }],
+                },
+            ],
+        };
 
     private static byte[] Encode(IEnumerable<int> partitions)
     {

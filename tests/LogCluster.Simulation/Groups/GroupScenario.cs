@@ -14,7 +14,9 @@ public static class GroupScenario
 {
     private static readonly TimeSpan WorkMax = TimeSpan.FromMinutes(4);
 
-    /// <summary>Time for sessions to expire, for a rebalance that waits for lost members, and for another one with the new members.</summary>
+    /// <summary>
+    /// Time for sessions to expire, for a rebalance that waits for lost members, and for another one with the new members.
+    /// </summary>
     private static readonly TimeSpan ConvergenceMax = TimeSpan.FromSeconds(60);
 
     private static readonly TimeSpan StartMax = TimeSpan.FromSeconds(45);
@@ -34,7 +36,14 @@ public static class GroupScenario
         var groups = new List<GroupHistory>();
         var violation = SimulationResult.ViolationOf(seed, () => Run(world, history, groups, GroupMistakeList.Find(mistake)));
         return new SimulationResult(
-            seed, violation, world.TraceHash, world.EventCount, groups.Sum(group => group.AcknowledgedCommits), groups.Sum(group => group.AssignmentCount), world.TraceLines);
+            seed,
+            violation,
+            world.TraceHash,
+            world.EventCount,
+            groups.Sum(group => group.AcknowledgedCommits),
+            groups.Sum(group => group.AssignmentCount),
+            world.TraceLines
+        );
     }
 
     private static void Run(SimulatedWorld world, ClusterHistory history, List<GroupHistory> groups, GroupMistake? mistake)
@@ -42,9 +51,15 @@ public static class GroupScenario
         var plan = GroupPlan.Of(world.Random, mayLosePower: mistake is null);
         var flush = plan.FlushesCommits ? "1" : $"{long.MaxValue}";
         var broker = SimulatedBroker.Standalone(
-            world, history, mistake?.OnDisk?.Invoke(), mistake?.Probe,
-            ("log.flush.interval.messages", flush), ("offsets.topic.num.partitions", "3"),
-            ("offsets.retention.minutes", $"{(int)Retention.TotalMinutes}"), ("offsets.retention.check.interval.ms", $"{(int)RetentionCheck.TotalMilliseconds}"));
+            world,
+            history,
+            mistake?.OnDisk?.Invoke(),
+            mistake?.Probe,
+            ("log.flush.interval.messages", flush),
+            ("offsets.topic.num.partitions", "3"),
+            ("offsets.retention.minutes", $"{(int)Retention.TotalMinutes}"),
+            ("offsets.retention.check.interval.ms", $"{(int)RetentionCheck.TotalMilliseconds}")
+        );
         var workload = new Workload(world, history, [new PeerAddress(broker.Machine.Name, SimulatedBroker.Port)]);
         var nemesis = new Nemesis(world, broker, workload, plan.Broker);
         world.RunUntil(nemesis.StartBroker(), StartMax, "the first start");
@@ -85,7 +100,9 @@ public static class GroupScenario
     /// <summary>Some members of each group crash for good, so their sessions must expire.</summary>
     private static void CrashSome(SimulatedWorld world, List<(GroupHistory Group, GroupMember Member, Task Run)> members)
     {
-        foreach (var group in members.GroupBy(member => member.Group).Where(group => group.Count() > 1 && world.Random.Next(2) == 0).ToList())
+        foreach (
+            var group in members.GroupBy(member => member.Group).Where(group => group.Count() > 1 && world.Random.Next(2) == 0).ToList()
+        )
         {
             foreach (var gone in group.Take(world.Random.Next(1, (group.Count() / 2) + 1)))
             {
@@ -104,11 +121,19 @@ public static class GroupScenario
     {
         broker.Machine.ClockSkew = Nemesis.ClockSkewMax + TimeSpan.FromMinutes(5);
         world.RunFor(2 * RetentionCheck);
-        world.RunUntil(new OffsetsWatcher(workload, "before-the-retention", emptyGroup, untilGone: false).Start(), StartMax, "reading committed offsets");
+        world.RunUntil(
+            new OffsetsWatcher(workload, "before-the-retention", emptyGroup, untilGone: false).Start(),
+            StartMax,
+            "reading committed offsets"
+        );
         broker.Machine.ClockSkew = Nemesis.ClockSkewMax + (2 * Retention);
         emptyGroup.OnDeleted();
         world.RunFor(2 * RetentionCheck);
-        world.RunUntil(new OffsetsWatcher(workload, "after-the-retention", emptyGroup, untilGone: true).Start(), StartMax, "the expiry of offsets of empty groups");
+        world.RunUntil(
+            new OffsetsWatcher(workload, "after-the-retention", emptyGroup, untilGone: true).Start(),
+            StartMax,
+            "the expiry of offsets of empty groups"
+        );
     }
 
     internal static void Converge(SimulatedWorld world, List<(GroupHistory Group, GroupMember Member, Task Run)> members)
@@ -119,7 +144,10 @@ public static class GroupScenario
             if (members.Find(member => member.Run.IsFaulted).Run is { } failed)
                 failed.GetAwaiter().GetResult();
             if (world.Now > deadline)
-                throw world.Fail($"the groups did not become stable: {string.Join("; ", members.Select(member => $"{member.Group.Name} {member.Member.Membership?.Generation} [{string.Join(' ', member.Member.Membership?.Owned ?? [])}]"))}");
+                throw world.Fail(
+                    "the groups did not become stable: "
+                        + $"{string.Join("; ", members.Select(member => $"{member.Group.Name} {member.Member.Membership?.Generation} [{string.Join(' ', member.Member.Membership?.Owned ?? [])}]"))}"
+                );
             world.RunFor(TimeSpan.FromMilliseconds(200));
         }
     }
@@ -132,7 +160,9 @@ public static class GroupScenario
 
 /// <summary>The settings of a scenario with groups, which follow from the seed.</summary>
 /// <param name="Broker">The topics and faults, as in a scenario without groups.</param>
-/// <param name="FlushesCommits">True if the coordinator flushes each commit before it responds. Then not even a power loss loses commits.</param>
+/// <param name="FlushesCommits">
+/// True if the coordinator flushes each commit before it responds. Then not even a power loss loses commits.
+/// </param>
 /// <param name="Members">The number of members of each group.</param>
 internal sealed record GroupPlan(ScenarioPlan Broker, bool FlushesCommits, IReadOnlyList<int> Members)
 {
@@ -143,10 +173,21 @@ internal sealed record GroupPlan(ScenarioPlan Broker, bool FlushesCommits, IRead
 
     public static GroupPlan Of(Random random, bool mayLosePower)
     {
-        var work = new TopicPlan(Topic, random.Next(2, 13), null, HasLogAppendTime: false, null, SegmentBytes: 16_000, IndexIntervalBytes: 400, null, IsStable: true);
+        var work = new TopicPlan(
+            Topic,
+            random.Next(2, 13),
+            null,
+            HasLogAppendTime: false,
+            null,
+            SegmentBytes: 16_000,
+            IndexIntervalBytes: 400,
+            null,
+            IsStable: true
+        );
         var churned = work with { Name = "passing", PartitionCount = 2, IsStable = false };
         var broker = new ScenarioPlan([work, churned], 0, 0, 0, ChurnsTopics: true, random.Next(1, 6), InjectsDiskErrors: false);
-        IReadOnlyList<int> members = random.Next(LargeGroupOdds) == 0 ? [100] : [.. Enumerable.Range(0, random.Next(1, 4)).Select(_ => random.Next(1, 7))];
+        IReadOnlyList<int> members =
+            random.Next(LargeGroupOdds) == 0 ? [100] : [.. Enumerable.Range(0, random.Next(1, 4)).Select(_ => random.Next(1, 7))];
         return new GroupPlan(broker, FlushesCommits: !mayLosePower || random.Next(2) == 0, members);
     }
 }

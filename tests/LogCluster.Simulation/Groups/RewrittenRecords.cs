@@ -80,7 +80,9 @@ internal static class GroupFiles
         if (!disk.DirectoryExists(SimulatedBroker.DataDirectory))
             return [];
         return disk.ListDirectories(SimulatedBroker.DataDirectory)
-            .Where(name => name.StartsWith("__consumer_offsets-", StringComparison.Ordinal) && !name.Contains('.', StringComparison.Ordinal))
+            .Where(name =>
+                name.StartsWith("__consumer_offsets-", StringComparison.Ordinal) && !name.Contains('.', StringComparison.Ordinal)
+            )
             .Select(name => DataFiles.Files(disk, $"{SimulatedBroker.DataDirectory}/{name}", ".log"))
             .Where(files => files.Count > 0)
             .Select(files => files[^1]);
@@ -102,5 +104,6 @@ internal static class GroupFiles
         return batches;
     }
 
-    public static bool IsCommit(in RecordView record) => record.Key.Span.Length >= 2 && record.Key.Span[0] == 0 && record.Key.Span[1] is 0 or 1;
+    public static bool IsCommit(in RecordView record) =>
+        record.Key.Span.Length >= 2 && record.Key.Span[0] == 0 && record.Key.Span[1] is 0 or 1;
 }

@@ -58,5 +58,6 @@ internal static class DataFiles
         return bytes;
     }
 
-    public static long BaseOffset(string path) => long.Parse(Path.GetFileNameWithoutExtension(path), System.Globalization.CultureInfo.InvariantCulture);
+    public static long BaseOffset(string path) =>
+        long.Parse(Path.GetFileNameWithoutExtension(path), System.Globalization.CultureInfo.InvariantCulture);
 }

@@ -13,9 +13,7 @@ public abstract class Mistake
     public virtual IDisk Wrap(SimulatedDisk disk) => disk;
 
     /// <summary>Called before each start, to change the files.</summary>
-    public virtual void BeforeStart(SimulatedDisk disk)
-    {
-    }
+    public virtual void BeforeStart(SimulatedDisk disk) { }
 }
 
 /// <summary>All mistakes that can be planted into a single node, by name. A test asserts that the simulator catches each.</summary>
@@ -24,7 +22,10 @@ public static class MistakeList
     public static IReadOnlyList<(string Name, Func<Mistake> Make)> All { get; } =
     [
         ("log-not-flushed", OnDisk(disk => new UnflushedFiles(disk, DataFiles.IsLog))),
-        ("metadata-log-not-flushed", OnDisk(disk => new UnflushedFiles(disk, path => DataFiles.IsMetadata(path) && DataFiles.Has(path, ".log")))),
+        (
+            "metadata-log-not-flushed",
+            OnDisk(disk => new UnflushedFiles(disk, path => DataFiles.IsMetadata(path) && DataFiles.Has(path, ".log")))
+        ),
         ("small-files-not-flushed", OnDisk(disk => new UnflushedFiles(disk, path => DataFiles.Has(path, ".tmp")))),
         ("sealed-segments-not-flushed", OnDisk(disk => new UnflushedSealedSegments(disk))),
         ("names-of-segments-not-flushed", OnDisk(disk => new UnflushedDirectories(disk, path => Path.GetDirectoryName(path) != "/"))),
@@ -45,7 +46,10 @@ public static class MistakeList
 
     /// <summary>Null without a name. Throws if the list does not have it.</summary>
     public static Mistake? Make(string? name) =>
-        name is null ? null : All.FirstOrDefault(mistake => mistake.Name == name).Make?.Invoke() ?? throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+        name is null
+            ? null
+            : All.FirstOrDefault(mistake => mistake.Name == name).Make?.Invoke()
+                ?? throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
     private static Func<Mistake> OnDisk(Func<IDisk, DiskDecorator> wrap) => () => new DiskMistake(wrap);
 }

@@ -3,7 +3,9 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Mistakes;
 
-/// <summary>Each append to a log stays in memory until the next one, although it is acknowledged. So it is lost when the process dies.</summary>
+/// <summary>
+/// Each append to a log stays in memory until the next one, although it is acknowledged. So it is lost when the process dies.
+/// </summary>
 internal sealed class LateWrites(IDisk disk) : DiskDecorator(disk)
 {
     private readonly Dictionary<string, (long Offset, byte[] Bytes)> _held = [];

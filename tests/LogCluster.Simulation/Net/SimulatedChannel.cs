@@ -6,7 +6,8 @@ using LogCluster.Networking;
 namespace LogCluster.Simulation.Net;
 
 /// <summary>One end of a connection.</summary>
-internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext context, PeerAddress local, PeerAddress remote) : IFrameChannel
+internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext context, PeerAddress local, PeerAddress remote)
+    : IFrameChannel
 {
     private readonly Mailbox<byte[]> _arrived = new();
     private SimulatedChannel? _peer;
@@ -26,9 +27,7 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
     public bool IsBroken { get; private set; }
 
     /// <summary>The simulation does not limit memory.</summary>
-    public void UseReceiveBudget(MemoryBudget budget)
-    {
-    }
+    public void UseReceiveBudget(MemoryBudget budget) { }
 
     private SimulatedContext Context { get; } = context;
 

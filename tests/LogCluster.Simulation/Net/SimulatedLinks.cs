@@ -54,7 +54,9 @@ public sealed class SimulatedLinks(SimulatedWorld world)
             return delay;
         delay += TimeSpan.FromMilliseconds(world.Random.Next(quality.DelayMsMin, quality.DelayMsMax + 1));
         var isLost = world.Random.Next(100) < quality.LossPercent;
-        return isLost ? delay + TimeSpan.FromMilliseconds(world.Random.Next(LinkQuality.RetransmissionMsMin, LinkQuality.RetransmissionMsMax)) : delay;
+        return isLost
+            ? delay + TimeSpan.FromMilliseconds(world.Random.Next(LinkQuality.RetransmissionMsMin, LinkQuality.RetransmissionMsMax))
+            : delay;
     }
 
     private static string Direction(string from, string to) => $"{from}>{to}";

@@ -50,7 +50,9 @@ internal sealed class QuorumChecker
         CheckAgreement(replica, disk, offset);
     }
 
-    /// <summary>A replica in an older epoch may truncate records that others committed in a later one: it was not part of that majority.</summary>
+    /// <summary>
+    /// A replica in an older epoch may truncate records that others committed in a later one: it was not part of that majority.
+    /// </summary>
     public void OnTruncate(ReplicaKey replica, LeaderEpoch epoch, QuorumDisk disk, long endOffset)
     {
         var end = Math.Min(disk.EndOffset, _committedIn.FindLastIndex(committedIn => committedIn <= epoch));

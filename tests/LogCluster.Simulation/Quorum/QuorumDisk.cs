@@ -34,7 +34,8 @@ internal sealed class QuorumDisk(Uuid directoryId, VoterSet initialVoters)
     public bool HasLostRecords => !End.Reaches(_flushedEnd);
 
     /// <summary>A hash of all records below the offset, which must not be before the snapshot.</summary>
-    public ulong HashAt(long offset) => offset == _snapshot.Id.Offset ? _snapshot.Hash : _records[(int)(offset - _snapshot.Id.Offset) - 1].Hash;
+    public ulong HashAt(long offset) =>
+        offset == _snapshot.Id.Offset ? _snapshot.Hash : _records[(int)(offset - _snapshot.Id.Offset) - 1].Hash;
 
     public LeaderEpoch EpochBefore(long offset) =>
         offset == _snapshot.Id.Offset ? _snapshot.Id.Epoch : _records[(int)(offset - _snapshot.Id.Offset) - 1].Epoch;
@@ -113,7 +114,12 @@ internal sealed class QuorumDisk(Uuid directoryId, VoterSet initialVoters)
         _records.Take((int)(offset - _snapshot.Id.Offset)).LastOrDefault(record => record.Voters is not null)?.Voters ?? _snapshot.Voters;
 
     public LogOutline Outline() =>
-        new(_snapshot.Id, _records.Select((record, index) => (record.Epoch, _snapshot.Id.Offset + index)).DistinctBy(start => start.Epoch), EndOffset, _flushedEnd);
+        new(
+            _snapshot.Id,
+            _records.Select((record, index) => (record.Epoch, _snapshot.Id.Offset + index)).DistinctBy(start => start.Epoch),
+            EndOffset,
+            _flushedEnd
+        );
 
     public VoterHistory Voters()
     {

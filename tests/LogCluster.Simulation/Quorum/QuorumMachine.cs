@@ -46,7 +46,15 @@ internal sealed class QuorumMachine
         _highWatermark = -1;
         _held.Clear();
         _durableElection = Disk.Election;
-        Node = new RaftNode(Key, _world.Options, _world.Mistake.Rules, Disk.Election, Disk.Outline(), Disk.Voters(), new Random(_world.Random.Next()));
+        Node = new RaftNode(
+            Key,
+            _world.Options,
+            _world.Mistake.Rules,
+            Disk.Election,
+            Disk.Outline(),
+            Disk.Voters(),
+            new Random(_world.Random.Next())
+        );
         Node.Start(_world.NowMs);
         Drive();
     }
@@ -225,7 +233,12 @@ internal sealed class QuorumMachine
     /// <summary>Holds a fetch for a while if there is nothing to return. Returns true if it holds it.</summary>
     public bool Hold(RaftFetchRequest request)
     {
-        if (Node is not { IsLeader: true } node || request.Epoch != node.Epoch || request.End.Offset != node.EndOffset || request.HighWatermark < node.HighWatermark)
+        if (
+            Node is not { IsLeader: true } node
+            || request.Epoch != node.Epoch
+            || request.End.Offset != node.EndOffset
+            || request.HighWatermark < node.HighWatermark
+        )
             return false;
         _held.Add(request);
         _world.In(FetchWaitMs, this, () =>

@@ -27,8 +27,10 @@ public static class QuorumMistakeList
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static QuorumMistake Find(string? name) => name is null ? QuorumMistake.None
-        : All.TryGetValue(name, out var mistake) ? mistake : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+    internal static QuorumMistake Find(string? name) =>
+        name is null ? QuorumMistake.None
+        : All.TryGetValue(name, out var mistake) ? mistake
+        : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
     private sealed class VotesTwice : QuorumRules
     {

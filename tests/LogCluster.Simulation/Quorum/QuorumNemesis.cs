@@ -3,7 +3,10 @@ using LogCluster.Replication.Voters;
 
 namespace LogCluster.Simulation.Quorum;
 
-/// <summary>Injects faults into a quorum: partitions, crashes, pauses, resignations, voter changes, lost logs, wiped disks, and old disks that return.</summary>
+/// <summary>
+/// Injects faults into a quorum: partitions, crashes, pauses, resignations, voter changes, lost logs, wiped disks, and old disks that
+/// return.
+/// </summary>
 internal sealed class QuorumNemesis(QuorumWorld world)
 {
     private readonly List<(QuorumMachine Machine, QuorumDisk Disk)> _drawer = [];
@@ -13,7 +16,8 @@ internal sealed class QuorumNemesis(QuorumWorld world)
 
     private QuorumMachine Any => world.Machines[Random.Next(world.Machines.Count)];
 
-    private QuorumMachine? Leader => world.Machines.Where(machine => machine.Node is { IsLeader: true }).MaxBy(machine => machine.Node!.Epoch);
+    private QuorumMachine? Leader =>
+        world.Machines.Where(machine => machine.Node is { IsLeader: true }).MaxBy(machine => machine.Node!.Epoch);
 
     public void Act()
     {
@@ -144,31 +148,34 @@ internal sealed class QuorumNemesis(QuorumWorld world)
             Restart(machine);
     }
 
-    private void AddVoter() => Leader?.Do(node =>
-    {
-        var outsiders = world.Machines.Where(machine => machine.Node is not null && node.Voters.Find(machine.Id) is null).ToList();
-        if (outsiders.Count > 0)
-            node.TryAddVoter(QuorumWorld.VoterOf(outsiders[Random.Next(outsiders.Count)].Key), world.NowMs);
-    });
+    private void AddVoter() =>
+        Leader?.Do(node =>
+        {
+            var outsiders = world.Machines.Where(machine => machine.Node is not null && node.Voters.Find(machine.Id) is null).ToList();
+            if (outsiders.Count > 0)
+                node.TryAddVoter(QuorumWorld.VoterOf(outsiders[Random.Next(outsiders.Count)].Key), world.NowMs);
+        });
 
     /// <summary>
     /// The voters register with the leader, sometimes not all, and the leader writes them to the log (kraft.version 1). The set of voters
     /// stays the same.
     /// </summary>
-    private void Upgrade() => Leader?.Do(node =>
-    {
-        foreach (var machine in world.Machines.Where(machine => node.Voters.Find(machine.Id) is not null && Random.Next(8) > 0))
-            node.TryUpdateVoter(QuorumWorld.VoterOf(machine.Key));
-        node.TryUpgradeVoters(QuorumWorld.VoterOf(node.Self));
-    });
+    private void Upgrade() =>
+        Leader?.Do(node =>
+        {
+            foreach (var machine in world.Machines.Where(machine => node.Voters.Find(machine.Id) is not null && Random.Next(8) > 0))
+                node.TryUpdateVoter(QuorumWorld.VoterOf(machine.Key));
+            node.TryUpgradeVoters(QuorumWorld.VoterOf(node.Self));
+        });
 
     /// <summary>At least three voters remain, so that one lost disk is never a majority.</summary>
-    private void RemoveVoter() => Leader?.Do(node =>
-    {
-        var voters = node.Voters.Keys.ToList();
-        if (voters.Count > 3 && LostVoters(node.Voters, null) == 0)
-            node.TryRemoveVoter(voters[Random.Next(voters.Count)]);
-    });
+    private void RemoveVoter() =>
+        Leader?.Do(node =>
+        {
+            var voters = node.Voters.Keys.ToList();
+            if (voters.Count > 3 && LostVoters(node.Voters, null) == 0)
+                node.TryRemoveVoter(voters[Random.Next(voters.Count)]);
+        });
 
     /// <summary>
     /// A voter loses its disk, and the machine returns with an empty one. It never takes the last majority, because no quorum survives
@@ -201,7 +208,8 @@ internal sealed class QuorumNemesis(QuorumWorld world)
     }
 
     /// <summary>All voter sets that some machine uses, or may use again.</summary>
-    private IEnumerable<VoterSet> VoterSets() => world.Machines.Select(machine => machine.Disk.Voters().Latest).Where(voters => voters.Count > 0);
+    private IEnumerable<VoterSet> VoterSets() =>
+        world.Machines.Select(machine => machine.Disk.Voters().Latest).Where(voters => voters.Count > 0);
 
     private int LostVoters(VoterSet voters, QuorumMachine? besides) =>
         voters.Keys.Count(key => !world.Machines.Exists(machine => machine != besides && machine.Key == key));
@@ -220,11 +228,16 @@ internal sealed class QuorumNemesis(QuorumWorld world)
     }
 
     /// <summary>An operator removes voters that lost their disks.</summary>
-    public void RemoveLostVoter() => Leader?.Do(node =>
-    {
-        if (!world.HasStaticVoters && node.Voters.Keys.FirstOrDefault(key => !world.Machines.Exists(machine => machine.Key == key)) is { } lost && lost != default)
-            node.TryRemoveVoter(lost);
-    });
+    public void RemoveLostVoter() =>
+        Leader?.Do(node =>
+        {
+            if (
+                !world.HasStaticVoters
+                && node.Voters.Keys.FirstOrDefault(key => !world.Machines.Exists(machine => machine.Key == key)) is { } lost
+                && lost != default
+            )
+                node.TryRemoveVoter(lost);
+        });
 
     public void RepairAll()
     {

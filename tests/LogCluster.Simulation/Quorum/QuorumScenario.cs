@@ -32,7 +32,14 @@ public static class QuorumScenario
         }
 
         return new SimulationResult(
-            seed, violation, $"{world.Checker.CommittedOffset}/{world.EventCount}/{world.NowMs}", world.EventCount, world.Checker.CommittedOffset, world.Checker.LeaderCount, world.TraceLines);
+            seed,
+            violation,
+            $"{world.Checker.CommittedOffset}/{world.EventCount}/{world.NowMs}",
+            world.EventCount,
+            world.Checker.CommittedOffset,
+            world.Checker.LeaderCount,
+            world.TraceLines
+        );
     }
 
     private static void Run(QuorumWorld world)
@@ -61,7 +68,13 @@ public static class QuorumScenario
         foreach (var key in keys)
             world.Machines.Add(new QuorumMachine(world, key.Id, new QuorumDisk(key.DirectoryId, voters)));
         for (var i = 0; i < world.Random.Next(1, 3); i++)
-            world.Machines.Add(new QuorumMachine(world, new NodeId(voterCount + 1 + i), new QuorumDisk(Uuid.Random(world.Random), world.HasStaticVoters ? voters : VoterSet.Empty)));
+            world.Machines.Add(
+                new QuorumMachine(
+                    world,
+                    new NodeId(voterCount + 1 + i),
+                    new QuorumDisk(Uuid.Random(world.Random), world.HasStaticVoters ? voters : VoterSet.Empty)
+                )
+            );
         foreach (var machine in world.Machines)
             machine.Start();
     }
@@ -75,7 +88,9 @@ public static class QuorumScenario
             if (world.NowMs > deadlineMs && !world.MustProgress)
                 return;
             if (world.NowMs > deadlineMs)
-                throw new SimulationException($"no progress within {ProgressMsMax} ms: committed {world.Checker.CommittedOffset}, {Describe(world)}");
+                throw new SimulationException(
+                    $"no progress within {ProgressMsMax} ms: committed {world.Checker.CommittedOffset}, {Describe(world)}"
+                );
             nemesis.RemoveLostVoter();
             if (target == long.MaxValue && nemesis.TryAppendAtLeader())
                 target = world.Checker.CommittedOffset + 1;
@@ -93,6 +108,12 @@ public static class QuorumScenario
         world.Checker.CommittedOffset >= target
         && world.Machines.TrueForAll(machine => machine.Node is { } node && node.HighWatermark == world.Checker.CommittedOffset);
 
-    private static string Describe(QuorumWorld world) => string.Join("; ", world.Machines.Select(machine =>
-        $"{machine.Id} {machine.Node?.RoleName ?? "down"} epoch {machine.Node?.Epoch.Value} end {machine.Disk.EndOffset} high watermark {machine.Node?.HighWatermark} voters {machine.Node?.Voters}"));
+    private static string Describe(QuorumWorld world) =>
+        string.Join(
+            "; ",
+            world.Machines.Select(machine =>
+                $"{machine.Id} {machine.Node?.RoleName ?? "down"} epoch {machine.Node?.Epoch.Value} end {machine.Disk.EndOffset} high "
+                + $"watermark {machine.Node?.HighWatermark} voters {machine.Node?.Voters}"
+            )
+        );
 }

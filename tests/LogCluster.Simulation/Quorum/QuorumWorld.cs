@@ -11,7 +11,8 @@ namespace LogCluster.Simulation.Quorum;
 /// </summary>
 internal sealed class QuorumWorld
 {
-    private readonly PriorityQueue<(QuorumMachine? Machine, int Life, Action Action), (long AtMs, int TieBreak, long Order)> _events = new();
+    private readonly PriorityQueue<(QuorumMachine? Machine, int Life, Action Action), (long AtMs, int TieBreak, long Order)> _events =
+        new();
     private readonly SortedSet<(NodeId From, NodeId To)> _blocked = [];
     private readonly List<string> _trace = [];
     private readonly bool _keepTrace;
@@ -29,7 +30,9 @@ internal sealed class QuorumWorld
 
     public int RecordsPerFetchMax { get; }
 
-    /// <summary>False once a disk was lost during a change of the voters. The log must still be correct, but the quorum may be stuck.</summary>
+    /// <summary>
+    /// False once a disk was lost during a change of the voters. The log must still be correct, but the quorum may be stuck.
+    /// </summary>
     public bool MustProgress { get; set; } = true;
 
     public RaftOptions Options { get; } = new();
@@ -53,7 +56,7 @@ internal sealed class QuorumWorld
     public void Trace(string line)
     {
         if (_keepTrace)
-            _trace.Add(string.Create(CultureInfo.InvariantCulture, $"{NowMs,8} {line}"));
+            _trace.Add(string.Create(CultureInfo.InvariantCulture, $"{NowMs, 8} {line}"));
     }
 
     /// <summary>Runs the action later. An action of a machine waits while the machine is paused, and is dropped when it restarts.</summary>
@@ -87,10 +90,10 @@ internal sealed class QuorumWorld
     public bool CrashesNow() => CrashesPer100000 > 0 && Random.Next(100_000) < CrashesPer100000;
 
     public void RestartLater(QuorumMachine machine) => In(Random.Next(1_000), null, () =>
-    {
-        if (machine.Node is null)
-            machine.Start();
-    });
+        {
+            if (machine.Node is null)
+                machine.Start();
+        });
 
     public void Block(NodeId from, NodeId to) => _blocked.Add((from, to));
 
@@ -128,11 +131,11 @@ internal sealed class QuorumWorld
 
     /// <summary>Copies the snapshot of the leader, if it still has one by then.</summary>
     public void FetchSnapshot(QuorumMachine to, NodeId leader) => In(Random.Next(2, 50), to, () =>
-    {
-        var source = Machine(leader);
-        var reachable = source.Node is not null && !_blocked.Contains((to.Id, leader)) && !_blocked.Contains((leader, to.Id));
-        to.EndSnapshot(reachable ? source.Disk : null);
-    });
+        {
+            var source = Machine(leader);
+            var reachable = source.Node is not null && !_blocked.Contains((to.Id, leader)) && !_blocked.Contains((leader, to.Id));
+            to.EndSnapshot(reachable ? source.Disk : null);
+        });
 
     /// <summary>
     /// True if the voters are in the configuration of each node, without directory ids (kraft.version 0). Then they never change, and no

@@ -39,15 +39,27 @@ internal static class CompactedCopy
         using var loaded = Open(config, ended.LogEndOffset - 1, log.CompactedOffset);
         return OpenOffsetOf(loaded);
 
-        PartitionLog Open(LogConfig settings, long recoveryPoint, long? compactedOffset = null) => PartitionLog.Open(
-            disk, original.Directory, original.Partition, settings,
-            new LogOpenOptions { NowMs = nowMs, RecoveryPoint = recoveryPoint, CompactedOffset = compactedOffset });
+        PartitionLog Open(LogConfig settings, long recoveryPoint, long? compactedOffset = null) =>
+            PartitionLog.Open(
+                disk,
+                original.Directory,
+                original.Partition,
+                settings,
+                new LogOpenOptions
+                {
+                    NowMs = nowMs,
+                    RecoveryPoint = recoveryPoint,
+                    CompactedOffset = compactedOffset,
+                }
+            );
     }
 
     /// <summary>The offsets in the names of a log's files, in ascending order.</summary>
-    public static IEnumerable<long> BaseOffsetsOf(SimulatedDisk disk, PartitionLog log, string extension) => disk.ListFiles(log.Directory)
-        .Where(name => name.EndsWith(extension, StringComparison.Ordinal))
-        .Select(name => long.Parse(Path.GetFileNameWithoutExtension(name), CultureInfo.InvariantCulture)).Order();
+    public static IEnumerable<long> BaseOffsetsOf(SimulatedDisk disk, PartitionLog log, string extension) =>
+        disk.ListFiles(log.Directory)
+            .Where(name => name.EndsWith(extension, StringComparison.Ordinal))
+            .Select(name => long.Parse(Path.GetFileNameWithoutExtension(name), CultureInfo.InvariantCulture))
+            .Order();
 
     private static long? OpenOffsetOf(PartitionLog log) => log.GetProducers().Min(producer => producer.TransactionFirstOffset);
 

@@ -11,9 +11,17 @@ internal static class LoggedState
     /// <summary>Sessions and waiting requests end with a leadership.</summary>
     private static readonly string[] DerivedOfGroups =
     [
-        nameof(ClassicGroup.PreviousState), nameof(ClassicGroup.MemberJoinedInitially), nameof(ClassicGroup.RebalanceStart),
-        nameof(ClassicGroup.JoinTimer), nameof(ClassicGroup.SyncTimer), nameof(ClassicMember.IsNew), nameof(ClassicMember.IsSyncPending),
-        nameof(ClassicMember.PendingJoin), nameof(ClassicMember.PendingSync), nameof(ClassicMember.Session), "PendingMembers",
+        nameof(ClassicGroup.PreviousState),
+        nameof(ClassicGroup.MemberJoinedInitially),
+        nameof(ClassicGroup.RebalanceStart),
+        nameof(ClassicGroup.JoinTimer),
+        nameof(ClassicGroup.SyncTimer),
+        nameof(ClassicMember.IsNew),
+        nameof(ClassicMember.IsSyncPending),
+        nameof(ClassicMember.PendingJoin),
+        nameof(ClassicMember.PendingSync),
+        nameof(ClassicMember.Session),
+        "PendingMembers",
     ];
 
     /// <param name="live">Says which groups are in a rebalance, which the log gets only when it ends.</param>

@@ -67,12 +67,16 @@ internal sealed class ReloadCheck
     private void CheckDirectory(SimulatedDisk disk, string path, List<Partition> partitions, NodeReplicas replicas)
     {
         VaryCheckpoints(disk, path, partitions);
-        using var directory = LogDirectory.Open(disk, path, new LogDirectoryOptions
-        {
-            ConfigOf = topic => partitions.Find(partition => partition.TopicPartition.Topic == topic)?.Log.Config ?? LogConfig.Default,
-            NowMs = NowMs,
-            Unopened = (partition, fault) => _world.Fail($"{_machine.Name}: a copy of {partition} cannot be loaded: {fault}"),
-        });
+        using var directory = LogDirectory.Open(
+            disk,
+            path,
+            new LogDirectoryOptions
+            {
+                ConfigOf = topic => partitions.Find(partition => partition.TopicPartition.Topic == topic)?.Log.Config ?? LogConfig.Default,
+                NowMs = NowMs,
+                Unopened = (partition, fault) => _world.Fail($"{_machine.Name}: a copy of {partition} cannot be loaded: {fault}"),
+            }
+        );
         var logs = directory.Logs.ToDictionary(log => log.Partition);
         foreach (var live in partitions.Select(partition => partition.Log))
         {
@@ -106,10 +110,9 @@ internal sealed class ReloadCheck
     private void VaryCheckpoints(IDisk disk, string path, List<Partition> partitions)
     {
         Vary(OffsetCheckpoint.RecoveryPointFile, partitions, (_, offset) => _random.NextInt64(offset + 1));
-        Vary(
-            OffsetCheckpoint.LogStartFile,
-            partitions.Where(partition => !partition.Log.Config.Compacts),
-            (partition, offset) => Math.Max(offset, _random.NextInt64(partition.HighWatermark.Current + 1)));
+        Vary(OffsetCheckpoint.LogStartFile, partitions.Where(partition => !partition.Log.Config.Compacts), (partition, offset) =>
+            Math.Max(offset, _random.NextInt64(partition.HighWatermark.Current + 1))
+        );
 
         void Vary(string file, IEnumerable<Partition> candidates, Func<Partition, long, long> change)
         {
@@ -121,7 +124,10 @@ internal sealed class ReloadCheck
     }
 
     private IEnumerable<(TMachine Live, TMachine Loaded)> Load<TMachine>(
-        IEnumerable<Shard<TMachine>> shards, Dictionary<TopicPartition, PartitionLog> logs, Func<TMachine> create)
+        IEnumerable<Shard<TMachine>> shards,
+        Dictionary<TopicPartition, PartitionLog> logs,
+        Func<TMachine> create
+    )
         where TMachine : class, IStateMachine
     {
         foreach (var shard in shards.Where(shard => shard.Host.IsReady && shard.Log.IsLeader))

@@ -46,10 +46,12 @@ internal sealed class StateFields(params string[] ignored)
     }
 
     /// <summary>Describes the first field in which the loaded state differs from this one; null if there is none.</summary>
-    public string? DifferenceOf(StateFields loaded) => _values.Keys.Union(loaded._values.Keys, StringComparer.Ordinal)
-        .Where(path => ValueAt(path) != loaded.ValueAt(path))
-        .Select(path => $"{path} is {ValueAt(path)} in memory, and {loaded.ValueAt(path)} when it is loaded")
-        .FirstOrDefault();
+    public string? DifferenceOf(StateFields loaded) =>
+        _values
+            .Keys.Union(loaded._values.Keys, StringComparer.Ordinal)
+            .Where(path => ValueAt(path) != loaded.ValueAt(path))
+            .Select(path => $"{path} is {ValueAt(path)} in memory, and {loaded.ValueAt(path)} when it is loaded")
+            .FirstOrDefault();
 
     private string ValueAt(string path) => _values.GetValueOrDefault(path, "missing");
 }

@@ -3,7 +3,9 @@ using LogCluster.Simulation.Clients;
 
 namespace LogCluster.Simulation.Scenarios;
 
-/// <summary>Injects faults into a single node, one after the other. It repairs each before the next, so every fault meets a working node.</summary>
+/// <summary>
+/// Injects faults into a single node, one after the other. It repairs each before the next, so every fault meets a working node.
+/// </summary>
 internal sealed class Nemesis(SimulatedWorld world, SimulatedBroker broker, Workload workload, ScenarioPlan plan)
 {
     /// <summary>A restart takes longer than any response on its way, so no response arrives after the restart.</summary>
@@ -19,9 +21,18 @@ internal sealed class Nemesis(SimulatedWorld world, SimulatedBroker broker, Work
 
     private static readonly FaultKind[] Usual =
     [
-        FaultKind.ProcessKill, FaultKind.PowerLoss, FaultKind.PowerLoss, FaultKind.KillWhileWriting, FaultKind.PowerLossWhileWriting,
-        FaultKind.PowerLossWhileWriting, FaultKind.CleanRestart, FaultKind.PowerLossAfterCleanStop, FaultKind.Pause,
-        FaultKind.BrokenConnections, FaultKind.BrokenConnections, FaultKind.ClockJump,
+        FaultKind.ProcessKill,
+        FaultKind.PowerLoss,
+        FaultKind.PowerLoss,
+        FaultKind.KillWhileWriting,
+        FaultKind.PowerLossWhileWriting,
+        FaultKind.PowerLossWhileWriting,
+        FaultKind.CleanRestart,
+        FaultKind.PowerLossAfterCleanStop,
+        FaultKind.Pause,
+        FaultKind.BrokenConnections,
+        FaultKind.BrokenConnections,
+        FaultKind.ClockJump,
     ];
 
     private static readonly FaultKind[] DiskErrors = [FaultKind.WriteError, FaultKind.FlushError, FaultKind.NoSpace];
@@ -79,7 +90,9 @@ internal sealed class Nemesis(SimulatedWorld world, SimulatedBroker broker, Work
                     broker.Machine.SimulatedNetwork.BreakOne();
                 break;
             case FaultKind.ClockJump:
-                broker.Machine.ClockSkew = TimeSpan.FromMilliseconds(_random.Next(-(int)ClockSkewMax.TotalMilliseconds, (int)ClockSkewMax.TotalMilliseconds));
+                broker.Machine.ClockSkew = TimeSpan.FromMilliseconds(
+                    _random.Next(-(int)ClockSkewMax.TotalMilliseconds, (int)ClockSkewMax.TotalMilliseconds)
+                );
                 break;
             default:
                 await DiskErrorAsync(fault);

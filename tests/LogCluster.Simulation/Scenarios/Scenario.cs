@@ -13,7 +13,11 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
 {
     public static IReadOnlyList<Scenario> All { get; } =
     [
-        new("node", (seed, mistake, keepTrace) => SingleNodeScenario.Run(seed, MistakeList.Make(mistake), keepTrace), [.. MistakeList.All.Select(mistake => mistake.Name)]),
+        new(
+            "node",
+            (seed, mistake, keepTrace) => SingleNodeScenario.Run(seed, MistakeList.Make(mistake), keepTrace),
+            [.. MistakeList.All.Select(mistake => mistake.Name)]
+        ),
         new("groups", GroupScenario.Run, [.. GroupMistakeList.Names]),
         new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
@@ -30,7 +34,14 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
 /// <summary>The result of one seed.</summary>
 /// <param name="Violation">The violation that a checker found; null if there was none.</param>
 public sealed record SimulationResult(
-    int Seed, string? Violation, string TraceHash, long EventCount, long AcknowledgedRecords, long RecordsRead, IReadOnlyList<string> Trace)
+    int Seed,
+    string? Violation,
+    string TraceHash,
+    long EventCount,
+    long AcknowledgedRecords,
+    long RecordsRead,
+    IReadOnlyList<string> Trace
+)
 {
     /// <summary>Records that were acknowledged with acks=1.</summary>
     public long SingleCopyRecords { get; init; }

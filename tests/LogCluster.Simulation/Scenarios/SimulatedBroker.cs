@@ -33,7 +33,9 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     /// <summary>True from a failure until the process ends: a replica may be repaired meanwhile.</summary>
     private bool _mayRepair;
 
-    /// <summary>Background work that normally runs once a minute, or once in a quarter of a gigabyte, must run within the few seconds of a scenario.</summary>
+    /// <summary>
+    /// Background work that normally runs once a minute, or once in a quarter of a gigabyte, must run within the few seconds of a scenario.
+    /// </summary>
     public static IReadOnlyList<(string Key, string Value)> ShortIntervals { get; } =
     [
         ("group.initial.rebalance.delay.ms", "0"),
@@ -45,9 +47,25 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     ];
 
     /// <summary>A cluster of one node. <paramref name="history"/> learns of its stops.</summary>
-    public static SimulatedBroker Standalone(SimulatedWorld world, ClusterHistory history, Mistake? mistake, NodeProbe? probe = null, params (string Key, string Value)[] settings) =>
-        new(world, "broker", NodeConfig.Of(
-            [("listeners", $"PLAINTEXT://:{Port}"), ("log.dirs", DataDirectory), ("auto.create.topics.enable", "false"), .. ShortIntervals, .. settings]), mistake)
+    public static SimulatedBroker Standalone(
+        SimulatedWorld world,
+        ClusterHistory history,
+        Mistake? mistake,
+        NodeProbe? probe = null,
+        params (string Key, string Value)[] settings
+    ) =>
+        new(
+            world,
+            "broker",
+            NodeConfig.Of([
+                ("listeners", $"PLAINTEXT://:{Port}"),
+                ("log.dirs", DataDirectory),
+                ("auto.create.topics.enable", "false"),
+                .. ShortIntervals,
+                .. settings,
+            ]),
+            mistake
+        )
         {
             Probe = probe ?? new NodeProbe(),
             Ended = (powerLoss, isOrderly) =>
@@ -65,7 +83,9 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     /// <summary>True if other code of the node, and the other nodes, go on while this one changes its partitions.</summary>
     public bool InterruptsChanges { get; init; }
 
-    /// <summary>Called when the process has ended, with two flags: whether power was lost, and whether the node had stopped cleanly.</summary>
+    /// <summary>
+    /// Called when the process has ended, with two flags: whether power was lost, and whether the node had stopped cleanly.
+    /// </summary>
     public Action<bool, bool>? Ended { get; init; }
 
     public bool IsAlive => Machine.Context.IsAlive;
@@ -118,11 +138,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
         var life = Machine.Context;
         var node = _node = new BrokerNode(config, disk, Machine.Network, Machine.Time, Machine.Random, _logging)
         {
-            Probe = Probe with
-            {
-                Failed = OnFailure,
-                Replication = context => Interleave(Probe.Replication(context), life),
-            },
+            Probe = Probe with { Failed = OnFailure, Replication = context => Interleave(Probe.Replication(context), life) },
         };
         return Machine.Run(async () =>
         {
@@ -143,36 +159,48 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     }
 
     /// <summary>
-    /// A change holds the lock of the partition table. Only the start and the repair of replicas take that lock, too. So there is no interruption before the node is
-    /// up, and none after a failure.
+    /// A change holds the lock of the partition table. Only the start and the repair of replicas take that lock, too. So there is no
+    /// interruption before the node is up, and none after a failure.
     /// </summary>
-    private ReplicationContext Interleave(ReplicationContext context, SimulatedContext life) => context with
-    {
-        Interleave = () => world.Interleave(life),
-        InterleaveChange = !InterruptsChanges ? null : partition =>
+    private ReplicationContext Interleave(ReplicationContext context, SimulatedContext life) =>
+        context with
         {
-            context.InterleaveChange?.Invoke(partition);
-            world.Interrupt(Machine, $"a change of {partition.TopicPartition}", () => _isUp && !_mayRepair);
-        },
-    };
+            Interleave = () => world.Interleave(life),
+            InterleaveChange = !InterruptsChanges
+                ? null
+                : partition =>
+                {
+                    context.InterleaveChange?.Invoke(partition);
+                    world.Interrupt(Machine, $"a change of {partition.TopicPartition}", () => _isUp && !_mayRepair);
+                },
+        };
 
     /// <summary>
-    /// From now on the node appends and serves records while it flushes the journal or a compacted segment. A stop, a failure or a truncation would wait for the
-    /// journal's lock. So this is only for a node without followers, while it is sound.
+    /// From now on the node appends and serves records while it flushes the journal or a compacted segment. A stop, a failure or a
+    /// truncation would wait for the journal's lock. So this is only for a node without followers, while it is sound.
     /// </summary>
-    public void SlowDownFlushes() => Machine.Disk.Faults.Flushing = path =>
-    {
-        if (DataFiles.IsJournal(path) || DataFiles.IsCleanedLog(path))
-            world.Interrupt(Machine, $"a flush of {path}", () => _isUp && !_isStopping && !_mayRepair && !HasDiskFault);
-    };
+    public void SlowDownFlushes() =>
+        Machine.Disk.Faults.Flushing = path =>
+        {
+            if (DataFiles.IsJournal(path) || DataFiles.IsCleanedLog(path))
+                world.Interrupt(Machine, $"a flush of {path}", () => _isUp && !_isStopping && !_mayRepair && !HasDiskFault);
+        };
 
     /// <summary>The node recovers from its own defects, but that must not hide them here.</summary>
     private void OnFailure(FailureDomain domain, string unit, Exception reason)
     {
         world.Trace($"{name}: {domain} {unit} failed: {reason.Message}");
         _mayRepair |= domain is FailureDomain.Partition or FailureDomain.LogDirectory;
-        var isDamage = WasDamaged && domain is FailureDomain.Partition or FailureDomain.Coordinator && reason.Message.Contains("damaged", StringComparison.Ordinal);
-        if (!HasDiskFault && !isDamage && !(HadNoRoom && domain == FailureDomain.Partition) && reason.GetBaseException() is not SimulatedDiskCrashException)
+        var isDamage =
+            WasDamaged
+            && domain is FailureDomain.Partition or FailureDomain.Coordinator
+            && reason.Message.Contains("damaged", StringComparison.Ordinal);
+        if (
+            !HasDiskFault
+            && !isDamage
+            && !(HadNoRoom && domain == FailureDomain.Partition)
+            && reason.GetBaseException() is not SimulatedDiskCrashException
+        )
             _ = world.Fail($"{name}: {domain} {unit} failed without an injected fault: {reason}");
     }
 
@@ -202,7 +230,9 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
         }
     }
 
-    /// <summary>Stops the node cleanly. Returns false if a fault interrupted it, or if it took longer than <paramref name="max"/>.</summary>
+    /// <summary>
+    /// Stops the node cleanly. Returns false if a fault interrupted it, or if it took longer than <paramref name="max"/>.
+    /// </summary>
     public async Task<bool> StopAsync(SimulatedNode observer, TimeSpan? max = null)
     {
         var life = Machine.Context;
@@ -244,7 +274,14 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
         Machine.Crash(powerLoss);
         Ended?.Invoke(powerLoss, isOrderly);
         var faults = Machine.Disk.Faults;
-        (faults.FailWriteIn, faults.FailFlushIn, faults.CrashIn, faults.CapacityBytes, faults.IsFull, faults.BrokenDirectory) = (0, 0, 0, SimulatedDiskFaults.UnlimitedBytes, null, null);
+        (faults.FailWriteIn, faults.FailFlushIn, faults.CrashIn, faults.CapacityBytes, faults.IsFull, faults.BrokenDirectory) = (
+            0,
+            0,
+            0,
+            SimulatedDiskFaults.UnlimitedBytes,
+            null,
+            null
+        );
         HasDiskFault = HadNoRoom = _mayRepair = _isStopping = false;
     }
 }
@@ -256,9 +293,7 @@ internal sealed class TraceLoggerFactory(SimulatedWorld world, string name) : IL
 
     public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     private sealed class TraceLogger(SimulatedWorld world, string name, string area) : ILogger
     {
@@ -267,7 +302,15 @@ internal sealed class TraceLoggerFactory(SimulatedWorld world, string name) : IL
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => null;
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-            world.Trace($"{name}: {LogLine.Of(logLevel, area, eventId, formatter(state, exception))}{(exception is null ? "" : $" {exception.Message}")}");
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        ) =>
+            world.Trace(
+                $"{name}: {LogLine.Of(logLevel, area, eventId, formatter(state, exception))}{(exception is null ? "" : $" {exception.Message}")}"
+            );
     }
 }

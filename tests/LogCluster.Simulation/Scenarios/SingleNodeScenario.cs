@@ -17,7 +17,13 @@ public static class SingleNodeScenario
     /// <summary>The longest time that a client may take to finish after the repair: a request timeout and a few attempts.</summary>
     private static readonly TimeSpan ProgressMax = TimeSpan.FromSeconds(45);
 
-    private static readonly FaultKind[] LastFaults = [FaultKind.PowerLoss, FaultKind.PowerLossAfterCleanStop, FaultKind.CleanRestart, FaultKind.ProcessKill];
+    private static readonly FaultKind[] LastFaults =
+    [
+        FaultKind.PowerLoss,
+        FaultKind.PowerLossAfterCleanStop,
+        FaultKind.CleanRestart,
+        FaultKind.ProcessKill,
+    ];
 
     /// <param name="mistake">A mistake to plant into the node; null for none.</param>
     /// <param name="keepTrace">Keeps the lines of the trace to print them. The hash covers them in any case.</param>
@@ -27,7 +33,14 @@ public static class SingleNodeScenario
         var history = new ClusterHistory(world);
         var violation = SimulationResult.ViolationOf(seed, () => Run(world, history, mistake));
         return new SimulationResult(
-            seed, violation, world.TraceHash, world.EventCount, history.AcknowledgedRecords, history.RecordsRead, world.TraceLines);
+            seed,
+            violation,
+            world.TraceHash,
+            world.EventCount,
+            history.AcknowledgedRecords,
+            history.RecordsRead,
+            world.TraceLines
+        );
     }
 
     private static void Run(SimulatedWorld world, ClusterHistory history, Mistake? mistake)
@@ -67,19 +80,42 @@ public static class SingleNodeScenario
 
 /// <summary>The settings of a scenario, which follow from the seed.</summary>
 public sealed record ScenarioPlan(
-    IReadOnlyList<TopicPlan> Topics, int IdempotentProducers, int PlainProducers, int Readers, bool ChurnsTopics, int FaultCount, bool InjectsDiskErrors)
+    IReadOnlyList<TopicPlan> Topics,
+    int IdempotentProducers,
+    int PlainProducers,
+    int Readers,
+    bool ChurnsTopics,
+    int FaultCount,
+    bool InjectsDiskErrors
+)
 {
     public static ScenarioPlan Of(Random random)
     {
         var churns = random.Next(2) == 0;
-        var topics = Enumerable.Range(0, random.Next(1, 4)).Select(index => Topic($"topic-{index}", random, isStable: !churns || index == 0)).ToList();
-        return new ScenarioPlan(topics, random.Next(1, 3), random.Next(0, 2), random.Next(1, 3), churns, random.Next(1, 6), random.Next(4) == 0);
+        var topics = Enumerable
+            .Range(0, random.Next(1, 4))
+            .Select(index => Topic($"topic-{index}", random, isStable: !churns || index == 0))
+            .ToList();
+        return new ScenarioPlan(
+            topics,
+            random.Next(1, 3),
+            random.Next(0, 2),
+            random.Next(1, 3),
+            churns,
+            random.Next(1, 6),
+            random.Next(4) == 0
+        );
     }
 
     private static TopicPlan Topic(string name, Random random, bool isStable)
     {
         var flushes = random.Next(4);
-        int? flushMessages = flushes switch { 0 => 1, 2 => random.Next(2, 12), _ => null };
+        int? flushMessages = flushes switch
+        {
+            0 => 1,
+            2 => random.Next(2, 12),
+            _ => null,
+        };
         long? retentionBytes = isStable && random.Next(4) == 0 ? random.Next(4_000, 20_000) : null;
         CompressionCodec? codec = random.Next(3) == 0 ? (CompressionCodec)random.Next(5) : null;
         return new TopicPlan(
@@ -91,7 +127,8 @@ public sealed record ScenarioPlan(
             SegmentBytes: random.Next(4_000, 16_000),
             IndexIntervalBytes: random.Next(0, 800),
             codec,
-            isStable)
+            isStable
+        )
         {
             FlushesInGroups = flushes == 1,
         };

@@ -7,8 +7,8 @@ using LogCluster.Simulation.Clusters;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
-/// A client that reads as a read_committed consumer does: up to the last stable offset, without the records of aborted transactions, and no offsets of open ones. It also asks the
-/// coordinators of groups and transactional ids.
+/// A client that reads as a read_committed consumer does: up to the last stable offset, without the records of aborted transactions, and no
+/// offsets of open ones. It also asks the coordinators of groups and transactional ids.
 /// </summary>
 internal abstract class CommittedClient(ClusterWorkload workload, TransactionLedger ledger, string name) : ClusterClient(workload, name)
 {
@@ -29,14 +29,20 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
     protected IReadOnlyList<PartitionHistory> Partitions => History.Topics[0].Partitions;
 
     /// <summary>Called when a request is on its way.</summary>
-    protected virtual void OnRequestSent()
-    {
-    }
+    protected virtual void OnRequestSent() { }
 
     protected void ForgetCoordinators() => _coordinators.Clear();
 
-    /// <summary>Asks the coordinator of a group or a transactional id. Null without a response: it is then unknown whether the request had an effect.</summary>
-    protected async Task<TResponse?> AskAsync<TRequest, TResponse>(sbyte type, string key, IRequest<TRequest, TResponse> request, short version)
+    /// <summary>
+    /// Asks the coordinator of a group or a transactional id. Null without a response: it is then unknown whether the request had an
+    /// effect.
+    /// </summary>
+    protected async Task<TResponse?> AskAsync<TRequest, TResponse>(
+        sbyte type,
+        string key,
+        IRequest<TRequest, TResponse> request,
+        short version
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {
@@ -44,7 +50,12 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
         {
             if (!_coordinators.TryGetValue((type, key), out var node))
             {
-                using var found = await CallAsync(AnyNode(), new FindCoordinatorRequest { KeyType = type, CoordinatorKeys = [key] }, FindVersion, RequestTimeout);
+                using var found = await CallAsync(
+                    AnyNode(),
+                    new FindCoordinatorRequest { KeyType = type, CoordinatorKeys = [key] },
+                    FindVersion,
+                    RequestTimeout
+                );
                 if (found.Body.Coordinators[0].ErrorCode != ErrorCode.None)
                     return null;
                 _coordinators[(type, key)] = node = found.Body.Coordinators[0].NodeId;
@@ -62,11 +73,18 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
         }
     }
 
-    /// <summary>The committed offset of a group, as a consumer reads it that must not see open transactions (KIP-447). Null if the coordinator does not return it.</summary>
+    /// <summary>
+    /// The committed offset of a group, as a consumer reads it that must not see open transactions (KIP-447). Null if the coordinator does
+    /// not return it.
+    /// </summary>
     protected async Task<long?> FetchOffsetAsync(string group)
     {
         var sent = Workload.World.Now;
-        var request = new OffsetFetchRequest { RequireStable = true, Groups = [new() { GroupId = group, Topics = [new() { Name = TransactionPlan.Topic, PartitionIndexes = [0] }] }] };
+        var request = new OffsetFetchRequest
+        {
+            RequireStable = true,
+            Groups = [new() { GroupId = group, Topics = [new() { Name = TransactionPlan.Topic, PartitionIndexes = [0] }] }],
+        };
         var response = await AskAsync(GroupType, group, request, FetchOffsetsVersion);
         if (response is not { Groups: [{ ErrorCode: ErrorCode.None, Topics: [{ Partitions: [{ ErrorCode: ErrorCode.None } only] }] }] })
         {
@@ -75,7 +93,8 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
         }
 
         // A coordinator that does not know yet that it was replaced may miss later commits.
-        var isOutdated = !_coordinators.TryGetValue((GroupType, group), out var node) || Cluster.IsOutdatedCoordinator(SimulatedCluster.AddressOf(node));
+        var isOutdated =
+            !_coordinators.TryGetValue((GroupType, group), out var node) || Cluster.IsOutdatedCoordinator(SimulatedCluster.AddressOf(node));
         ledger.Offsets.OnRead(group, only.CommittedOffset, isOutdated ? TimeSpan.Zero : sent);
         return only.CommittedOffset;
     }
@@ -89,7 +108,23 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
             MaxBytes = 1 << 20,
             IsolationLevel = ReadCommitted,
             SessionEpoch = -1,
-            Topics = [new() { TopicId = partition.Topic.Id, Partitions = [new() { Partition = partition.Index, CurrentLeaderEpoch = -1, FetchOffset = offset, PartitionMaxBytes = 8_000 }] }],
+            Topics =
+            [
+                new()
+                {
+                    TopicId = partition.Topic.Id,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            Partition = partition.Index,
+                            CurrentLeaderEpoch = -1,
+                            FetchOffset = offset,
+                            PartitionMaxBytes = 8_000,
+                        },
+                    ],
+                },
+            ],
         };
         try
         {
@@ -103,7 +138,9 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
         }
     }
 
-    /// <summary>Skips what belongs to aborted transactions: the records of a producer from the first offset in the response to its marker (KIP-98).</summary>
+    /// <summary>
+    /// Skips what belongs to aborted transactions: the records of a producer from the first offset in the response to its marker (KIP-98).
+    /// </summary>
     private CommittedRead Read(PartitionHistory partition, FetchedData data, long from)
     {
         var upcoming = new Queue<FetchResponse.AbortedTransaction>(data.Aborted.OrderBy(transaction => transaction.FirstOffset));
@@ -116,9 +153,14 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
             var batch = batches.Current;
             var header = batch.Header;
             if (next == from ? header.BaseOffset > next || header.LastOffset < next : header.BaseOffset != next)
-                throw History.Fail($"{partition}: a fetch from {from} has a batch {header.BaseOffset}-{header.LastOffset} where offset {next} is next");
+                throw History.Fail(
+                    $"{partition}: a fetch from {from} has a batch {header.BaseOffset}-{header.LastOffset} where offset {next} is next"
+                );
             if (header.LastOffset >= data.LastStableOffset)
-                throw History.Fail($"{partition}: the batch {header.BaseOffset}-{header.LastOffset} is above the last stable offset {data.LastStableOffset}");
+                throw History.Fail(
+                    $"{partition}: the batch {header.BaseOffset}-{header.LastOffset} is above the last stable offset "
+                        + $"{data.LastStableOffset}"
+                );
             while (upcoming.TryPeek(out var transaction) && transaction.FirstOffset <= header.LastOffset)
                 aborted.Add(upcoming.Dequeue().ProducerId);
             if (header.IsControl && IsAbort(batch))
@@ -137,7 +179,12 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
         return records.MoveNext() && EndTransactionMarker.TryRead(records.Current, out var marker) && !marker.IsCommit;
     }
 
-    private void ReadRecords(PartitionHistory partition, in RecordBatchView batch, long from, List<(long Element, SentTransaction Transaction)> found)
+    private void ReadRecords(
+        PartitionHistory partition,
+        in RecordBatchView batch,
+        long from,
+        List<(long Element, SentTransaction Transaction)> found
+    )
     {
         using var records = new RecordReader(batch);
         while (records.MoveNext())
@@ -154,10 +201,16 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
 
 /// <summary>What a read_committed consumer got from one fetch.</summary>
 /// <param name="Next">The next offset to fetch.</param>
-internal sealed record CommittedRead(long Next, long HighWatermark, long LastStableOffset, IReadOnlyList<(long Element, SentTransaction Transaction)> Elements);
+internal sealed record CommittedRead(
+    long Next,
+    long HighWatermark,
+    long LastStableOffset,
+    IReadOnlyList<(long Element, SentTransaction Transaction)> Elements
+);
 
 /// <summary>Reads all partitions, from leaders and followers, and sometimes again from an earlier offset.</summary>
-internal sealed class CommittedReader(ClusterWorkload workload, TransactionLedger ledger, string name) : CommittedClient(workload, ledger, name)
+internal sealed class CommittedReader(ClusterWorkload workload, TransactionLedger ledger, string name)
+    : CommittedClient(workload, ledger, name)
 {
     private const int PauseMsMax = 400;
 

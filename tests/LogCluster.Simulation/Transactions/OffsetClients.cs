@@ -6,7 +6,8 @@ using LogCluster.Simulation.Groups;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>Commits offsets of the producers' groups outside of transactions. Some of them expire soon.</summary>
-internal abstract class OffsetCommitter(ClusterWorkload workload, TransactionLedger ledger, string name) : CommittedClient(workload, ledger, name)
+internal abstract class OffsetCommitter(ClusterWorkload workload, TransactionLedger ledger, string name)
+    : CommittedClient(workload, ledger, name)
 {
     private const short CommitVersion = 9;
 
@@ -26,9 +27,26 @@ internal abstract class OffsetCommitter(ClusterWorkload workload, TransactionLed
             GenerationIdOrMemberEpoch = member?.Generation ?? -1,
             MemberId = member?.MemberId ?? "",
             RetentionTimeMs = write.Expires ? Random.Next(RetentionMsMax) : -1,
-            Topics = [new() { Name = TransactionPlan.Topic, Partitions = [new() { PartitionIndex = 0, CommittedOffset = write.Offset, CommittedMetadata = "" }] }],
+            Topics =
+            [
+                new()
+                {
+                    Name = TransactionPlan.Topic,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            PartitionIndex = 0,
+                            CommittedOffset = write.Offset,
+                            CommittedMetadata = "",
+                        },
+                    ],
+                },
+            ],
         };
-        return WriteAsync(write, async () => (await AskAsync(GroupType, group, request, write.Expires ? RetentionVersion : CommitVersion))?.Topics[0].Partitions[0].ErrorCode);
+        return WriteAsync(write, async () =>
+            (await AskAsync(GroupType, group, request, write.Expires ? RetentionVersion : CommitVersion))?.Topics[0].Partitions[0].ErrorCode
+        );
     }
 
     protected async Task<ErrorCode?> WriteAsync(OffsetWrite write, Func<Task<ErrorCode?>> ask)
@@ -44,7 +62,8 @@ internal abstract class OffsetCommitter(ClusterWorkload workload, TransactionLed
 }
 
 /// <summary>Commits and deletes offsets without being a member. A group with members refuses its commits.</summary>
-internal sealed class OffsetMeddler(ClusterWorkload workload, TransactionLedger ledger, string name, IReadOnlyList<string> groups) : OffsetCommitter(workload, ledger, name)
+internal sealed class OffsetMeddler(ClusterWorkload workload, TransactionLedger ledger, string name, IReadOnlyList<string> groups)
+    : OffsetCommitter(workload, ledger, name)
 {
     private const int PauseMsMax = 1_500;
 
@@ -62,16 +81,30 @@ internal sealed class OffsetMeddler(ClusterWorkload workload, TransactionLedger 
 
     private Task<ErrorCode?> DeleteAsync(string group)
     {
-        var request = new OffsetDeleteRequest { GroupId = group, Topics = [new() { Name = TransactionPlan.Topic, Partitions = [new() { PartitionIndex = 0 }] }] };
-        return WriteAsync(Ledger.Offsets.Begin(group, Workload.World.Now, null, deletes: true), async () =>
-            await AskAsync(GroupType, group, request, 0) is not { } response ? null : response.ErrorCode != ErrorCode.None ? response.ErrorCode : response.Topics[0].Partitions[0].ErrorCode);
+        var request = new OffsetDeleteRequest
+        {
+            GroupId = group,
+            Topics = [new() { Name = TransactionPlan.Topic, Partitions = [new() { PartitionIndex = 0 }] }],
+        };
+        return WriteAsync(Ledger.Offsets.Begin(group, Workload.World.Now, null, deletes: true), async () => await AskAsync(
+                GroupType,
+                group,
+                request,
+                0
+            )
+                is not { } response
+                ? null
+            : response.ErrorCode != ErrorCode.None ? response.ErrorCode
+            : response.Topics[0].Partitions[0].ErrorCode);
     }
 }
 
 /// <summary>
-/// Joins the group of a producer, commits some offsets, and leaves or dies. So the group rebalances while transactions commit offsets, and some producers name a member that was replaced.
+/// Joins the group of a producer, commits some offsets, and leaves or dies. So the group rebalances while transactions commit offsets, and
+/// some producers name a member that was replaced.
 /// </summary>
-internal sealed class PassingMember(ClusterWorkload workload, TransactionLedger ledger, string name, string group) : OffsetCommitter(workload, ledger, name)
+internal sealed class PassingMember(ClusterWorkload workload, TransactionLedger ledger, string name, string group)
+    : OffsetCommitter(workload, ledger, name)
 {
     private const short JoinVersion = 9;
     private const short SyncVersion = 5;
@@ -149,7 +182,12 @@ internal sealed class PassingMember(ClusterWorkload workload, TransactionLedger 
             case 0:
                 return true;
             case 1:
-                await AskAsync(GroupType, group, new LeaveGroupRequest { GroupId = group, Members = [new() { MemberId = member.MemberId }] }, LeaveVersion);
+                await AskAsync(
+                    GroupType,
+                    group,
+                    new LeaveGroupRequest { GroupId = group, Members = [new() { MemberId = member.MemberId }] },
+                    LeaveVersion
+                );
                 return false;
             default:
                 // It dies, and its session has to expire.

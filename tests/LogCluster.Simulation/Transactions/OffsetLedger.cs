@@ -3,8 +3,8 @@ using LogCluster.Simulation.Checks;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
-/// The offsets that groups may have. Clients commit them in transactions and outside, and delete them, at the same time, and some expire. The last record in the log counts, so an offset
-/// is lost if another one is there whose request had ended before.
+/// The offsets that groups may have. Clients commit them in transactions and outside, and delete them, at the same time, and some expire.
+/// The last record in the log counts, so an offset is lost if another one is there whose request had ended before.
 /// </summary>
 internal sealed class OffsetLedger(ClusterHistory history)
 {
@@ -39,7 +39,9 @@ internal sealed class OffsetLedger(ClusterHistory history)
         if (sources is [{ Transaction: { Outcome: TransactionOutcome.Open or TransactionOutcome.Aborted } transaction }])
             throw history.Fail($"G1a, aborted read: group {group} has offset {offset} of {transaction}, which was not committed");
         if (sources.TrueForAll(source => writes.Exists(write => write.MustBeSeen(sentAt) && write.SentAt > source.EndedAt)))
-            throw history.Fail($"lost write: group {group} has offset {offset}, but {writes.FindLast(write => write.MustBeSeen(sentAt))} came later");
+            throw history.Fail(
+                $"lost write: group {group} has offset {offset}, but {writes.FindLast(write => write.MustBeSeen(sentAt))} came later"
+            );
     }
 
     public void OnJoined(GroupMembership member) => _members.Add(member);
@@ -65,7 +67,9 @@ internal sealed record OffsetWrite(string Group, long Offset, TimeSpan SentAt, S
     public bool Expires { get; set; }
 
     /// <summary>True if a consumer that asks at this time must get this offset, or a later one.</summary>
-    public bool MustBeSeen(TimeSpan at) => Transaction is null ? EndedAt <= at : Transaction.Outcome == TransactionOutcome.Committed && Transaction.EndedAt <= at;
+    public bool MustBeSeen(TimeSpan at) =>
+        Transaction is null ? EndedAt <= at : Transaction.Outcome == TransactionOutcome.Committed && Transaction.EndedAt <= at;
 
-    public override string ToString() => $"{(Offset == OffsetLedger.None ? "a deletion" : $"offset {Offset}")}{(Transaction is null ? "" : $" of {Transaction}")}";
+    public override string ToString() =>
+        $"{(Offset == OffsetLedger.None ? "a deletion" : $"offset {Offset}")}{(Transaction is null ? "" : $" of {Transaction}")}";
 }

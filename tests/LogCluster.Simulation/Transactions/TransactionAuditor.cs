@@ -6,9 +6,11 @@ using LogCluster.Simulation.Clusters;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
-/// After the repair: waits until no transaction is open, then reads all partitions from every replica, and the offsets of every group. The last stable offset must not stay behind.
+/// After the repair: waits until no transaction is open, then reads all partitions from every replica, and the offsets of every group. The
+/// last stable offset must not stay behind.
 /// </summary>
-internal sealed class TransactionAuditor(ClusterWorkload workload, TransactionLedger ledger, string name, IReadOnlyList<string> groups) : CommittedClient(workload, ledger, name)
+internal sealed class TransactionAuditor(ClusterWorkload workload, TransactionLedger ledger, string name, IReadOnlyList<string> groups)
+    : CommittedClient(workload, ledger, name)
 {
     private const short ListVersion = 1;
     private const int PauseMs = 200;
@@ -23,7 +25,8 @@ internal sealed class TransactionAuditor(ClusterWorkload workload, TransactionLe
         var lists = new List<IReadOnlyList<long>>();
         foreach (var partition in Partitions)
         {
-            var placement = Cluster.Truth.Find(partition.Topic.Id, partition.Index) ?? throw History.Fail($"{partition} is not in the metadata");
+            var placement = Cluster.Truth.Find(partition.Topic.Id, partition.Index)
+                ?? throw History.Fail($"{partition} is not in the metadata");
             var (end, list) = await ReadAllAsync(partition, placement.Leader.Value, 0);
             lists.Add(list);
             foreach (var replica in placement.Replicas.Where(replica => replica != placement.Leader))
@@ -54,7 +57,12 @@ internal sealed class TransactionAuditor(ClusterWorkload workload, TransactionLe
     {
         try
         {
-            using var response = await CallAsync(node, new ListTransactionsRequest { StateFilters = ["Ongoing", "PrepareCommit", "PrepareAbort"] }, ListVersion, RequestTimeout);
+            using var response = await CallAsync(
+                node,
+                new ListTransactionsRequest { StateFilters = ["Ongoing", "PrepareCommit", "PrepareAbort"] },
+                ListVersion,
+                RequestTimeout
+            );
             return response.Body switch
             {
                 { ErrorCode: not ErrorCode.None } failed => $"node {node} does not list its transactions: {failed.ErrorCode}",
@@ -79,8 +87,10 @@ internal sealed class TransactionAuditor(ClusterWorkload workload, TransactionLe
                 elements.AddRange(read.Elements.Select(found => found.Element));
                 if (read.Next == offset)
                 {
-                    return offset == read.HighWatermark && offset >= until ? null
-                        : $"the last stable offset of {partition} on node {node} is {read.LastStableOffset}, below the high watermark {Math.Max(until, read.HighWatermark)}";
+                    return offset == read.HighWatermark && offset >= until
+                        ? null
+                        : $"the last stable offset of {partition} on node {node} is {read.LastStableOffset}, "
+                            + $"below the high watermark {Math.Max(until, read.HighWatermark)}";
                 }
 
                 offset = read.Next;

@@ -3,8 +3,8 @@ using LogCluster.Simulation.Checks;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
-/// What producers know of their transactions, and what consumers may see because of it. Each record is a unique element at the end of its partition's list, as in Elle's list-append
-/// test, so the lists show the order of the transactions.
+/// What producers know of their transactions, and what consumers may see because of it. Each record is a unique element at the end of its
+/// partition's list, as in Elle's list-append test, so the lists show the order of the transactions.
 /// </summary>
 internal sealed class TransactionLedger(ClusterHistory history)
 {
@@ -54,7 +54,10 @@ internal sealed class TransactionLedger(ClusterHistory history)
         if (transaction.Outcome is TransactionOutcome.Aborted)
             throw history.Fail($"G1a, aborted read: {partition} has element {element} of {transaction} at {offset}");
         if (transaction.Outcome is TransactionOutcome.Open)
-            throw history.Fail($"G1b, intermediate read: {partition} has element {element} of {transaction} at {offset}, but its producer has not committed it");
+            throw history.Fail(
+                "G1b, intermediate read: "
+                    + $"{partition} has element {element} of {transaction} at {offset}, but its producer has not committed it"
+            );
         if (_elementAt.TryGetValue(place, out var before) && before != element)
             throw history.Fail($"{partition}: offset {offset} has element {element}, but had {before}");
         if (_placeOf.TryGetValue(element, out var other) && other != place)
@@ -71,7 +74,10 @@ internal sealed class TransactionLedger(ClusterHistory history)
     {
         if (lists.Sum(list => list.Count) != _elementAt.Count)
             throw history.Fail($"consumers once saw {_elementAt.Count} elements, but now {lists.Sum(list => list.Count)}");
-        var seen = lists.SelectMany(list => list).GroupBy(element => _byElement[element]).ToDictionary(found => found.Key, found => found.Count());
+        var seen = lists
+            .SelectMany(list => list)
+            .GroupBy(element => _byElement[element])
+            .ToDictionary(found => found.Key, found => found.Count());
         foreach (var transaction in _transactions.Where(transaction => transaction.ElementCount > 0))
         {
             var count = seen.GetValueOrDefault(transaction);
@@ -90,7 +96,10 @@ internal sealed class TransactionLedger(ClusterHistory history)
             CheckOrder(list, order);
     }
 
-    /// <summary>A transaction that began after another one had ended comes after it. The elements of one producer are in the order in which it sent them.</summary>
+    /// <summary>
+    /// A transaction that began after another one had ended comes after it. The elements of one producer are in the order in which it sent
+    /// them.
+    /// </summary>
     private void CheckOrder(IReadOnlyList<long> list, IReadOnlyList<SentTransaction> order)
     {
         var last = new Dictionary<string, long>(StringComparer.Ordinal);
@@ -138,7 +147,9 @@ internal enum TransactionOutcome
     Open,
     Aborted,
 
-    /// <summary>The producer has asked for a commit, and has no definite response. All of the transaction may be there, or none of it.</summary>
+    /// <summary>
+    /// The producer has asked for a commit, and has no definite response. All of the transaction may be there, or none of it.
+    /// </summary>
     Unknown,
     Committed,
 }

@@ -10,18 +10,22 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Transactions;
 
-/// <summary>All mistakes that can be planted into nodes with transactions, by name. A test asserts that the simulator catches each.</summary>
+/// <summary>
+/// All mistakes that can be planted into nodes with transactions, by name. A test asserts that the simulator catches each.
+/// </summary>
 public static class TransactionMistakeList
 {
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
     {
         ["epoch-not-checked"] = OfRules(new AcceptsAnyEpoch()),
         ["next-transaction-begins-while-the-last-one-ends"] = OfRules(new BeginsAtOnce()),
-        ["complete-before-every-partition-has-its-marker"] = OfSettings(settings => settings with
-        {
-            Rules = new CompletesWithOneMarker(),
-            SendMarkers = ending => settings.SendMarkers(ending with { Partitions = [ending.Partitions[0]] }),
-        }),
+        ["complete-before-every-partition-has-its-marker"] = OfSettings(settings =>
+            settings with
+            {
+                Rules = new CompletesWithOneMarker(),
+                SendMarkers = ending => settings.SendMarkers(ending with { Partitions = [ending.Partitions[0]] }),
+            }
+        ),
         ["outcome-of-a-repeated-end-not-compared"] = OfRules(new AcceptsAnyOutcome()),
         ["markers-with-the-epoch-of-the-records"] = OfRules(new KeepsEpoch()),
         ["transactions-never-time-out"] = OfRules(new NeverTimesOut()),
@@ -31,9 +35,19 @@ public static class TransactionMistakeList
         ["offsets-of-an-earlier-generation-accepted"] = OfGroups(new AcceptsAnyGeneration()),
         ["offsets-of-open-transactions-expire"] = OfGroups(new ExpiresPendingOffsets()),
         ["offsets-and-markers-answered-before-the-high-watermark"] = ClusterMistake.OfHost(new RespondsBeforeCommit()),
-        ["coordinator-answers-before-the-high-watermark"] = OfSettings(settings => settings with { HostRules = new RespondsBeforeCommit() }),
+        ["coordinator-answers-before-the-high-watermark"] = OfSettings(settings =>
+            settings with
+            {
+                HostRules = new RespondsBeforeCommit(),
+            }
+        ),
         ["coordinator-leads-before-it-knows-the-log"] = OfSettings(settings => settings with { HostRules = new SkipsReplay() }),
-        ["some-markers-are-never-sent"] = OfSettings(settings => settings with { SendMarkers = ending => SendSome(ending, settings.SendMarkers) }),
+        ["some-markers-are-never-sent"] = OfSettings(settings =>
+            settings with
+            {
+                SendMarkers = ending => SendSome(ending, settings.SendMarkers),
+            }
+        ),
         ["late-batches-begin-a-transaction"] = new() { Settings = [("transaction.partition.verification.enable", "false")] },
         ["late-offsets-begin-a-transaction"] = new() { Probe = _ => new NodeProbe { CoordinatorLog = log => new UncheckedLog(log) } },
         ["open-transactions-forgotten-at-a-clean-stop"] = OnDisk(disk => new SnapshotsWithoutTransactions(disk)),
@@ -49,14 +63,18 @@ public static class TransactionMistakeList
     /// <summary>True without a mistake, and for those that the comparison of loaded and live state has to catch.</summary>
     public static bool AllowsReloads(string? name) => name is null || name.StartsWith("loaded-", StringComparison.Ordinal);
 
-    internal static ClusterMistake Find(string? name) => name is null ? ClusterMistake.None
-        : All.TryGetValue(name, out var mistake) ? mistake : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+    internal static ClusterMistake Find(string? name) =>
+        name is null ? ClusterMistake.None
+        : All.TryGetValue(name, out var mistake) ? mistake
+        : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
     private static ClusterMistake OfRules(TransactionRules rules) => OfSettings(settings => settings with { Rules = rules });
 
-    private static ClusterMistake OfGroups(GroupRules rules) => new() { Probe = _ => new NodeProbe { Groups = settings => settings with { Rules = rules } } };
+    private static ClusterMistake OfGroups(GroupRules rules) =>
+        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { Rules = rules } } };
 
-    private static ClusterMistake OfSettings(Func<TransactionSettings, TransactionSettings> change) => new() { Probe = _ => new NodeProbe { Transactions = change } };
+    private static ClusterMistake OfSettings(Func<TransactionSettings, TransactionSettings> change) =>
+        new() { Probe = _ => new NodeProbe { Transactions = change } };
 
     private static ClusterMistake OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskMistake(wrap) };
 

@@ -6,8 +6,9 @@ using LogCluster.Simulation.Scenarios;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
-/// Runs transactional producers and read_committed readers on one node or three, while <see cref="ClusterNemesis"/> injects faults. Nodes flush each append, so no fault excuses a
-/// loss. After the repair every transaction must end in time, and an auditor compares what consumers see with what the producers know.
+/// Runs transactional producers and read_committed readers on one node or three, while <see cref="ClusterNemesis"/> injects faults. Nodes
+/// flush each append, so no fault excuses a loss. After the repair every transaction must end in time, and an auditor compares what
+/// consumers see with what the producers know.
 /// </summary>
 public static class TransactionScenario
 {
@@ -29,17 +30,26 @@ public static class TransactionScenario
         var cluster = new SimulatedCluster(world, history, plan.Cluster, StartingAt(plan.FirstEpoch, TransactionMistakeList.Find(mistake)));
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload, new TransactionLedger(history), plan));
-        return new SimulationResult(seed, violation, world.TraceHash, world.EventCount, history.AcknowledgedRecords, history.RecordsRead, world.TraceLines);
+        return new SimulationResult(
+            seed,
+            violation,
+            world.TraceHash,
+            world.EventCount,
+            history.AcknowledgedRecords,
+            history.RecordsRead,
+            world.TraceLines
+        );
     }
 
-    private static ClusterMistake StartingAt(short epoch, ClusterMistake mistake) => mistake with
-    {
-        Probe = node =>
+    private static ClusterMistake StartingAt(short epoch, ClusterMistake mistake) =>
+        mistake with
         {
-            var probe = mistake.Probe(node);
-            return probe with { Transactions = settings => probe.Transactions(settings) with { FirstEpoch = epoch } };
-        },
-    };
+            Probe = node =>
+            {
+                var probe = mistake.Probe(node);
+                return probe with { Transactions = settings => probe.Transactions(settings) with { FirstEpoch = epoch } };
+            },
+        };
 
     private static void Run(ClusterWorkload workload, TransactionLedger ledger, TransactionPlan plan)
     {
@@ -54,7 +64,11 @@ public static class TransactionScenario
         clients.AddRange(plan.Ids.Select(id => new TransactionalApplication(workload, ledger, id).Start()));
         if (plan.HasOtherCommits)
             clients.Add(new OffsetMeddler(workload, ledger, "meddler", plan.Ids).Start());
-        clients.AddRange(plan.Ids.SelectMany(id => Enumerable.Range(0, plan.Members).Select(i => new PassingMember(workload, ledger, $"member-{id}-{i}", id).Start())));
+        clients.AddRange(
+            plan.Ids.SelectMany(id =>
+                Enumerable.Range(0, plan.Members).Select(i => new PassingMember(workload, ledger, $"member-{id}-{i}", id).Start())
+            )
+        );
         for (var i = 0; i < plan.Readers; i++)
             clients.Add(new CommittedReader(workload, ledger, $"reader-{i}").Start());
         world.RunUntil(nemesis.Start(), WorkMax, "the work");
@@ -76,7 +90,12 @@ public static class TransactionScenario
         if (world.ChecksReloads && world.Random.Next(AgingOdds) == 0)
             Age(workload.Cluster);
 
-        void Audit(int round) => world.RunUntil(new TransactionAuditor(workload, ledger, $"auditor-{round}", plan.Ids).Start(), 2 * ProgressMax, "reading everything");
+        void Audit(int round) =>
+            world.RunUntil(
+                new TransactionAuditor(workload, ledger, $"auditor-{round}", plan.Ids).Start(),
+                2 * ProgressMax,
+                "reading everything"
+            );
     }
 
     /// <summary>
@@ -101,7 +120,14 @@ public static class TransactionScenario
 /// <param name="HasOtherCommits">True if the same offsets are also committed and deleted outside of transactions.</param>
 /// <param name="Members">How many members join and leave each group.</param>
 /// <param name="FirstEpoch">Near the last epoch in some seeds, so that producers need another id.</param>
-internal sealed record TransactionPlan(ClusterPlan Cluster, IReadOnlyList<string> Ids, bool HasOtherCommits, int Members, int Readers, short FirstEpoch)
+internal sealed record TransactionPlan(
+    ClusterPlan Cluster,
+    IReadOnlyList<string> Ids,
+    bool HasOtherCommits,
+    int Members,
+    int Readers,
+    short FirstEpoch
+)
 {
     public const string Topic = "lists";
 
@@ -111,21 +137,52 @@ internal sealed record TransactionPlan(ClusterPlan Cluster, IReadOnlyList<string
     /// <summary>Faults that make sense for a single node. No disk loses what it has flushed.</summary>
     private static readonly ClusterFault[] OfOneNode =
     [
-        ClusterFault.KillOne, ClusterFault.PowerLossOfOne, ClusterFault.SilentPowerLoss, ClusterFault.CrashWhileWriting, ClusterFault.CleanRestart, ClusterFault.PauseOne,
-        ClusterFault.SlowDisk, ClusterFault.BadNetwork, ClusterFault.BrokenConnections, ClusterFault.ClockJump, ClusterFault.WriteError, ClusterFault.FlushError,
-        ClusterFault.DiskFull, ClusterFault.NoRoomForPartitions,
+        ClusterFault.KillOne,
+        ClusterFault.PowerLossOfOne,
+        ClusterFault.SilentPowerLoss,
+        ClusterFault.CrashWhileWriting,
+        ClusterFault.CleanRestart,
+        ClusterFault.PauseOne,
+        ClusterFault.SlowDisk,
+        ClusterFault.BadNetwork,
+        ClusterFault.BrokenConnections,
+        ClusterFault.ClockJump,
+        ClusterFault.WriteError,
+        ClusterFault.FlushError,
+        ClusterFault.DiskFull,
+        ClusterFault.NoRoomForPartitions,
     ];
 
     public static TransactionPlan Of(Random random)
     {
         var nodes = random.Next(5) == 0 ? 3 : 1;
         var topic = new TopicPlan(
-            Topic, PartitionCount: random.Next(2, 4), FlushMessages: 1, HasLogAppendTime: false, RetentionBytes: null, SegmentBytes: random.Next(4_000, 16_000), IndexIntervalBytes: 400, Codec: null, IsStable: true)
+            Topic,
+            PartitionCount: random.Next(2, 4),
+            FlushMessages: 1,
+            HasLogAppendTime: false,
+            RetentionBytes: null,
+            SegmentBytes: random.Next(4_000, 16_000),
+            IndexIntervalBytes: 400,
+            Codec: null,
+            IsStable: true
+        )
         {
             ReplicationFactor = nodes,
         };
         var cluster = new ClusterPlan(
-            [.. Enumerable.Repeat(ClusterNodes.BothRoles, nodes)], [topic], FlushesAll: true, FaultCount: random.Next(1, 4), Overlaps: random.Next(3) == 0, 0, 0, 0, 0, Churns: false, FetchSessions: 1_000)
+            [.. Enumerable.Repeat(ClusterNodes.BothRoles, nodes)],
+            [topic],
+            FlushesAll: true,
+            FaultCount: random.Next(1, 4),
+            Overlaps: random.Next(3) == 0,
+            0,
+            0,
+            0,
+            0,
+            Churns: false,
+            FetchSessions: 1_000
+        )
         {
             Faults = nodes == 1 ? OfOneNode : [.. Enum.GetValues<ClusterFault>().Where(fault => fault < ClusterFault.BitFlips)],
             MoreSettings = [("offsets.retention.check.interval.ms", "500"), .. Compaction(random, nodes), .. Expiration(random)],
@@ -136,25 +193,35 @@ internal sealed record TransactionPlan(ClusterPlan Cluster, IReadOnlyList<string
             HasOtherCommits: random.Next(2) == 0,
             Members: random.Next(3),
             Readers: random.Next(1, 3),
-            FirstEpoch: random.Next(3) == 0 ? (short)(short.MaxValue - random.Next(1, EpochsBeforeLastMax)) : (short)0);
+            FirstEpoch: random.Next(3) == 0 ? (short)(short.MaxValue - random.Next(1, EpochsBeforeLastMax)) : (short)0
+        );
     }
 
-    /// <summary>In some seeds the logs of the coordinators are compacted while transactions are open. A replica that was away must still see every tombstone.</summary>
-    private static IEnumerable<(string Key, string Value)> Compaction(Random random, int nodes) => random.Next(2) == 0 ? [] :
-    [
-        ("log.roll.ms", "1500"),
-        ("logcluster.log.levels", "storage:debug"),
-        ("log.cleaner.backoff.ms", "300"),
-        ("log.cleaner.min.cleanable.ratio", "0.1"),
-        ("log.cleaner.delete.retention.ms", nodes == 1 ? $"{random.Next(2_000)}" : "86400000"),
-    ];
+    /// <summary>
+    /// In some seeds the logs of the coordinators are compacted while transactions are open. A replica that was away must still see every
+    /// tombstone.
+    /// </summary>
+    private static IEnumerable<(string Key, string Value)> Compaction(Random random, int nodes) =>
+        random.Next(2) == 0
+            ? []
+            :
+            [
+                ("log.roll.ms", "1500"),
+                ("logcluster.log.levels", "storage:debug"),
+                ("log.cleaner.backoff.ms", "300"),
+                ("log.cleaner.min.cleanable.ratio", "0.1"),
+                ("log.cleaner.delete.retention.ms", nodes == 1 ? $"{random.Next(2_000)}" : "86400000"),
+            ];
 
     /// <summary>In some seeds nodes soon forget producers and transactional ids that are not used.</summary>
-    private static IEnumerable<(string Key, string Value)> Expiration(Random random) => random.Next(3) != 0 ? [] :
-    [
-        ("producer.id.expiration.ms", "12000"),
-        ("producer.id.expiration.check.interval.ms", "1000"),
-        ("transactional.id.expiration.ms", "10000"),
-        ("transaction.remove.expired.transaction.cleanup.interval.ms", "1000"),
-    ];
+    private static IEnumerable<(string Key, string Value)> Expiration(Random random) =>
+        random.Next(3) != 0
+            ? []
+            :
+            [
+                ("producer.id.expiration.ms", "12000"),
+                ("producer.id.expiration.check.interval.ms", "1000"),
+                ("transactional.id.expiration.ms", "10000"),
+                ("transaction.remove.expired.transaction.cleanup.interval.ms", "1000"),
+            ];
 }

@@ -7,12 +7,14 @@ using LogCluster.Simulation.Clusters;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
-/// A producer with a transactional id that behaves as Kafka's clients do: it sends a request again until it has a definite response, aborts after errors, and ends when another producer
-/// has its id. With the first protocol (KIP-98) it adds partitions itself; with the second one (KIP-890) brokers do, and each transaction has an epoch of its own.
+/// A producer with a transactional id that behaves as Kafka's clients do: it sends a request again until it has a definite response, aborts
+/// after errors, and ends when another producer has its id. With the first protocol (KIP-98) it adds partitions itself; with the second one
+/// (KIP-890) brokers do, and each transaction has an epoch of its own.
 /// </summary>
 /// <param name="id">The transactional id, and the group whose offsets it commits.</param>
 /// <param name="isLast">True after the repair: the producer commits one transaction, and nothing may fail.</param>
-internal sealed class TransactionalProducer(ClusterWorkload workload, TransactionLedger ledger, string name, string id, bool isLast) : CommittedClient(workload, ledger, name)
+internal sealed class TransactionalProducer(ClusterWorkload workload, TransactionLedger ledger, string name, string id, bool isLast)
+    : CommittedClient(workload, ledger, name)
 {
     private const int InFlightMax = 3;
     private const int BackoffMsMax = 250;
@@ -111,7 +113,11 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
     private async Task ReadSomeAsync(SentTransaction transaction)
     {
         var partition = Partitions[Random.Next(Partitions.Count)];
-        if (Random.Next(3) != 0 || await FindAsync(partition) is not { } placement || await ReadAsync(placement.Leader, partition, 0) is not { } read)
+        if (
+            Random.Next(3) != 0
+            || await FindAsync(partition) is not { } placement
+            || await ReadAsync(placement.Leader, partition, 0) is not { } read
+        )
             return;
         foreach (var (_, found) in read.Elements)
             transaction.Read.Add(found);
@@ -152,7 +158,15 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
             TransactionalId = id,
             Acks = -1,
             TimeoutMs = BrokerTimeoutMs,
-            TopicData = [new() { Name = partition.Topic.Name, TopicId = partition.Topic.Id, PartitionData = [new() { Index = partition.Index, Records = batch.Sent.Bytes }] }],
+            TopicData =
+            [
+                new()
+                {
+                    Name = partition.Topic.Name,
+                    TopicId = partition.Topic.Id,
+                    PartitionData = [new() { Index = partition.Index, Records = batch.Sent.Bytes }],
+                },
+            ],
         };
         batch.Answer = null;
         try
@@ -170,8 +184,8 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
     }
 
     /// <summary>
-    /// Requests of an aborted transaction that were on their way for a long time. Whatever the responses are, consumers must not see the records and offsets, and they must not begin a
-    /// transaction without an end (KIP-890).
+    /// Requests of an aborted transaction that were on their way for a long time. Whatever the responses are, consumers must not see the
+    /// records and offsets, and they must not begin a transaction without an end (KIP-890).
     /// </summary>
     private async Task SendLateAsync(LaneBatch late)
     {
@@ -193,13 +207,24 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
             V3AndBelowProducerEpoch = _self.Epoch,
             V3AndBelowTopics = [new() { Name = partitions[0].Topic.Name, Partitions = missing }],
         };
-        return RepeatAsync(async () => (await AskAsync(TransactionType, id, request, 3))?.ResultsByTopicV3AndBelow[0].ResultsByPartition[0].PartitionErrorCode);
+        return RepeatAsync(async () =>
+            (await AskAsync(TransactionType, id, request, 3))?.ResultsByTopicV3AndBelow[0].ResultsByPartition[0].PartitionErrorCode
+        );
     }
 
     private async Task<Step> CommitOffsetsAsync(SentTransaction transaction)
     {
-        var add = new AddOffsetsToTxnRequest { TransactionalId = id, ProducerId = _self.Id, ProducerEpoch = _self.Epoch, GroupId = id };
-        if (!_hasOwnEpoch && await RepeatAsync(async () => (await AskAsync(TransactionType, id, add, 4))?.ErrorCode) is var added and not Step.Done)
+        var add = new AddOffsetsToTxnRequest
+        {
+            TransactionalId = id,
+            ProducerId = _self.Id,
+            ProducerEpoch = _self.Epoch,
+            GroupId = id,
+        };
+        if (
+            !_hasOwnEpoch
+            && await RepeatAsync(async () => (await AskAsync(TransactionType, id, add, 4))?.ErrorCode) is var added and not Step.Done
+        )
             return added;
         var write = Ledger.Offsets.Begin(id, Workload.World.Now, transaction);
         // Some producers say whose records they have processed (KIP-447). That member may have been replaced since.
@@ -212,7 +237,22 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
             ProducerEpoch = _self.Epoch,
             MemberId = member?.MemberId ?? "",
             GenerationId = member?.Generation ?? -1,
-            Topics = [new() { Name = TransactionPlan.Topic, Partitions = [new() { PartitionIndex = 0, CommittedOffset = write.Offset, CommittedMetadata = "" }] }],
+            Topics =
+            [
+                new()
+                {
+                    Name = TransactionPlan.Topic,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            PartitionIndex = 0,
+                            CommittedOffset = write.Offset,
+                            CommittedMetadata = "",
+                        },
+                    ],
+                },
+            ],
         };
         var attempts = 0;
         var committed = await RepeatAsync(async () =>
@@ -220,7 +260,9 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
             attempts++;
             var isReplaced = member is not null && Ledger.Offsets.IsReplaced(member);
             var error = (await AskAsync(GroupType, id, _lastCommit, ProtocolVersion))?.Topics[0].Partitions[0].ErrorCode;
-            return isReplaced && error == ErrorCode.None ? throw History.Fail($"group {id} accepted offsets from {member}, although a later generation had begun") : error;
+            return isReplaced && error == ErrorCode.None
+                ? throw History.Fail($"group {id} accepted offsets from {member}, although a later generation had begun")
+                : error;
         });
         // An earlier attempt may take effect later.
         if (committed == Step.Done && attempts == 1)
@@ -237,13 +279,22 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
             commits = commits && !(isUncertain && !isLast && Random.Next(3) == 0);
             if (commits)
                 transaction.Outcome = TransactionOutcome.Unknown;
-            _lastEnd = new EndTxnRequest { TransactionalId = id, ProducerId = _self.Id, ProducerEpoch = _self.Epoch, Committed = commits };
+            _lastEnd = new EndTxnRequest
+            {
+                TransactionalId = id,
+                ProducerId = _self.Id,
+                ProducerEpoch = _self.Epoch,
+                Committed = commits,
+            };
             var ended = await AskAsync(TransactionType, id, _lastEnd, ProtocolVersion);
             Trace($"{(commits ? "commit" : "abort")} {transaction} -> {ended?.ErrorCode}");
             switch (ended?.ErrorCode)
             {
                 case ErrorCode.None:
-                    (transaction.Outcome, transaction.EndedAt) = (commits ? TransactionOutcome.Committed : TransactionOutcome.Aborted, Workload.World.Now);
+                    (transaction.Outcome, transaction.EndedAt) = (
+                        commits ? TransactionOutcome.Committed : TransactionOutcome.Aborted,
+                        Workload.World.Now
+                    );
                     History.AcknowledgedRecords += commits ? transaction.ElementCount : 0;
                     if (_hasOwnEpoch)
                         Become(ended.ProducerId, ended.ProducerEpoch);
@@ -253,7 +304,8 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
                         transaction.Outcome = TransactionOutcome.Aborted;
                     return false;
                 case ErrorCode.InvalidTxnState when !commits || _hasOwnEpoch:
-                    // It has added nothing, or has committed before. Or it wanted to commit, and the coordinator has aborted it because it took too long.
+                    // It has added nothing, or has committed before. Or it wanted to commit, and the coordinator has aborted it because it
+                    // took too long.
                     if (commits && !isUncertain)
                         transaction.Outcome = TransactionOutcome.Aborted;
                     return await InitAsync();
@@ -273,15 +325,32 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
     private async Task RepeatEndAsync(EndTxnRequest last)
     {
         var isSame = Random.Next(2) == 0;
-        var repeated = new EndTxnRequest { TransactionalId = id, ProducerId = last.ProducerId, ProducerEpoch = last.ProducerEpoch, Committed = last.Committed == isSame };
+        var repeated = new EndTxnRequest
+        {
+            TransactionalId = id,
+            ProducerId = last.ProducerId,
+            ProducerEpoch = last.ProducerEpoch,
+            Committed = last.Committed == isSame,
+        };
         if (await AskAsync(TransactionType, id, repeated, ProtocolVersion) is { ErrorCode: ErrorCode.None } && !isSame)
-            throw History.Fail($"{Name}: its last transaction was {(last.Committed ? "committed" : "aborted")}, but then the coordinator accepted the other outcome");
+            throw History.Fail(
+                $"{Name}: its last transaction was {(last.Committed ? "committed" : "aborted")}, "
+                    + "but then the coordinator accepted the other outcome"
+            );
     }
 
-    /// <summary>Gets a producer id and an epoch; after an error, the next ones. False when another producer has the transactional id.</summary>
+    /// <summary>
+    /// Gets a producer id and an epoch; after an error, the next ones. False when another producer has the transactional id.
+    /// </summary>
     private async Task<bool> InitAsync()
     {
-        var request = new InitProducerIdRequest { TransactionalId = id, TransactionTimeoutMs = TimeoutsMs[Random.Next(TimeoutsMs.Length)], ProducerId = _self.Id, ProducerEpoch = _self.Epoch };
+        var request = new InitProducerIdRequest
+        {
+            TransactionalId = id,
+            TransactionTimeoutMs = TimeoutsMs[Random.Next(TimeoutsMs.Length)],
+            ProducerId = _self.Id,
+            ProducerEpoch = _self.Epoch,
+        };
         var granted = await RepeatAsync(async () =>
         {
             var answer = await AskAsync(TransactionType, id, request, 5);
@@ -322,19 +391,32 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
         }
     }
 
-    private Step StepAfter(ErrorCode? error) => error switch
-    {
-        ErrorCode.None => Step.Done,
-        null or ErrorCode.NotLeaderOrFollower or ErrorCode.UnknownTopicOrPartition or ErrorCode.UnknownTopicId or ErrorCode.KafkaStorageError or ErrorCode.RequestTimedOut
-            or ErrorCode.NotEnoughReplicas or ErrorCode.NotEnoughReplicasAfterAppend or ErrorCode.NotCoordinator or ErrorCode.CoordinatorNotAvailable or ErrorCode.CoordinatorLoadInProgress
+    private Step StepAfter(ErrorCode? error) =>
+        error switch
+        {
+            ErrorCode.None => Step.Done,
+            null
+            or ErrorCode.NotLeaderOrFollower
+            or ErrorCode.UnknownTopicOrPartition
+            or ErrorCode.UnknownTopicId
+            or ErrorCode.KafkaStorageError
+            or ErrorCode.RequestTimedOut
+            or ErrorCode.NotEnoughReplicas
+            or ErrorCode.NotEnoughReplicasAfterAppend
+            or ErrorCode.NotCoordinator
+            or ErrorCode.CoordinatorNotAvailable
+            or ErrorCode.CoordinatorLoadInProgress
             or ErrorCode.ConcurrentTransactions => Step.Repeat,
-        ErrorCode.InvalidProducerEpoch or ErrorCode.InvalidTxnState or ErrorCode.TransactionAbortable or ErrorCode.OutOfOrderSequenceNumber => Step.Abort,
-        ErrorCode.IllegalGeneration or ErrorCode.UnknownMemberId => Step.Abort,
-        // The clock of the broker is hours behind.
-        ErrorCode.InvalidTimestamp => Step.Abort,
-        ErrorCode.ProducerFenced or ErrorCode.InvalidProducerIdMapping => Step.End,
-        _ => throw History.Fail($"{Name}: a request failed with {error}"),
-    };
+            ErrorCode.InvalidProducerEpoch
+            or ErrorCode.InvalidTxnState
+            or ErrorCode.TransactionAbortable
+            or ErrorCode.OutOfOrderSequenceNumber => Step.Abort,
+            ErrorCode.IllegalGeneration or ErrorCode.UnknownMemberId => Step.Abort,
+            // The clock of the broker is hours behind.
+            ErrorCode.InvalidTimestamp => Step.Abort,
+            ErrorCode.ProducerFenced or ErrorCode.InvalidProducerIdMapping => Step.End,
+            _ => throw History.Fail($"{Name}: a request failed with {error}"),
+        };
 
     protected override void OnRequestSent()
     {
@@ -355,10 +437,11 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
 }
 
 /// <summary>
-/// An application that always has a producer with its transactional id. When one dies, the next one takes over; sometimes it does so while the last one still runs. After the repair one
-/// more transaction must succeed.
+/// An application that always has a producer with its transactional id. When one dies, the next one takes over; sometimes it does so while
+/// the last one still runs. After the repair one more transaction must succeed.
 /// </summary>
-internal sealed class TransactionalApplication(ClusterWorkload workload, TransactionLedger ledger, string id) : ClientMachine(workload.Common, id)
+internal sealed class TransactionalApplication(ClusterWorkload workload, TransactionLedger ledger, string id)
+    : ClientMachine(workload.Common, id)
 {
     private const int OverlapMsMax = 12_000;
     private const int PauseMsMax = 1_000;

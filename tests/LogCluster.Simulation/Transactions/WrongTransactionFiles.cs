@@ -45,8 +45,12 @@ internal sealed class OffsetsWithoutTransactions(IDisk disk) : DiskDecorator(dis
     protected override void Write(string path, IDiskFile file, long offset, ReadOnlySpan<byte> source)
     {
         var bytes = source.ToArray();
-        if (path.Contains("/__consumer_offsets-", StringComparison.Ordinal) && DataFiles.Has(path, ".log")
-            && RecordBatchHeader.TryRead(bytes, out var batch) == BatchReadStatus.Complete && batch is { IsTransactional: true, IsControl: false })
+        if (
+            path.Contains("/__consumer_offsets-", StringComparison.Ordinal)
+            && DataFiles.Has(path, ".log")
+            && RecordBatchHeader.TryRead(bytes, out var batch) == BatchReadStatus.Complete
+            && batch is { IsTransactional: true, IsControl: false }
+        )
         {
             RecordBatchHeaderWriter.WriteAttributes(bytes, (short)(batch.Attributes & ~RecordBatchLayout.TransactionalFlag));
             RecordBatchHeaderWriter.WriteCrc(bytes);
@@ -64,8 +68,12 @@ internal sealed class ChangedCoordinatorRecords(IDisk disk, string topic) : Disk
     protected override void Write(string path, IDiskFile file, long offset, ReadOnlySpan<byte> source)
     {
         var bytes = source.ToArray();
-        if (path.Contains($"/{topic}-", StringComparison.Ordinal) && DataFiles.Has(path, ".log")
-            && RecordBatchHeader.TryRead(bytes, out var batch) == BatchReadStatus.Complete && batch.SizeBytes == bytes.Length)
+        if (
+            path.Contains($"/{topic}-", StringComparison.Ordinal)
+            && DataFiles.Has(path, ".log")
+            && RecordBatchHeader.TryRead(bytes, out var batch) == BatchReadStatus.Complete
+            && batch.SizeBytes == bytes.Length
+        )
         {
             Span<byte> now = stackalloc byte[sizeof(long)];
             BinaryPrimitives.WriteInt64BigEndian(now, batch.MaxTimestampMs);

@@ -15,7 +15,12 @@ public sealed class CheckpointTests
     [Fact]
     public void Offsets_are_written_as_Kafka_writes_them()
     {
-        var offsets = new SortedDictionary<TopicPartition, long> { [new("b", 10)] = 7, [new("b", 2)] = 0, [new("a.b-c", 0)] = long.MaxValue };
+        var offsets = new SortedDictionary<TopicPartition, long>
+        {
+            [new("b", 10)] = 7,
+            [new("b", 2)] = 0,
+            [new("a.b-c", 0)] = long.MaxValue,
+        };
         OffsetCheckpoint.Write(_disk, $"{Root}/c", offsets);
         Assert.Equal("0\n3\na.b-c 0 9223372036854775807\nb 2 0\nb 10 7\n", _disk.TryReadText($"{Root}/c"));
         Assert.Equal(offsets, OffsetCheckpoint.Read(_disk, $"{Root}/c"));
@@ -53,9 +58,14 @@ public sealed class CheckpointTests
     {
         _disk.ReplaceText(
             $"{Root}/meta.properties",
-            "#\n#Sat Nov 21 09:22:17 UTC 2026\nnode.id=1\ndirectory.id=JfZ3jIs0Vj5QB27QxdDCAg\nversion=1\ncluster.id=d-lXL5oeR7mbxCsuhjW-Pg\n");
+            "#\n#Sat Nov 21 09:22:17 UTC 2026\nnode.id=1\ndirectory.id=JfZ3jIs0Vj5QB27QxdDCAg\nversion=1\n"
+                + "cluster.id=d-lXL5oeR7mbxCsuhjW-Pg\n"
+        );
         var meta = MetaProperties.Read(_disk, Root)!;
-        Assert.Equal(("d-lXL5oeR7mbxCsuhjW-Pg", new NodeId(1), "JfZ3jIs0Vj5QB27QxdDCAg"), (meta.ClusterId, meta.NodeId, meta.DirectoryId.ToString()));
+        Assert.Equal(
+            ("d-lXL5oeR7mbxCsuhjW-Pg", new NodeId(1), "JfZ3jIs0Vj5QB27QxdDCAg"),
+            (meta.ClusterId, meta.NodeId, meta.DirectoryId.ToString())
+        );
         meta.Write(_disk, Root);
         Assert.Equal(meta, MetaProperties.Read(_disk, Root));
         _disk.ReplaceText($"{Root}/meta.properties", "version=1\ncluster.id=x\n");

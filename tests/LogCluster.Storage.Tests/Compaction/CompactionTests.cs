@@ -168,9 +168,7 @@ public sealed class CompactionTests
         using var compaction = Compaction(test).Run().GetEnumerator();
         Assert.True(compaction.MoveNext() && compaction.MoveNext());
         test.Log.TruncateTo(2, test.NowMs);
-        while (compaction.MoveNext())
-        {
-        }
+        while (compaction.MoveNext()) { }
 
         Assert.Equal([("k", "old"), ("a", filler)], Records(test));
         Assert.Null(test.Log.CompactedOffset);
@@ -187,9 +185,7 @@ public sealed class CompactionTests
         for (var step = 0; step < 4; step++)
             Assert.True(compaction.MoveNext());
         test.Log.TruncateTo(4, test.NowMs);
-        while (compaction.MoveNext())
-        {
-        }
+        while (compaction.MoveNext()) { }
 
         Assert.Equal([2, 2], test.ReadAll().Select(batch => batch.RecordCount));
     }
@@ -210,9 +206,7 @@ public sealed class CompactionTests
         for (var step = 0; step < 4; step++)
             Assert.True(next.MoveNext());
         former.Dispose();
-        while (next.MoveNext())
-        {
-        }
+        while (next.MoveNext()) { }
 
         Assert.Equal([("k", "v2")], Records(test));
     }
@@ -292,7 +286,10 @@ public sealed class CompactionTests
             test.Append(TestBatch.Keyed([("c", "v")]));
             Compact(test);
             Assert.True(test.Log.SegmentCount > 3);
-            Assert.Equal(Enumerable.Repeat(commit ? "new" : "old", 2), Records(test).Where(record => record.Key is "a" or "b").Select(record => record.Value));
+            Assert.Equal(
+                Enumerable.Repeat(commit ? "new" : "old", 2),
+                Records(test).Where(record => record.Key is "a" or "b").Select(record => record.Value)
+            );
             Assert.Single(test.ReadAll(), batch => batch.IsControl && batch.RecordCount == 1);
         }
     }
@@ -306,8 +303,10 @@ public sealed class CompactionTests
         const int Keys = 15_000;
         var test = new TestLog(CompactedLog.Config with { SegmentBytes = 1 << 30, IndexIntervalBytes = 4096 });
         var random = new Random(1);
-        var records = Enumerable.Range(0, Keys + 100)
-            .Select(i => ($"key{i % Keys:D8}", (string?)new string('v', random.Next(valueBytesMin, valueBytesMax)))).ToList();
+        var records = Enumerable
+            .Range(0, Keys + 100)
+            .Select(i => ($"key{i % Keys:D8}", (string?)new string('v', random.Next(valueBytesMin, valueBytesMax))))
+            .ToList();
         records.ForEach(record => test.Append(TestBatch.Keyed([record])));
         Compact(test);
         Assert.Equal(records[100..], Records(test));
@@ -320,7 +319,16 @@ public sealed class CompactionTests
     {
         test.Log.Roll(test.NowMs);
         test.Log.Flush(test.NowMs);
-        return new LogCompaction(test.Log, CompactionRange.Find(test.Log, test.Log.LogEndOffset, test.NowMs)!.Value, (1, 2), keysBytesMax, test.NowMs) { Damaged = damaged };
+        return new LogCompaction(
+            test.Log,
+            CompactionRange.Find(test.Log, test.Log.LogEndOffset, test.NowMs)!.Value,
+            (1, 2),
+            keysBytesMax,
+            test.NowMs
+        )
+        {
+            Damaged = damaged,
+        };
     }
 
     private static void Compact(TestLog test)
@@ -332,9 +340,7 @@ public sealed class CompactionTests
     private static List<(string Key, string? Value)> Records(TestLog test)
     {
         var reader = new TableReader();
-        while (reader.ReadMore(test.Log, 4000, test.Log.LogEndOffset))
-        {
-        }
+        while (reader.ReadMore(test.Log, 4000, test.Log.LogEndOffset)) { }
 
         return reader.Records;
     }
@@ -375,7 +381,10 @@ public sealed class CompactionTests
             {
                 test.Step();
                 // After a truncation the last stable offset can be lower for a while, even below what was compacted.
-                if (reader.Offset > test.Log.LastStableOffset(test.HighWatermark) || test.NowMs - startedMs >= CompactedLog.Config.DeleteRetentionMs)
+                if (
+                    reader.Offset > test.Log.LastStableOffset(test.HighWatermark)
+                    || test.NowMs - startedMs >= CompactedLog.Config.DeleteRetentionMs
+                )
                     (reader, startedMs, compactionsBefore) = (new TableReader(), test.NowMs, test.CompactionCount);
                 if (reader.ReadMore(test.Log, 400, test.HighWatermark) || reader.Offset < test.Log.CompactedOffset)
                     continue;

@@ -20,13 +20,20 @@ public sealed class KeyHashTests
     public void Each_byte_and_the_length_count()
     {
         var hash = new KeyHash(1, 2);
-        var keys = Enumerable.Range(0, 40).SelectMany(length => Enumerable.Range(-1, length + 1).Select(changed =>
-        {
-            var key = new byte[length];
-            if (changed >= 0)
-                key[changed] = 1;
-            return hash.Compute(key);
-        })).ToList();
+        var keys = Enumerable
+            .Range(0, 40)
+            .SelectMany(length =>
+                Enumerable
+                    .Range(-1, length + 1)
+                    .Select(changed =>
+                    {
+                        var key = new byte[length];
+                        if (changed >= 0)
+                            key[changed] = 1;
+                        return hash.Compute(key);
+                    })
+            )
+            .ToList();
         Assert.Distinct(keys);
     }
 }

@@ -15,8 +15,14 @@ public sealed class LogDirectorySetTests
 
     private LogDirectorySet Open()
     {
-        var set = LogDirectorySet.Open(_disk, ["/one", "/two", "/three"], new LogDirectoryOptions { NowMs = TestBatch.StartMs, Failed = _failed.Add });
-        foreach (var (directory, index) in set.All.Select((directory, index) => (directory, index)).Where(entry => entry.directory.Meta is null))
+        var set = LogDirectorySet.Open(
+            _disk,
+            ["/one", "/two", "/three"],
+            new LogDirectoryOptions { NowMs = TestBatch.StartMs, Failed = _failed.Add }
+        );
+        foreach (
+            var (directory, index) in set.All.Select((directory, index) => (directory, index)).Where(entry => entry.directory.Meta is null)
+        )
             directory.Format(new MetaProperties("cluster", new NodeId(4), new Uuid((ulong)(1_000 + index))));
         return set;
     }
@@ -24,7 +30,8 @@ public sealed class LogDirectorySetTests
     private static PartitionLog Create(LogDirectorySet set, int partition, Uuid preferred = default) =>
         set.GetOrCreate(new TopicPartition("t", partition), Topic, TestLog.Small, 0, preferred);
 
-    private static bool Append(PartitionLog log) => log.AppendAsLeader(TestBatch.Of(2), new LeaderEpoch(1), AppendOrigin.Client, 0).Succeeded;
+    private static bool Append(PartitionLog log) =>
+        log.AppendAsLeader(TestBatch.Of(2), new LeaderEpoch(1), AppendOrigin.Client, 0).Succeeded;
 
     [Fact]
     public void A_new_log_is_created_in_the_preferred_directory_or_the_one_with_the_fewest_logs()
@@ -70,7 +77,9 @@ public sealed class LogDirectorySetTests
         var assignedId = set.All.Single(directory => directory.Path == assigned).Id;
         Assert.True(set.SetDuplicatesAside(partition, Topic, assignedId, 0));
         Assert.Equal(kept, set.Of(Assert.Single(set.Logs)).Path);
-        Assert.Single(new[] { "/one", "/three" }.SelectMany(_disk.ListDirectories), name => name.EndsWith("-stray", StringComparison.Ordinal));
+        Assert.Single(new[] { "/one", "/three" }.SelectMany(_disk.ListDirectories), name =>
+            name.EndsWith("-stray", StringComparison.Ordinal)
+        );
         Assert.False(set.SetDuplicatesAside(partition, Topic, assignedId, 0));
         set.Dispose();
     }
@@ -94,7 +103,10 @@ public sealed class LogDirectorySetTests
         set.WriteCheckpoints();
         set.Delete(new TopicPartition("t", 1), 0);
         set.Close(brokerEpoch: 5, 0);
-        Assert.Equal([true, false, true], new[] { "/one", "/two", "/three" }.Select(path => _disk.FileExists($"{path}/{CleanShutdownMarker.FileName}")));
+        Assert.Equal(
+            [true, false, true],
+            new[] { "/one", "/two", "/three" }.Select(path => _disk.FileExists($"{path}/{CleanShutdownMarker.FileName}"))
+        );
         set = Open();
         Assert.Null(set.PreviousBrokerEpoch);
         set.Dispose();

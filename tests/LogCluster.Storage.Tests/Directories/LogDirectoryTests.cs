@@ -20,9 +20,11 @@ public sealed class LogDirectoryTests
         _disk.FlushDirectory("/");
     }
 
-    private LogDirectory Open() => LogDirectory.Open(_disk, Root, new LogDirectoryOptions { ConfigOf = _ => TestLog.Small, NowMs = TestBatch.StartMs });
+    private LogDirectory Open() =>
+        LogDirectory.Open(_disk, Root, new LogDirectoryOptions { ConfigOf = _ => TestLog.Small, NowMs = TestBatch.StartMs });
 
-    private static void Append(PartitionLog log) => Assert.True(log.AppendAsLeader(TestBatch.Of(2), new LeaderEpoch(1), AppendOrigin.Client, 0).Succeeded);
+    private static void Append(PartitionLog log) =>
+        Assert.True(log.AppendAsLeader(TestBatch.Of(2), new LeaderEpoch(1), AppendOrigin.Client, 0).Succeeded);
 
     [Fact]
     public void A_clean_stop_preserves_everything()
@@ -221,20 +223,32 @@ public sealed class LogDirectoryTests
         log.Dispose();
         // As after a compaction that removed the end of a segment.
         _disk.Rename($"{log.Directory}/00000000000000000001.log", $"{log.Directory}/00000000000000000005.log");
-        Assert.True(PartitionLog.Open(_disk, log.Directory, Partition, log.Config, new LogOpenOptions { CompactedOffset = 5 }).AppendAsFollower(TestBatch.Of(baseOffset: 6), 0).Succeeded);
+        Assert.True(
+            PartitionLog
+                .Open(_disk, log.Directory, Partition, log.Config, new LogOpenOptions { CompactedOffset = 5 })
+                .AppendAsFollower(TestBatch.Of(baseOffset: 6), 0)
+                .Succeeded
+        );
         if (wasCleaned)
             OffsetCheckpoint.Write(_disk, $"{Root}/{OffsetCheckpoint.CleanerFile}", [KeyValuePair.Create(Partition, 5L)]);
         _disk.Crash(SimulatedDiskCrash.ProcessKill);
         Assert.Equal(batches, TestLog.ReadAll(Open().Find(Partition)!, 0).Count);
     }
 
-    /// <summary>A replica that copies a compacted log may end with a batch after a gap. So does a log in which the disk has changed the last offset, but then one bit differs.</summary>
+    /// <summary>
+    /// A replica that copies a compacted log may end with a batch after a gap. So does a log in which the disk has changed the last offset,
+    /// but then one bit differs.
+    /// </summary>
     [Theory]
     [InlineData(6, 6, 0L, 5L)]
     [InlineData(1, 0, 0L, 5L)]
     [InlineData(7, 0, 0L, 6L)]
     [InlineData(16, 0, 0L, 6L, 15L)]
-    public void A_kill_keeps_the_last_batch_after_a_gap_unless_a_flipped_bit_explains_the_gap(long endOffset, long highWatermark, params long[] baseOffsets)
+    public void A_kill_keeps_the_last_batch_after_a_gap_unless_a_flipped_bit_explains_the_gap(
+        long endOffset,
+        long highWatermark,
+        params long[] baseOffsets
+    )
     {
         var directory = Open();
         var log = directory.GetOrCreate(Partition, Topic, TestLog.Small, 0);
@@ -248,7 +262,10 @@ public sealed class LogDirectoryTests
     public void The_name_of_a_directory_tells_its_kind()
     {
         var partition = new TopicPartition(new string('x', 249), 12);
-        foreach (var kind in (PartitionDirectoryKind[])[PartitionDirectoryKind.Deleting, PartitionDirectoryKind.Future, PartitionDirectoryKind.Stray])
+        foreach (
+            var kind in (PartitionDirectoryKind[])
+                [PartitionDirectoryKind.Deleting, PartitionDirectoryKind.Future, PartitionDirectoryKind.Stray]
+        )
         {
             var name = PartitionDirectoryName.Make(partition, kind, new Random(1));
             Assert.True(name.Length <= 255);

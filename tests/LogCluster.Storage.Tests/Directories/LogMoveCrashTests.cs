@@ -8,8 +8,8 @@ using LogCluster.Storage.Tests.Support;
 namespace LogCluster.Storage.Tests.Directories;
 
 /// <summary>
-/// Repeats the same work on a log that moves between two directories again and again, with a crash at every single change of the disk. Each time exactly one log must be left, with everything that
-/// was durable, and the move must go on.
+/// Repeats the same work on a log that moves between two directories again and again, with a crash at every single change of the disk. Each
+/// time exactly one log must be left, with everything that was durable, and the move must go on.
 /// </summary>
 public sealed class LogMoveCrashTests
 {
@@ -82,7 +82,16 @@ public sealed class LogMoveCrashTests
 
         private void Open()
         {
-            _set = LogDirectorySet.Open(_disk, ["/one", "/two"], new LogDirectoryOptions { ConfigOf = _ => _config, JournalBytesMax = 4_000, NowMs = _nowMs });
+            _set = LogDirectorySet.Open(
+                _disk,
+                ["/one", "/two"],
+                new LogDirectoryOptions
+                {
+                    ConfigOf = _ => _config,
+                    JournalBytesMax = 4_000,
+                    NowMs = _nowMs,
+                }
+            );
             foreach (var (index, directory) in _set.All.Index().Where(entry => entry.Item.Meta is null))
                 directory.Format(new MetaProperties("cluster", new NodeId(4), new Uuid((ulong)(1_000 + index))));
             _set.SetDuplicatesAside(Partition, new Uuid(4711), _assigned, _nowMs);
@@ -119,7 +128,10 @@ public sealed class LogMoveCrashTests
                     _set!.WriteCheckpoints();
                     break;
                 case 3:
-                    Change(model => model.TruncateTo(Math.Max(0, model.LogEndOffset - 3)), () => _log!.TruncateTo(Math.Max(0, _log.LogEndOffset - 3), _nowMs));
+                    Change(
+                        model => model.TruncateTo(Math.Max(0, model.LogEndOffset - 3)),
+                        () => _log!.TruncateTo(Math.Max(0, _log.LogEndOffset - 3), _nowMs)
+                    );
                     BeginEpoch();
                     break;
                 case 4:
@@ -186,7 +198,8 @@ public sealed class LogMoveCrashTests
                     BinaryPrimitives.WriteInt64BigEndian(copy, model.LogEndOffset);
                     model.Append(copy);
                 },
-                () => Assert.True(_log!.AppendAsLeader(batch, new LeaderEpoch(_epoch), producer.OriginOf(batch), _nowMs).Succeeded));
+                () => Assert.True(_log!.AppendAsLeader(batch, new LeaderEpoch(_epoch), producer.OriginOf(batch), _nowMs).Succeeded)
+            );
         }
 
         private void Change(Action<ModelLog> model, Action log)

@@ -21,7 +21,11 @@ public sealed class LogMoveTests : IDisposable
 
     private LogDirectorySet Open(IDisk? disk = null)
     {
-        var set = LogDirectorySet.Open(disk ?? _disk, ["/one", "/two", "/three"], new LogDirectoryOptions { ConfigOf = _ => TestLog.Small, NowMs = 0 });
+        var set = LogDirectorySet.Open(
+            disk ?? _disk,
+            ["/one", "/two", "/three"],
+            new LogDirectoryOptions { ConfigOf = _ => TestLog.Small, NowMs = 0 }
+        );
         foreach (var (index, directory) in set.All.Index().Where(entry => entry.Item.Meta is null))
             directory.Format(new MetaProperties("cluster", new NodeId(4), new Uuid((ulong)(1_000 + index))));
         return set;
@@ -146,7 +150,9 @@ public sealed class LogMoveTests : IDisposable
         set.BeginMove(log, set.All[0], Topic, 0);
         Assert.Empty(set.Moves);
         Assert.False(log.IsMoving);
-        Assert.All(["/two", "/three"], path => Assert.DoesNotContain(_disk.ListDirectories(path), name => name.EndsWith("-future", StringComparison.Ordinal)));
+        Assert.All(["/two", "/three"], path =>
+            Assert.DoesNotContain(_disk.ListDirectories(path), name => name.EndsWith("-future", StringComparison.Ordinal))
+        );
     }
 
     [Fact]
@@ -251,7 +257,11 @@ public sealed class LogMoveTests : IDisposable
         var isMoved = false;
         _disk.Faults.Unreadable = path =>
         {
-            if (isMoved || !path.StartsWith($"/one/{Partition}/", StringComparison.Ordinal) || !path.EndsWith(".log", StringComparison.Ordinal))
+            if (
+                isMoved
+                || !path.StartsWith($"/one/{Partition}/", StringComparison.Ordinal)
+                || !path.EndsWith(".log", StringComparison.Ordinal)
+            )
                 return false;
             isMoved = true;
             Assert.True(set.TryFinish(move, 0));
@@ -312,7 +322,11 @@ public sealed class LogMoveTests : IDisposable
     {
         var config = TestLog.Small with { SegmentBytes = 20_000, FileDeleteDelayMs = 0 };
         var disk = new BoundedDisk(PosixDisk.Instance, 20);
-        using var set = LogDirectorySet.Open(disk, [Path.Combine(_root, "a"), Path.Combine(_root, "b")], new LogDirectoryOptions { ConfigOf = _ => config });
+        using var set = LogDirectorySet.Open(
+            disk,
+            [Path.Combine(_root, "a"), Path.Combine(_root, "b")],
+            new LogDirectoryOptions { ConfigOf = _ => config }
+        );
         var log = set.GetOrCreate(Partition, Topic, config, 0);
         Append(log);
         using var stop = new CancellationTokenSource();

@@ -8,9 +8,7 @@ public sealed class BoundedDiskTests : DiskContractTests, IDisposable
     private const int OpenFilesMax = 1;
 
     public BoundedDiskTests()
-        : base(new BoundedDisk(PosixDisk.Instance, OpenFilesMax), Directory.CreateTempSubdirectory("logcluster-disk-").FullName)
-    {
-    }
+        : base(new BoundedDisk(PosixDisk.Instance, OpenFilesMax), Directory.CreateTempSubdirectory("logcluster-disk-").FullName) { }
 
     private BoundedDisk Bounded => (BoundedDisk)Disk;
 
@@ -59,11 +57,13 @@ public sealed class BoundedDiskTests : DiskContractTests, IDisposable
     {
         var names = new[] { "deleted", "replaced", "moved/away" };
         Disk.CreateDirectory($"{Root}/moved");
-        var files = names.Select(name =>
-        {
-            Disk.ReplaceText($"{Root}/{name}", name);
-            return Disk.Open($"{Root}/{name}", DiskOpen.ReadOnly);
-        }).ToList();
+        var files = names
+            .Select(name =>
+            {
+                Disk.ReplaceText($"{Root}/{name}", name);
+                return Disk.Open($"{Root}/{name}", DiskOpen.ReadOnly);
+            })
+            .ToList();
         Disk.ReplaceText($"{Root}/other", "other");
         Disk.DeleteFile($"{Root}/deleted");
         Disk.Rename($"{Root}/other", $"{Root}/replaced");

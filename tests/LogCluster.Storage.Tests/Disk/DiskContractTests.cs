@@ -106,9 +106,7 @@ public abstract class DiskContractTests(IDisk disk, string root)
 public sealed class PosixDiskTests : DiskContractTests, IDisposable
 {
     public PosixDiskTests()
-        : base(PosixDisk.Instance, Directory.CreateTempSubdirectory("logcluster-disk-").FullName)
-    {
-    }
+        : base(PosixDisk.Instance, Directory.CreateTempSubdirectory("logcluster-disk-").FullName) { }
 
     public void Dispose() => Directory.Delete(Root, recursive: true);
 }
@@ -118,9 +116,7 @@ public sealed class SimulatedDiskTests : DiskContractTests
     private readonly SimulatedDisk _disk;
 
     public SimulatedDiskTests()
-        : this(new SimulatedDisk(7))
-    {
-    }
+        : this(new SimulatedDisk(7)) { }
 
     private SimulatedDiskTests(SimulatedDisk disk)
         : base(disk, "/data")

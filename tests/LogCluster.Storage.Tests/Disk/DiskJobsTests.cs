@@ -10,14 +10,23 @@ public sealed class DiskJobsTests
     {
         using var others = new CountdownEvent(100);
         var disk = new WatchedDisk(new BoundedDisk(PosixDisk.Instance, openFilesMax: 10), _ => { });
-        disk.RunInParallel([() => Assert.True(others.Wait(TimeSpan.FromSeconds(30))), .. Enumerable.Repeat<Action>(() => others.Signal(), others.InitialCount)], 2);
+        disk.RunInParallel(
+            [
+                () => Assert.True(others.Wait(TimeSpan.FromSeconds(30))),
+                .. Enumerable.Repeat<Action>(() => others.Signal(), others.InitialCount),
+            ],
+            2
+        );
     }
 
     [Fact]
     public void The_caller_gets_the_exception_of_a_job()
     {
         var fault = new IOException("no space left on device");
-        Assert.Same(fault, Assert.Throws<IOException>(() => PosixDisk.Instance.RunInParallel([() => { }, () => throw fault, () => { }], 2)));
+        Assert.Same(
+            fault,
+            Assert.Throws<IOException>(() => PosixDisk.Instance.RunInParallel([() => { }, () => throw fault, () => { }], 2))
+        );
     }
 
     /// <summary><c>num.recovery.threads.per.data.dir</c></summary>

@@ -7,9 +7,9 @@ using LogCluster.Storage.Tests.Support;
 namespace LogCluster.Storage.Tests.Journals;
 
 /// <summary>
-/// Repeats the same work on logs that share a journal, with a crash at every single change of the disk. Each time all logs must recover to a prefix
-/// of what was appended that has everything that could be acknowledged. All batches have the same leader epoch, so only the journal itself tells truncated
-/// batches from their successors.
+/// Repeats the same work on logs that share a journal, with a crash at every single change of the disk. Each time all logs must recover to
+/// a prefix of what was appended that has everything that could be acknowledged. All batches have the same leader epoch, so only the
+/// journal itself tells truncated batches from their successors.
 /// </summary>
 public sealed class JournalCrashTests
 {
@@ -75,7 +75,16 @@ public sealed class JournalCrashTests
 
         private void Open()
         {
-            _directory = LogDirectory.Open(_disk, Root, new LogDirectoryOptions { ConfigOf = _ => Config, JournalBytesMax = 4_000, NowMs = _nowMs });
+            _directory = LogDirectory.Open(
+                _disk,
+                Root,
+                new LogDirectoryOptions
+                {
+                    ConfigOf = _ => Config,
+                    JournalBytesMax = 4_000,
+                    NowMs = _nowMs,
+                }
+            );
             foreach (var tested in _logs)
             {
                 tested.Log = _directory.GetOrCreate(new TopicPartition(tested.Topic, 0), new Uuid(tested.Topic[0]), Config, _nowMs);
@@ -113,7 +122,8 @@ public sealed class JournalCrashTests
                 case 9:
                     tested.Change(
                         model => model.TruncateTo(Math.Max(0, model.LogEndOffset - 3)),
-                        log => log.TruncateTo(Math.Max(0, log.LogEndOffset - 3), _nowMs));
+                        log => log.TruncateTo(Math.Max(0, log.LogEndOffset - 3), _nowMs)
+                    );
                     tested.Producer.Resync(tested.Log!);
                     break;
                 case 10:
@@ -140,7 +150,8 @@ public sealed class JournalCrashTests
                     BinaryPrimitives.WriteInt64BigEndian(copy, model.LogEndOffset);
                     model.Append(copy);
                 },
-                log => Assert.True(log.AppendAsLeader(batch, new LeaderEpoch(0), tested.Producer.OriginOf(batch), _nowMs).Succeeded));
+                log => Assert.True(log.AppendAsLeader(batch, new LeaderEpoch(0), tested.Producer.OriginOf(batch), _nowMs).Succeeded)
+            );
         }
 
         private void Acknowledge()
@@ -211,7 +222,10 @@ public sealed class JournalCrashTests
         /// <summary>The log must be a prefix of the model, from before or after the change that the crash interrupted.</summary>
         public void Recover()
         {
-            Assert.True(Log!.LogEndOffset >= AcknowledgedOffset, $"{Log.Partition} ends at {Log.LogEndOffset}, but {AcknowledgedOffset} was acknowledged");
+            Assert.True(
+                Log!.LogEndOffset >= AcknowledgedOffset,
+                $"{Log.Partition} ends at {Log.LogEndOffset}, but {AcknowledgedOffset} was acknowledged"
+            );
             foreach (var candidate in (ModelLog?[])[_after, Model])
             {
                 if (candidate is null || candidate.LogEndOffset < Log.LogEndOffset)

@@ -28,7 +28,10 @@ public sealed class JournalTests
         test.CrashAndReopen();
         Assert.InRange(test.Log("a").LogEndOffset, 20, 21);
         Assert.Equal(20, test.Log("bb").LogEndOffset);
-        Assert.Equal([.. Enumerable.Range(0, 10).Select(i => 2L * i)], TestLog.ReadAll(test.Log("bb"), 0).Select(batch => batch.BaseOffset));
+        Assert.Equal(
+            [.. Enumerable.Range(0, 10).Select(i => 2L * i)],
+            TestLog.ReadAll(test.Log("bb"), 0).Select(batch => batch.BaseOffset)
+        );
         Assert.Empty(test.Directory.JournalReport.DamagedFiles);
     }
 
@@ -124,7 +127,11 @@ public sealed class JournalTests
             test.Append(log);
             test.Sync();
             test.Directory.MaintainJournal(TestBatch.StartMs);
-            Assert.InRange(test.JournalFiles.Sum(name => test.Disk.Stat($"{JournaledDirectory.Root}/{name}").LengthBytes), 1, LimitBytes * 2);
+            Assert.InRange(
+                test.JournalFiles.Sum(name => test.Disk.Stat($"{JournaledDirectory.Root}/{name}").LengthBytes),
+                1,
+                LimitBytes * 2
+            );
         }
 
         Assert.InRange(log.RecoveryPoint, 900, 1_000);

@@ -10,7 +10,13 @@ namespace LogCluster.Storage.Tests.Journals;
 internal sealed class JournaledDirectory
 {
     public const string Root = "/data";
-    public static readonly LogConfig Config = new() { SegmentBytes = 2000, IndexIntervalBytes = 100, FileDeleteDelayMs = 10, FlushesInGroups = true };
+    public static readonly LogConfig Config = new()
+    {
+        SegmentBytes = 2000,
+        IndexIntervalBytes = 100,
+        FileDeleteDelayMs = 10,
+        FlushesInGroups = true,
+    };
 
     private readonly long _journalBytesMax;
     private readonly Random _marks;
@@ -28,10 +34,21 @@ internal sealed class JournaledDirectory
 
     public LogDirectory Directory { get; private set; }
 
-    public IReadOnlyList<string> JournalFiles => [.. Disk.ListFiles(Root).Where(name => name.StartsWith("journal-", StringComparison.Ordinal))];
+    public IReadOnlyList<string> JournalFiles =>
+        [.. Disk.ListFiles(Root).Where(name => name.StartsWith("journal-", StringComparison.Ordinal))];
 
-    private LogDirectory Open() => LogDirectory.Open(
-        Disk, Root, new LogDirectoryOptions { ConfigOf = _ => Config, JournalBytesMax = _journalBytesMax, NowMs = TestBatch.StartMs, Random = _marks });
+    private LogDirectory Open() =>
+        LogDirectory.Open(
+            Disk,
+            Root,
+            new LogDirectoryOptions
+            {
+                ConfigOf = _ => Config,
+                JournalBytesMax = _journalBytesMax,
+                NowMs = TestBatch.StartMs,
+                Random = _marks,
+            }
+        );
 
     /// <summary>The log of a partition, ready for acknowledgements.</summary>
     public PartitionLog Log(string topic = "t")
@@ -42,7 +59,9 @@ internal sealed class JournaledDirectory
     }
 
     public void Append(PartitionLog log, int records = 1, string value = "value", int epoch = 0) =>
-        Assert.True(log.AppendAsLeader(TestBatch.Of(records, value), new LeaderEpoch(epoch), AppendOrigin.Client, TestBatch.StartMs).Succeeded);
+        Assert.True(
+            log.AppendAsLeader(TestBatch.Of(records, value), new LeaderEpoch(epoch), AppendOrigin.Client, TestBatch.StartMs).Succeeded
+        );
 
     public bool Sync()
     {

@@ -5,7 +5,10 @@ using LogCluster.Storage.Directories;
 
 namespace LogCluster.Storage.Tests.Support;
 
-/// <summary>A log with <c>cleanup.policy=compact</c>, on which a test does random work: appends, transactions, truncation, restarts, and compaction that is interrupted by all of them.</summary>
+/// <summary>
+/// A log with <c>cleanup.policy=compact</c>, on which a test does random work: appends, transactions, truncation, restarts, and compaction
+/// that is interrupted by all of them.
+/// </summary>
 internal sealed class CompactedLog
 {
     private const string Root = "/data";
@@ -138,9 +141,7 @@ internal sealed class CompactedLog
     public void CheckTable()
     {
         var reader = new TableReader();
-        while (reader.ReadMore(Log, _random.Next(1, 2000), Log.LogEndOffset))
-        {
-        }
+        while (reader.ReadMore(Log, _random.Next(1, 2000), Log.LogEndOffset)) { }
 
         Assert.Equal(Model.At(Log.LastStableOffset(Log.LogEndOffset)), reader.Table);
     }

@@ -1,8 +1,8 @@
 namespace LogCluster.Storage.Tests.Support;
 
 /// <summary>
-/// A test that runs tools of Apache Kafka, skipped without an installation. LOGCLUSTER_KAFKA names the directory of its <c>kafka</c> script; the
-/// default is beside the repository.
+/// A test that runs tools of Apache Kafka, skipped without an installation. LOGCLUSTER_KAFKA names the directory of its <c>kafka</c>
+/// script; the default is beside the repository.
 /// </summary>
 public sealed class KafkaFactAttribute : FactAttribute
 {

@@ -76,7 +76,12 @@ internal sealed class ModelLog
             var isNew = known.Epoch != batch.ProducerEpoch || !producers.ContainsKey(batch.ProducerId);
             producers[batch.ProducerId] = batch.IsControl
                 ? (batch.ProducerEpoch, isNew ? -1 : known.LastSequence, isNew ? -1 : known.LastOffset, null)
-                : (batch.ProducerEpoch, batch.LastSequence, batch.LastOffset, batch.IsTransactional ? known.TransactionFirstOffset ?? batch.BaseOffset : null);
+                : (
+                    batch.ProducerEpoch,
+                    batch.LastSequence,
+                    batch.LastOffset,
+                    batch.IsTransactional ? known.TransactionFirstOffset ?? batch.BaseOffset : null
+                );
         }
 
         return producers;

@@ -3,7 +3,10 @@ using LogCluster.Records;
 
 namespace LogCluster.Storage.Tests.Support;
 
-/// <summary>What a compacted topic means: the latest committed value of each key. Made from the appended batches alone, to compare with what consumers find.</summary>
+/// <summary>
+/// What a compacted topic means: the latest committed value of each key. Made from the appended batches alone, to compare with what
+/// consumers find.
+/// </summary>
 internal sealed class ModelTable
 {
     private readonly List<Entry> _entries = [];
@@ -18,13 +21,23 @@ internal sealed class ModelTable
             if (view.Header.IsControl)
                 End(producerId, baseOffset, EndTransactionMarker.TryRead(records.Current, out var end) && end.IsCommit);
             else
-                _entries.Add(new Entry(baseOffset + records.Current.OffsetDelta, producerId, isTransactional, Text(records.Current.Key)!, Text(records.Current.Value)));
+                _entries.Add(
+                    new Entry(
+                        baseOffset + records.Current.OffsetDelta,
+                        producerId,
+                        isTransactional,
+                        Text(records.Current.Key)!,
+                        Text(records.Current.Value)
+                    )
+                );
         }
     }
 
     private void End(long producerId, long markerOffset, bool isCommit)
     {
-        foreach (var entry in _entries.Where(entry => entry.IsTransactional && entry.ProducerId == producerId && entry.MarkerOffset is null))
+        foreach (
+            var entry in _entries.Where(entry => entry.IsTransactional && entry.ProducerId == producerId && entry.MarkerOffset is null)
+        )
             (entry.MarkerOffset, entry.IsCommitted) = (markerOffset, isCommit);
     }
 

@@ -12,28 +12,73 @@ internal static class TestBatch
     public const long StartMs = 1_700_000_000_000;
 
     public static byte[] Of(
-        int records = 1, string value = "value", long timestampMs = StartMs, long producerId = -1, short producerEpoch = -1, int sequence = -1,
-        bool transactional = false, long baseOffset = 0, int leaderEpoch = -1)
+        int records = 1,
+        string value = "value",
+        long timestampMs = StartMs,
+        long producerId = -1,
+        short producerEpoch = -1,
+        int sequence = -1,
+        bool transactional = false,
+        long baseOffset = 0,
+        int leaderEpoch = -1
+    )
     {
         using var body = new WireWriter();
         for (var i = 0; i < records; i++)
             WriteRecord(body, i, null, Encoding.UTF8.GetBytes($"{value}-{i}"));
         return Wrap(
-            body.WrittenSpan, records, (short)(transactional ? RecordBatchLayout.TransactionalFlag : 0), timestampMs, producerId, producerEpoch, sequence, baseOffset, leaderEpoch);
+            body.WrittenSpan,
+            records,
+            (short)(transactional ? RecordBatchLayout.TransactionalFlag : 0),
+            timestampMs,
+            producerId,
+            producerEpoch,
+            sequence,
+            baseOffset,
+            leaderEpoch
+        );
     }
 
     /// <summary>A batch for a compacted topic. A null value is a tombstone.</summary>
     public static byte[] Keyed(
-        IReadOnlyList<(string Key, string? Value)> records, long timestampMs = StartMs, long producerId = -1, short producerEpoch = -1, int sequence = -1, bool transactional = false)
+        IReadOnlyList<(string Key, string? Value)> records,
+        long timestampMs = StartMs,
+        long producerId = -1,
+        short producerEpoch = -1,
+        int sequence = -1,
+        bool transactional = false
+    )
     {
         using var body = new WireWriter();
         for (var i = 0; i < records.Count; i++)
-            WriteRecord(body, i, Encoding.UTF8.GetBytes(records[i].Key), records[i].Value is { } value ? Encoding.UTF8.GetBytes(value) : null);
+            WriteRecord(
+                body,
+                i,
+                Encoding.UTF8.GetBytes(records[i].Key),
+                records[i].Value is { } value ? Encoding.UTF8.GetBytes(value) : null
+            );
         return Wrap(
-            body.WrittenSpan, records.Count, (short)(transactional ? RecordBatchLayout.TransactionalFlag : 0), timestampMs, producerId, producerEpoch, sequence, baseOffset: 0, leaderEpoch: -1);
+            body.WrittenSpan,
+            records.Count,
+            (short)(transactional ? RecordBatchLayout.TransactionalFlag : 0),
+            timestampMs,
+            producerId,
+            producerEpoch,
+            sequence,
+            baseOffset: 0,
+            leaderEpoch: -1
+        );
     }
 
-    public static byte[] Marker(bool commit, long producerId, short producerEpoch, int coordinatorEpoch = 0, long timestampMs = StartMs, long baseOffset = 0, int leaderEpoch = -1)
+    public static byte[] Marker(
+        bool commit,
+        long producerId,
+        short producerEpoch,
+        int coordinatorEpoch = 0,
+        long timestampMs = StartMs,
+        long baseOffset = 0,
+        int leaderEpoch = -1
+    )
     {
         using var body = new WireWriter();
         WriteRecord(body, 0, [0, 0, 0, (byte)(commit ? 1 : 0)], [0, 0, 0, 0, 0, (byte)coordinatorEpoch]);
@@ -57,7 +102,16 @@ internal static class TestBatch
     }
 
     private static byte[] Wrap(
-        ReadOnlySpan<byte> body, int records, short attributes, long timestampMs, long producerId, short producerEpoch, int sequence, long baseOffset, int leaderEpoch)
+        ReadOnlySpan<byte> body,
+        int records,
+        short attributes,
+        long timestampMs,
+        long producerId,
+        short producerEpoch,
+        int sequence,
+        long baseOffset,
+        int leaderEpoch
+    )
     {
         using var batch = new WireWriter();
         batch.WriteInt64(baseOffset);
@@ -75,7 +129,10 @@ internal static class TestBatch
         batch.WriteInt32(records);
         batch.WriteRaw(body);
         var bytes = batch.WrittenSpan.ToArray();
-        BinaryPrimitives.WriteUInt32BigEndian(bytes.AsSpan(RecordBatchLayout.CrcAt), Crc32C.Compute(bytes.AsSpan(RecordBatchLayout.CrcCoveredFrom)));
+        BinaryPrimitives.WriteUInt32BigEndian(
+            bytes.AsSpan(RecordBatchLayout.CrcAt),
+            Crc32C.Compute(bytes.AsSpan(RecordBatchLayout.CrcCoveredFrom))
+        );
         return bytes;
     }
 }

@@ -10,7 +10,12 @@ internal sealed class TestLog
     public const string Directory = "/data/t-0";
     public static readonly LeaderEpoch Epoch = new(0);
 
-    public static readonly LogConfig Small = new() { SegmentBytes = 1000, IndexIntervalBytes = 100, FileDeleteDelayMs = 10 };
+    public static readonly LogConfig Small = new()
+    {
+        SegmentBytes = 1000,
+        IndexIntervalBytes = 100,
+        FileDeleteDelayMs = 10,
+    };
 
     public TestLog(LogConfig? config = null, SimulatedDisk? disk = null)
     {
@@ -32,12 +37,20 @@ internal sealed class TestLog
 
     public IReadOnlyList<string> Files => Disk.ListFiles(Directory);
 
-    public PartitionLog Open(bool clean = true, long recoveryPoint = 0, long logStartOffset = 0) => PartitionLog.Open(
-        Disk,
-        Directory,
-        new TopicPartition("t", 0),
-        Config,
-        new LogOpenOptions { WasCleanlyClosed = clean, RecoveryPoint = recoveryPoint, LogStartOffset = logStartOffset, NowMs = NowMs });
+    public PartitionLog Open(bool clean = true, long recoveryPoint = 0, long logStartOffset = 0) =>
+        PartitionLog.Open(
+            Disk,
+            Directory,
+            new TopicPartition("t", 0),
+            Config,
+            new LogOpenOptions
+            {
+                WasCleanlyClosed = clean,
+                RecoveryPoint = recoveryPoint,
+                LogStartOffset = logStartOffset,
+                NowMs = NowMs,
+            }
+        );
 
     public void Reopen()
     {
@@ -53,7 +66,8 @@ internal sealed class TestLog
         Log = Open(clean: false, point, start);
     }
 
-    public AppendResult Append(byte[] batches, AppendOrigin origin = AppendOrigin.Client) => Log.AppendAsLeader(batches, Epoch, origin, NowMs);
+    public AppendResult Append(byte[] batches, AppendOrigin origin = AppendOrigin.Client) =>
+        Log.AppendAsLeader(batches, Epoch, origin, NowMs);
 
     public AppendResult Append(int records = 1, string value = "value") => Append(TestBatch.Of(records, value, NowMs));
 
@@ -84,5 +98,6 @@ internal sealed class TestLog
         }
     }
 
-    public List<RecordBatchHeader> ReadAll(long offset = 0, int maxBytes = 400, long upToOffset = long.MaxValue) => ReadAll(Log, offset, maxBytes, upToOffset);
+    public List<RecordBatchHeader> ReadAll(long offset = 0, int maxBytes = 400, long upToOffset = long.MaxValue) =>
+        ReadAll(Log, offset, maxBytes, upToOffset);
 }

@@ -20,9 +20,17 @@ internal sealed class TestProducer(long id, bool transactional, int keyCount = 0
 
         var records = random.Next(1, 4);
         var value = $"p{id}-{random.Next(1000)}";
-        var batch = keyCount == 0
-            ? TestBatch.Of(records, value, nowMs, id, _epoch, _sequence, transactional)
-            : TestBatch.Keyed([.. Enumerable.Range(0, records).Select(_ => ($"k{random.Next(keyCount)}", random.Next(4) == 0 ? null : value))], nowMs, id, _epoch, _sequence, transactional);
+        var batch =
+            keyCount == 0
+                ? TestBatch.Of(records, value, nowMs, id, _epoch, _sequence, transactional)
+                : TestBatch.Keyed(
+                    [.. Enumerable.Range(0, records).Select(_ => ($"k{random.Next(keyCount)}", random.Next(4) == 0 ? null : value))],
+                    nowMs,
+                    id,
+                    _epoch,
+                    _sequence,
+                    transactional
+                );
         _sequence += records;
         _open = transactional;
         return batch;
@@ -38,5 +46,7 @@ internal sealed class TestProducer(long id, bool transactional, int keyCount = 0
     }
 
     public AppendOrigin OriginOf(byte[] batch) =>
-        Records.RecordBatchHeader.TryRead(batch, out var header) == Records.BatchReadStatus.Complete && header.IsControl ? AppendOrigin.Coordinator : AppendOrigin.Client;
+        Records.RecordBatchHeader.TryRead(batch, out var header) == Records.BatchReadStatus.Complete && header.IsControl
+            ? AppendOrigin.Coordinator
+            : AppendOrigin.Client;
 }

@@ -7,7 +7,9 @@ internal sealed record ClusterLayout(IReadOnlyList<BrokerPlace> Brokers, IReadOn
     public IReadOnlyList<BrokerTotals> TotalsAfter(IEnumerable<ReplicaMove> moves)
     {
         var targets = moves.ToDictionary(move => move.Partition.Id, move => move.Target);
-        var totals = new SortedDictionary<int, BrokerTotals>(Brokers.ToDictionary(broker => broker.Id, broker => new BrokerTotals(broker, 0, 0, 0)));
+        var totals = new SortedDictionary<int, BrokerTotals>(
+            Brokers.ToDictionary(broker => broker.Id, broker => new BrokerTotals(broker, 0, 0, 0))
+        );
         foreach (var partition in Partitions)
         {
             var replicas = targets.GetValueOrDefault(partition.Id, partition.Replicas);
@@ -47,5 +49,10 @@ internal sealed record ReplicaMove(PartitionReplicas Partition, IReadOnlyList<in
 internal sealed record BrokerTotals(BrokerPlace Broker, int ReplicaCount, int LeaderCount, long Bytes)
 {
     public BrokerTotals With(PartitionReplicas partition, bool leads) =>
-        this with { ReplicaCount = ReplicaCount + 1, LeaderCount = LeaderCount + (leads ? 1 : 0), Bytes = Bytes + partition.Bytes };
+        this with
+        {
+            ReplicaCount = ReplicaCount + 1,
+            LeaderCount = LeaderCount + (leads ? 1 : 0),
+            Bytes = Bytes + partition.Bytes,
+        };
 }

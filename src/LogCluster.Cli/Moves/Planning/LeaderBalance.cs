@@ -1,8 +1,8 @@
 namespace LogCluster.Cli.Moves.Planning;
 
 /// <summary>
-/// Evens out how many partitions each broker leads, by changing the order of their replicas. That copies nothing. If the busiest broker shares no partition with
-/// an idle one, the leadership of other partitions shifts along a chain of brokers. Used once.
+/// Evens out how many partitions each broker leads, by changing the order of their replicas. That copies nothing. If the busiest broker
+/// shares no partition with an idle one, the leadership of other partitions shifts along a chain of brokers. Used once.
 /// </summary>
 internal sealed class LeaderBalance
 {
@@ -52,7 +52,11 @@ internal sealed class LeaderBalance
         {
             if (_led[broker] <= _led[start] - 2)
                 return ChainTo(broker, previous);
-            foreach (var other in _led.Keys.Where(other => !previous.ContainsKey(other) && _shared.TryGetValue((broker, other), out var shared) && shared.Count > 0))
+            foreach (
+                var other in _led.Keys.Where(other =>
+                    !previous.ContainsKey(other) && _shared.TryGetValue((broker, other), out var shared) && shared.Count > 0
+                )
+            )
             {
                 previous[other] = broker;
                 next.Enqueue(other);

@@ -1,8 +1,8 @@
 namespace LogCluster.Cli.Moves.Planning;
 
 /// <summary>
-/// Plans moves of replicas: from brokers that leave the cluster, or until all brokers have the same load. No plan puts two replicas of a partition on one broker, or
-/// more of them into one rack than necessary. Pure functions.
+/// Plans moves of replicas: from brokers that leave the cluster, or until all brokers have the same load. No plan puts two replicas of a
+/// partition on one broker, or more of them into one rack than necessary. Pure functions.
 /// </summary>
 internal static class MovePlanner
 {
@@ -20,11 +20,20 @@ internal static class MovePlanner
     {
         var concerned = layout.Partitions.Where(partition => partition.Replicas.Any(leaving.Contains)).ToList();
         if (concerned.FindAll(partition => !partition.HasLeader) is { Count: > 0 } offline)
-            return $"{Excerpt.OfNames(offline.ConvertAll(partition => $"{partition.Id}"))} cannot be copied without a leader. Start the brokers that have the records.";
-        var remaining = layout.Brokers.Where(broker => broker.IsInService && !leaving.Contains(broker.Id)).Select(broker => broker.Id).ToList();
-        var tooLarge = concerned.FindAll(partition => remaining.Except(partition.Replicas).Count() < partition.Replicas.Count(leaving.Contains));
-        return tooLarge.Count == 0 ? null
-            : $"{remaining.Count} broker{(remaining.Count == 1 ? "" : "s")} would remain, too few for the {tooLarge.Max(partition => partition.Replicas.Count)} replicas of {Excerpt.OfNames([.. tooLarge.Select(partition => partition.Id.Topic).Distinct(StringComparer.Ordinal)])}.";
+            return $"{Excerpt.OfNames(offline.ConvertAll(partition => $"{partition.Id}"))} cannot be copied without a leader. "
+                + "Start the brokers that have the records.";
+        var remaining = layout
+            .Brokers.Where(broker => broker.IsInService && !leaving.Contains(broker.Id))
+            .Select(broker => broker.Id)
+            .ToList();
+        var tooLarge = concerned.FindAll(partition =>
+            remaining.Except(partition.Replicas).Count() < partition.Replicas.Count(leaving.Contains)
+        );
+        return tooLarge.Count == 0
+            ? null
+            : $"{remaining.Count} broker{(remaining.Count == 1 ? "" : "s")} would remain, too few for the "
+                + $"{tooLarge.Max(partition => partition.Replicas.Count)} replicas of "
+                + $"{Excerpt.OfNames([.. tooLarge.Select(partition => partition.Id.Topic).Distinct(StringComparer.Ordinal)])}.";
     }
 
     /// <summary>Replaces every replica on a leaving broker. The caller has checked <see cref="FaultOfDrain"/>.</summary>
@@ -37,8 +46,20 @@ internal static class MovePlanner
             var topic = placement.Partition(partition).Id.Topic;
             foreach (var from in layout.Partitions[partition].Replicas.Where(leaving.Contains))
             {
-                placement.Replace(partition, from, placement.Takers.Where(taker => !taker.Partitions.Contains(partition))
-                    .MinBy(taker => (placement.CountInRack(partition, taker.Broker.Rack, from), taker.Partitions.Count, taker.CountOf(topic), taker.Broker.Id))!);
+                placement.Replace(
+                    partition,
+                    from,
+                    placement
+                        .Takers.Where(taker => !taker.Partitions.Contains(partition))
+                        .MinBy(taker =>
+                            (
+                                placement.CountInRack(partition, taker.Broker.Rack, from),
+                                taker.Partitions.Count,
+                                taker.CountOf(topic),
+                                taker.Broker.Id
+                            )
+                        )!
+                );
                 moved.Add(partition);
             }
         }
@@ -48,15 +69,13 @@ internal static class MovePlanner
     }
 
     /// <summary>
-    /// Evens out replicas with as few moves as possible, and then leaders. Among the replicas that could move, it takes those that even out the bytes. If disks still
-    /// differ much, brokers exchange replicas.
+    /// Evens out replicas with as few moves as possible, and then leaders. Among the replicas that could move, it takes those that even out
+    /// the bytes. If disks still differ much, brokers exchange replicas.
     /// </summary>
     public static IReadOnlyList<ReplicaMove> Rebalance(ClusterLayout layout)
     {
         var placement = new Placement(layout, broker => broker.IsInService);
-        while (TryMoveOne(placement) || TryExchange(placement))
-        {
-        }
+        while (TryMoveOne(placement) || TryExchange(placement)) { }
 
         new LeaderBalance(placement, Enumerable.Range(0, placement.PartitionCount)).Even();
         return placement.Moves();
@@ -84,15 +103,19 @@ internal static class MovePlanner
     {
         // If every move takes this much, the bytes are even when the replicas are.
         var wantedBytes = (from.Bytes - to.Bytes) / (from.Partitions.Count - to.Partitions.Count);
-        return from.Partitions
-            .Where(partition => MayMove(placement, partition, from, to)).Take(CandidatesMax)
+        return from
+            .Partitions.Where(partition => MayMove(placement, partition, from, to))
+            .Take(CandidatesMax)
             .Select(partition => (Partition: partition, Topic: placement.Partition(partition).Id.Topic))
             .OrderByDescending(candidate => from.CountOf(candidate.Topic) - to.CountOf(candidate.Topic))
             .ThenBy(candidate => Math.Abs(placement.Partition(candidate.Partition).Bytes - wantedBytes))
-            .Select(candidate => (int?)candidate.Partition).FirstOrDefault();
+            .Select(candidate => (int?)candidate.Partition)
+            .FirstOrDefault();
     }
 
-    /// <summary>Exchanges two replicas between the fullest and the emptiest disk if that takes away at least a tenth of their difference.</summary>
+    /// <summary>
+    /// Exchanges two replicas between the fullest and the emptiest disk if that takes away at least a tenth of their difference.
+    /// </summary>
     private static bool TryExchange(Placement placement)
     {
         if (placement.Takers.Count == 0)
@@ -103,9 +126,14 @@ internal static class MovePlanner
             return false;
         var smaller = Exchangeable(placement, empty, full);
         var best = Exchangeable(placement, full, empty)
-            .SelectMany(large => NearestTo(smaller, large.Bytes - (gap / 2)).Select(small => (Large: large, Small: small, Difference: large.Bytes - small.Bytes)))
+            .SelectMany(large =>
+                NearestTo(smaller, large.Bytes - (gap / 2))
+                    .Select(small => (Large: large, Small: small, Difference: large.Bytes - small.Bytes))
+            )
             .Where(pair => pair.Difference >= gap / 20 && pair.Difference <= gap * 3 / 4)
-            .OrderBy(pair => Math.Abs(pair.Difference - (gap / 2))).Take(1).ToList();
+            .OrderBy(pair => Math.Abs(pair.Difference - (gap / 2)))
+            .Take(1)
+            .ToList();
         foreach (var (large, small, _) in best)
         {
             placement.Replace(large.Partition, full.Broker.Id, empty);
@@ -117,8 +145,12 @@ internal static class MovePlanner
 
     /// <summary>The replicas that may move to the other broker, the smallest first.</summary>
     private static List<(long Bytes, int Partition)> Exchangeable(Placement placement, BrokerLoad from, BrokerLoad to) =>
-        [.. from.Partitions.Where(partition => MayMove(placement, partition, from, to))
-            .Select(partition => (placement.Partition(partition).Bytes, partition)).Order()];
+        [
+            .. from
+                .Partitions.Where(partition => MayMove(placement, partition, from, to))
+                .Select(partition => (placement.Partition(partition).Bytes, partition))
+                .Order(),
+        ];
 
     /// <summary>The one or two replicas whose size comes nearest.</summary>
     private static IEnumerable<(long Bytes, int Partition)> NearestTo(List<(long Bytes, int Partition)> sorted, long bytes)
@@ -134,5 +166,6 @@ internal static class MovePlanner
 
     private static bool KeepsRacks(Placement placement, int partition, BrokerLoad from, BrokerLoad to) =>
         from.Broker.Rack == to.Broker.Rack
-        || placement.CountInRack(partition, to.Broker.Rack, from.Broker.Id) <= placement.CountInRack(partition, from.Broker.Rack, from.Broker.Id);
+        || placement.CountInRack(partition, to.Broker.Rack, from.Broker.Id)
+            <= placement.CountInRack(partition, from.Broker.Rack, from.Broker.Id);
 }

@@ -1,6 +1,8 @@
 namespace LogCluster.Cli.Moves.Planning;
 
-/// <summary>The replicas of all partitions while a planner changes them, with the load of each broker. Partitions go by their place in the layout.</summary>
+/// <summary>
+/// The replicas of all partitions while a planner changes them, with the load of each broker. Partitions go by their place in the layout.
+/// </summary>
 internal sealed class Placement
 {
     private readonly ClusterLayout _layout;
@@ -55,7 +57,11 @@ internal sealed class Placement
     }
 
     public IReadOnlyList<ReplicaMove> Moves() =>
-        [.. _layout.Partitions.Select((partition, at) => new ReplicaMove(partition, _replicas[at])).Where(move => !move.Target.SequenceEqual(move.Partition.Replicas))];
+        [
+            .. _layout
+                .Partitions.Select((partition, at) => new ReplicaMove(partition, _replicas[at]))
+                .Where(move => !move.Target.SequenceEqual(move.Partition.Replicas)),
+        ];
 }
 
 /// <summary>The replicas of one broker in a <see cref="Placement"/>.</summary>

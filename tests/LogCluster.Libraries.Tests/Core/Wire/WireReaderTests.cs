@@ -74,7 +74,10 @@ public sealed class WireReaderTests
         using var writer = new WireWriter();
         writer.WriteCompactLength(WireLimits.StringBytesMax + 1);
         writer.WriteRaw(new byte[WireLimits.StringBytesMax + 1]);
-        Assert.Equal(WireError.InvalidLength, ErrorOf(Convert.ToHexString(writer.WrittenSpan), (ref WireReader reader) => reader.ReadCompactString()));
+        Assert.Equal(
+            WireError.InvalidLength,
+            ErrorOf(Convert.ToHexString(writer.WrittenSpan), (ref WireReader reader) => reader.ReadCompactString())
+        );
     }
 
     [Fact]

@@ -7,12 +7,19 @@ public class CodecTests
 {
     public static TheoryData<CompressionCodec> Codecs => new(Samples.Compressing);
 
-    public static TheoryData<CompressionCodec, int> Levels => new()
-    {
-        { CompressionCodec.Gzip, -1 }, { CompressionCodec.Gzip, 1 }, { CompressionCodec.Gzip, 9 },
-        { CompressionCodec.Lz4, 1 }, { CompressionCodec.Lz4, 9 }, { CompressionCodec.Lz4, 17 },
-        { CompressionCodec.Zstd, -5 }, { CompressionCodec.Zstd, 1 }, { CompressionCodec.Zstd, 22 },
-    };
+    public static TheoryData<CompressionCodec, int> Levels =>
+        new()
+        {
+            { CompressionCodec.Gzip, -1 },
+            { CompressionCodec.Gzip, 1 },
+            { CompressionCodec.Gzip, 9 },
+            { CompressionCodec.Lz4, 1 },
+            { CompressionCodec.Lz4, 9 },
+            { CompressionCodec.Lz4, 17 },
+            { CompressionCodec.Zstd, -5 },
+            { CompressionCodec.Zstd, 1 },
+            { CompressionCodec.Zstd, 22 },
+        };
 
     [Theory]
     [MemberData(nameof(Codecs))]
@@ -94,7 +101,12 @@ public class CodecTests
     [Fact]
     public unsafe void An_unfinished_lz4_frame_that_announces_its_size_does_not_spoil_the_next_one()
     {
-        var preferences = new Lz4Preferences { BlockSizeId = 4, BlockMode = 1, ContentSize = 100 };
+        var preferences = new Lz4Preferences
+        {
+            BlockSizeId = 4,
+            BlockMode = 1,
+            ContentSize = 100,
+        };
         var frame = new byte[100];
         using var handle = new Lz4CompressHandle();
         fixed (byte* to = frame)
@@ -123,7 +135,13 @@ public class CodecTests
     public void Several_gzip_members_are_read_and_garbage_after_them_is_ignored()
     {
         var random = new Random(1);
-        byte[] two = [.. Streams.Compress(CompressionCodec.Gzip, [1, 2], random), .. Streams.Compress(CompressionCodec.Gzip, [3], random), 0x1f, 9];
+        byte[] two =
+        [
+            .. Streams.Compress(CompressionCodec.Gzip, [1, 2], random),
+            .. Streams.Compress(CompressionCodec.Gzip, [3], random),
+            0x1f,
+            9,
+        ];
         var (status, back) = Streams.Decompress(CompressionCodec.Gzip, two, random, 10);
         Assert.Equal(DecompressStatus.Ended, status);
         Assert.Equal([1, 2, 3], back);

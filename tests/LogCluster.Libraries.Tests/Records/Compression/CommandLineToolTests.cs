@@ -21,12 +21,14 @@ public class CommandLineToolTests
 
     private static byte[] Pipe(string tool, string arguments, byte[] input)
     {
-        using var process = Process.Start(new ProcessStartInfo(tool, arguments)
-        {
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            UseShellExecute = false,
-        })!;
+        using var process = Process.Start(
+            new ProcessStartInfo(tool, arguments)
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                UseShellExecute = false,
+            }
+        )!;
         var writing = Task.Run(() =>
         {
             process.StandardInput.BaseStream.Write(input);

@@ -49,7 +49,10 @@ public class SnappyTests
             var around = new byte[plain.Length + 128];
             if (!SnappyBlock.TryDecode(block, around.AsSpan(64, plain.Length)))
                 refused++;
-            Assert.True(around.AsSpan(0, 64).IndexOfAnyExcept((byte)0) < 0 && around.AsSpan(64 + plain.Length).IndexOfAnyExcept((byte)0) < 0, $"seed {seed}");
+            Assert.True(
+                around.AsSpan(0, 64).IndexOfAnyExcept((byte)0) < 0 && around.AsSpan(64 + plain.Length).IndexOfAnyExcept((byte)0) < 0,
+                $"seed {seed}"
+            );
         }
 
         Assert.InRange(refused, 500, 4_999);
@@ -70,12 +73,25 @@ public class SnappyTests
     {
         byte[] block =
         [
-            14,                                 // bytes in all
-            2 << 2, 1, 2, 3,                    // literal of three bytes
-            60 << 2, 1, 4, 5,                   // literal of two bytes, its length in a byte
-            1 | (1 << 2), 2,                    // copy of five bytes from two back
-            2 | (2 << 2), 10, 0,                // copy of three bytes from ten back
-            3 | (0 << 2), 13, 0, 0, 0,          // copy of one byte from thirteen back
+            14, // bytes in all
+            2 << 2,
+            1,
+            2,
+            3, // literal of three bytes
+            60 << 2,
+            1,
+            4,
+            5, // literal of two bytes, its length in a byte
+            1 | (1 << 2),
+            2, // copy of five bytes from two back
+            2 | (2 << 2),
+            10,
+            0, // copy of three bytes from ten back
+            3 | (0 << 2),
+            13,
+            0,
+            0,
+            0, // copy of one byte from thirteen back
         ];
         var plain = new byte[14];
         Assert.True(SnappyBlock.TryDecode(block, plain));
@@ -89,7 +105,11 @@ public class SnappyTests
     public void Concatenated_streams_are_read_as_one()
     {
         var random = new Random(2);
-        byte[] joined = [.. Streams.Compress(CompressionCodec.Snappy, [1, 2], random), .. Streams.Compress(CompressionCodec.Snappy, [3], random)];
+        byte[] joined =
+        [
+            .. Streams.Compress(CompressionCodec.Snappy, [1, 2], random),
+            .. Streams.Compress(CompressionCodec.Snappy, [3], random),
+        ];
         var (status, back) = Streams.Decompress(CompressionCodec.Snappy, joined, random, 10);
         Assert.Equal(DecompressStatus.Ended, status);
         Assert.Equal([1, 2, 3], back);

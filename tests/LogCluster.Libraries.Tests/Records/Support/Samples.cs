@@ -6,7 +6,12 @@ internal static class Samples
     public const long NowMs = 1_700_000_000_000;
 
     public static readonly CompressionCodec[] Compressing =
-        [CompressionCodec.Gzip, CompressionCodec.Snappy, CompressionCodec.Lz4, CompressionCodec.Zstd];
+    [
+        CompressionCodec.Gzip,
+        CompressionCodec.Snappy,
+        CompressionCodec.Lz4,
+        CompressionCodec.Zstd,
+    ];
 
     public static readonly CompressionCodec[] AllCodecs = [CompressionCodec.None, .. Compressing];
 
@@ -46,7 +51,11 @@ internal static class Samples
         }
 
         return new SampleRecord(
-            NowMs + random.Next(-100_000, 100_000), NullableBytes(random, 50), NullableBytes(random, valueBytesMax), headers);
+            NowMs + random.Next(-100_000, 100_000),
+            NullableBytes(random, 50),
+            NullableBytes(random, valueBytesMax),
+            headers
+        );
     }
 
     public static List<SampleRecord> Records(Random random, int count, int valueBytesMax = 400) =>
@@ -64,7 +73,12 @@ internal static class Samples
     /// <summary>A batch with the given records part, which other producers could send.</summary>
     public static byte[] BatchOfPayload(CompressionCodec codec, ReadOnlySpan<byte> payload, int recordCount)
     {
-        using var builder = new RecordBatchBuilder { LastOffset = recordCount - 1, BaseTimestampMs = NowMs, MaxTimestampMs = NowMs };
+        using var builder = new RecordBatchBuilder
+        {
+            LastOffset = recordCount - 1,
+            BaseTimestampMs = NowMs,
+            MaxTimestampMs = NowMs,
+        };
         byte[] batch = [.. builder.Build().Span, .. payload];
         System.Buffers.Binary.BinaryPrimitives.WriteInt32BigEndian(batch.AsSpan(RecordBatchLayout.RecordCountAt), recordCount);
         RecordBatchHeaderWriter.WriteAttributes(batch, (short)codec);

@@ -35,8 +35,7 @@ internal static class Streams
             status = decompressor.Read(source, room, out var consumed, out var written);
             source = source[consumed..];
             output.Advance(written);
-        }
-        while (status == DecompressStatus.DestinationFull && output.Length < limit);
+        } while (status == DecompressStatus.DestinationFull && output.Length < limit);
         Decompressor.Return(decompressor);
         return (status, output.Written.ToArray());
     }

@@ -3,7 +3,9 @@ using LogCluster.Records.Tests.Support;
 
 namespace LogCluster.Records.Tests.Validation;
 
-/// <summary>Batches that decompress to far more than their size: valid ones are accepted, bombs are refused, and neither uses much memory.</summary>
+/// <summary>
+/// Batches that decompress to far more than their size: valid ones are accepted, bombs are refused, and neither uses much memory.
+/// </summary>
 public class LargeBatchTests
 {
     // The window, and the first allocations of a context.
@@ -18,7 +20,9 @@ public class LargeBatchTests
     {
         // As many zeros as each codec compresses to about a megabyte: 1 GB, but less for lz4 (255 to 1) and snappy (21 to 1).
         var gigabyte = codec is CompressionCodec.Gzip or CompressionCodec.Zstd;
-        var options = gigabyte ? BatchValidationOptions.Default : new BatchValidationOptions { DecompressedBytesFloorOverride = 16_000_000 };
+        var options = gigabyte
+            ? BatchValidationOptions.Default
+            : new BatchValidationOptions { DecompressedBytesFloorOverride = 16_000_000 };
         var batch = Bombs.Make(codec, gigabyte ? 1L << 30 : 20_000_000);
         Assert.True(batch.Length <= options.MessageBytesMax, $"{batch.Length} bytes");
         var before = GC.GetAllocatedBytesForCurrentThread();
@@ -73,7 +77,8 @@ public class LargeBatchTests
                 plain[random.Next(seed % 2 == 0 ? 30 : plain.Length)] ^= (byte)(1 << random.Next(8));
             using var whole = Samples.Validate(Samples.BatchOfPayload(CompressionCodec.None, plain, 1));
             using var streamed = Samples.Validate(
-                Samples.BatchOfPayload(CompressionCodec.Lz4, Streams.Compress(CompressionCodec.Lz4, plain, random), 1));
+                Samples.BatchOfPayload(CompressionCodec.Lz4, Streams.Compress(CompressionCodec.Lz4, plain, random), 1)
+            );
             accepted += whole.IsValid ? 1 : 0;
             // As in Kafka, an uncompressed record may have an offset delta other than 0.
             if (whole.Error != streamed.Error)
@@ -85,6 +90,10 @@ public class LargeBatchTests
     }
 
     private static SampleRecord Large(Random random) =>
-        new(Samples.NowMs, Samples.NullableBytes(random, 90_000), Samples.Bytes(random, random.Next(70_000, 200_000)),
-            [new RecordHeader("h", new byte[random.Next(80_000)]), new RecordHeader("i", null)]);
+        new(
+            Samples.NowMs,
+            Samples.NullableBytes(random, 90_000),
+            Samples.Bytes(random, random.Next(70_000, 200_000)),
+            [new RecordHeader("h", new byte[random.Next(80_000)]), new RecordHeader("i", null)]
+        );
 }

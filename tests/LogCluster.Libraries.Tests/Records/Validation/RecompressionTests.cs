@@ -25,7 +25,14 @@ public class RecompressionTests
     public void Records_survive_a_change_of_codec(CompressionCodec source, CompressionCodec target)
     {
         var records = Samples.Records(new Random(6), 30, valueBytesMax: 9000);
-        using var builder = new RecordBatchBuilder { Codec = source, ProducerId = 7, ProducerEpoch = 1, BaseSequence = 5, IsTransactional = true };
+        using var builder = new RecordBatchBuilder
+        {
+            Codec = source,
+            ProducerId = 7,
+            ProducerEpoch = 1,
+            BaseSequence = 5,
+            IsTransactional = true,
+        };
         foreach (var record in records)
             builder.Append(record.TimestampMs, record.Key, record.Value, record.Headers);
         using var validated = Samples.Validate(builder.Build().ToArray(), new BatchValidationOptions { Codec = target });
@@ -33,7 +40,10 @@ public class RecompressionTests
         Assert.Equal(source != target, validated.IsRecompressed);
         validated.AssignOffsets(1234, new LeaderEpoch(8), Samples.NowMs);
         var header = Samples.View(validated.Bytes.Span).Header;
-        Assert.Equal((target, true, 7L, (short)1, 5), (header.Codec, header.IsTransactional, header.ProducerId, header.ProducerEpoch, header.BaseSequence));
+        Assert.Equal(
+            (target, true, 7L, (short)1, 5),
+            (header.Codec, header.IsTransactional, header.ProducerId, header.ProducerEpoch, header.BaseSequence)
+        );
         Assert.Equal((1234L, 1234L + 29, 8), (header.BaseOffset, header.LastOffset, header.LeaderEpoch.Value));
         SampleRecord.AssertHolds(validated.Bytes.Span, records);
     }
@@ -55,13 +65,24 @@ public class RecompressionTests
     [Fact]
     public void The_configured_compression_level_is_used()
     {
-        var batch = Samples.Batch(CompressionCodec.None, Enumerable.Range(0, 200).Select(i =>
-            SampleRecord.OfValue(System.Text.Encoding.ASCII.GetBytes($"{{\"id\":{i * 7919},\"name\":\"user-{i * 31 % 97}\",\"state\":\"active\"}}"))));
+        var batch = Samples.Batch(
+            CompressionCodec.None,
+            Enumerable
+                .Range(0, 200)
+                .Select(i =>
+                    SampleRecord.OfValue(
+                        System.Text.Encoding.ASCII.GetBytes($"{{\"id\":{i * 7919},\"name\":\"user-{i * 31 % 97}\",\"state\":\"active\"}}")
+                    )
+                )
+        );
         Assert.True(Size(19) < Size(-50));
 
         int Size(int level)
         {
-            using var validated = Samples.Validate(batch, new BatchValidationOptions { Codec = CompressionCodec.Zstd, CompressionLevel = level });
+            using var validated = Samples.Validate(
+                batch,
+                new BatchValidationOptions { Codec = CompressionCodec.Zstd, CompressionLevel = level }
+            );
             Assert.True(validated.IsValid);
             return validated.Bytes.Length;
         }

@@ -54,7 +54,8 @@ public class RecordBatchValidatorTests
             var random = new Random(seed);
             var batch = Samples.Batch(codec, Samples.Records(random, random.Next(1, 8), valueBytesMax: seed % 100 == 0 ? 100_000 : 60));
             for (var flips = random.Next(1, 4); flips > 0; flips--)
-                batch[random.Next(seed % 2 == 0 ? RecordBatchLayout.HeaderSizeBytes : RecordBatchLayout.AttributesAt, batch.Length)] = (byte)random.Next();
+                batch[random.Next(seed % 2 == 0 ? RecordBatchLayout.HeaderSizeBytes : RecordBatchLayout.AttributesAt, batch.Length)] =
+                    (byte)random.Next();
             RecordBatchHeaderWriter.WriteCrc(batch);
             using var validated = Samples.Validate(batch, Roomy with { DecompressedBytesFloorOverride = 1_000_000 });
             using var reader = new RecordReader(Samples.View(batch), decompressedBytesMax: 1_000_000);
@@ -97,7 +98,10 @@ public class RecordBatchValidatorTests
     public void Record_errors_name_their_records_and_are_limited()
     {
         var records = Enumerable.Range(0, 500).Select(i => new SampleRecord(Samples.NowMs, i % 2 == 0 ? [1] : null, [2], []));
-        using var validated = Samples.Validate(Samples.Batch(CompressionCodec.Zstd, records), new BatchValidationOptions { RequiresKeys = true });
+        using var validated = Samples.Validate(
+            Samples.Batch(CompressionCodec.Zstd, records),
+            new BatchValidationOptions { RequiresKeys = true }
+        );
         Assert.Equal(ErrorCode.InvalidRecord, validated.Error);
         Assert.Equal(RecordBatchValidator.RecordErrorsMax, validated.RecordErrors.Count);
         Assert.Equal([1, 3, 5], validated.RecordErrors.Take(3).Select(error => error.BatchIndex));
@@ -160,7 +164,9 @@ public class RecordBatchValidatorTests
     [Fact]
     public void Several_threads_validate_concurrently()
     {
-        var batches = Samples.AllCodecs.Select(codec => Samples.Batch(codec, Samples.Records(new Random(8), 40, valueBytesMax: 5000))).ToArray();
+        var batches = Samples
+            .AllCodecs.Select(codec => Samples.Batch(codec, Samples.Records(new Random(8), 40, valueBytesMax: 5000)))
+            .ToArray();
         Parallel.For(0, 400, new ParallelOptions { MaxDegreeOfParallelism = 8 }, i =>
         {
             using var validated = Samples.Validate(batches[i % batches.Length]);

@@ -14,7 +14,11 @@ internal sealed class ClusterHistory
     private const int DirectoriesMax = 2;
     private const int DiskReplacementsMax = 4;
 
-    private readonly ControllerFixture _fixture = new(("broker.session.timeout.ms", "3000"), ("leader.imbalance.check.interval.seconds", "7"), ("unclean.leader.election.interval.ms", "5000"));
+    private readonly ControllerFixture _fixture = new(
+        ("broker.session.timeout.ms", "3000"),
+        ("leader.imbalance.check.interval.seconds", "7"),
+        ("unclean.leader.election.interval.ms", "5000")
+    );
     private readonly SortedDictionary<PartitionKey, PartitionReference> _references = [];
     private readonly int[] _incarnations = new int[BrokerCount + 1];
     private readonly int[] _disks = new int[BrokerCount + 1];
@@ -78,7 +82,9 @@ internal sealed class ClusterHistory
                 ReplaceDisks(broker);
                 break;
             case 11:
-                Follow(() => _fixture.Heartbeat(broker, request => request.OfflineLogDirs = [DirectoriesOf(broker)[_random.Next(DirectoriesMax)]]));
+                Follow(() =>
+                    _fixture.Heartbeat(broker, request => request.OfflineLogDirs = [DirectoriesOf(broker)[_random.Next(DirectoriesMax)]])
+                );
                 break;
             case 12 or 13:
                 Pass();
@@ -105,7 +111,10 @@ internal sealed class ClusterHistory
         Assert.All(Image.Brokers.Values, broker => Assert.True(broker.IsActive));
         Assert.Equal(BrokerCount, Image.Brokers.Count);
         foreach (var partition in Image.Topics.Values.SelectMany(topic => topic.Partitions.Values))
-            Assert.True(partition.Leader != NodeId.None || partition.LastKnownEligibleLeaderReplicas.All(replica => HasNewDisk(partition, replica)), ImageRules.Describe(partition));
+            Assert.True(
+                partition.Leader != NodeId.None || partition.LastKnownEligibleLeaderReplicas.All(replica => HasNewDisk(partition, replica)),
+                ImageRules.Describe(partition)
+            );
         var builder = new MetadataImageBuilder();
         foreach (var record in _fixture.Log)
             builder.Apply(record);
@@ -116,7 +125,11 @@ internal sealed class ClusterHistory
         !DirectoryIds.IsReserved(partition.DirectoryOf(replica)) && !DirectoriesOf(replica.Value).Contains(partition.DirectoryOf(replica));
 
     private List<Uuid> DirectoriesOf(int broker) =>
-        [.. Enumerable.Range(0, DirectoriesMax).Select(index => ControllerFixture.DirectoryOf(broker, (_disks[broker] * DirectoriesMax) + index))];
+        [
+            .. Enumerable
+                .Range(0, DirectoriesMax)
+                .Select(index => ControllerFixture.DirectoryOf(broker, (_disks[broker] * DirectoriesMax) + index)),
+        ];
 
     /// <summary>The broker returns with new disks and reports the new directories of its replicas.</summary>
     private void ReplaceDisks(int id)
@@ -144,7 +157,8 @@ internal sealed class ClusterHistory
             var before = _fixture.EpochOf(id);
             var registration = ControllerFixture.Registration(id, _incarnations[id], previous);
             // A failed directory stays offline until the process ends.
-            registration.LogDirs = !isNew && Image.Brokers.TryGetValue(new NodeId(id), out var running) ? [.. running.LogDirectories] : DirectoriesOf(id);
+            registration.LogDirs =
+                !isNew && Image.Brokers.TryGetValue(new NodeId(id), out var running) ? [.. running.LogDirectories] : DirectoriesOf(id);
             var registered = _fixture.Register(registration);
             if (registered.ErrorCode == ErrorCode.None && registered.BrokerEpoch != before)
                 Distrust(id, isUnclean);
@@ -154,11 +168,12 @@ internal sealed class ClusterHistory
     }
 
     /// <summary>The replicas of an unregistered broker count as lost, even if another broker returns under its id.</summary>
-    private void Unregister(int id) => Follow(() =>
-    {
-        if (_fixture.Run(Controller.UnregisterBroker(new UnregisterBrokerRequest { BrokerId = id })).ErrorCode == ErrorCode.None)
-            Distrust(id, isUnclean: true);
-    });
+    private void Unregister(int id) =>
+        Follow(() =>
+        {
+            if (_fixture.Run(Controller.UnregisterBroker(new UnregisterBrokerRequest { BrokerId = id })).ErrorCode == ErrorCode.None)
+                Distrust(id, isUnclean: true);
+        });
 
     private void Distrust(int id, bool isUnclean)
     {
@@ -175,23 +190,29 @@ internal sealed class ClusterHistory
     {
         var name = $"t{_random.Next(8)}";
         var factor = _random.Next(1, 4);
-        Follow(() => _fixture.Run(Controller.CreateTopics(new CreateTopicsRequest
-        {
-            Topics =
-            [
-                new()
-                {
-                    Name = name,
-                    NumPartitions = _random.Next(1, 4),
-                    ReplicationFactor = (short)factor,
-                    Configs =
-                    [
-                        new() { Name = "unclean.leader.election.enable", Value = _random.Next(4) == 0 ? "true" : "false" },
-                        new() { Name = "min.insync.replicas", Value = $"{_random.Next(1, 3)}" },
-                    ],
-                },
-            ],
-        })));
+        Follow(() =>
+            _fixture.Run(
+                Controller.CreateTopics(
+                    new CreateTopicsRequest
+                    {
+                        Topics =
+                        [
+                            new()
+                            {
+                                Name = name,
+                                NumPartitions = _random.Next(1, 4),
+                                ReplicationFactor = (short)factor,
+                                Configs =
+                                [
+                                    new() { Name = "unclean.leader.election.enable", Value = _random.Next(4) == 0 ? "true" : "false" },
+                                    new() { Name = "min.insync.replicas", Value = $"{_random.Next(1, 3)}" },
+                                ],
+                            },
+                        ],
+                    }
+                )
+            )
+        );
     }
 
     private void Alter()
@@ -201,15 +222,15 @@ internal sealed class ClusterHistory
         NodeId[] inSync = [.. partition.Replicas.Where(replica => replica == partition.Leader || _random.Next(3) > 0)];
         _asked = inSync;
         Follow(() => _fixture.Alter(topic.Name, index, [.. inSync.Select(replica => replica.Value)], request =>
-        {
-            var requested = request.Topics[0].Partitions[0];
-            requested.PartitionIndex = index;
-            requested.LeaderRecoveryState = 0;
-            if (_random.Next(8) == 0)
-                requested.PartitionEpoch += _random.Next(-1, 2);
-            if (_random.Next(8) == 0)
-                requested.LeaderEpoch += _random.Next(-1, 2);
-        }));
+            {
+                var requested = request.Topics[0].Partitions[0];
+                requested.PartitionIndex = index;
+                requested.LeaderRecoveryState = 0;
+                if (_random.Next(8) == 0)
+                    requested.PartitionEpoch += _random.Next(-1, 2);
+                if (_random.Next(8) == 0)
+                    requested.LeaderEpoch += _random.Next(-1, 2);
+            }));
         _asked = [];
     }
 
@@ -218,10 +239,19 @@ internal sealed class ClusterHistory
         if (AnyPartition() is not var (topic, index, _))
             return;
         List<int> target = [.. Enumerable.Range(1, BrokerCount).OrderBy(_ => _random.Next()).Take(_random.Next(1, 4))];
-        Follow(() => _fixture.Run(Controller.AlterPartitionReassignments(new AlterPartitionReassignmentsRequest
-        {
-            Topics = [new() { Name = topic.Name, Partitions = [new() { PartitionIndex = index, Replicas = cancel ? null : target }] }],
-        })));
+        Follow(() =>
+            _fixture.Run(
+                Controller.AlterPartitionReassignments(
+                    new AlterPartitionReassignmentsRequest
+                    {
+                        Topics =
+                        [
+                            new() { Name = topic.Name, Partitions = [new() { PartitionIndex = index, Replicas = cancel ? null : target }] },
+                        ],
+                    }
+                )
+            )
+        );
     }
 
     private void Elect(sbyte type)
@@ -289,12 +319,14 @@ internal sealed class ClusterHistory
         if (old.Replicas is [var only] && HasNewDisk(old, only))
             _references[key] = new PartitionReference(old);
         var configs = Image.ConfigsOf(ConfigResource.Topic(topic.Name));
-        _references[key].Follow(
-            old,
-            now,
-            _forced || configs["unclean.leader.election.enable"] == "true",
-            _asked,
-            _tracksEligible ? Math.Min(int.Parse(configs["min.insync.replicas"]), topic.Partitions[0].Replicas.Length) : null,
-            hasNewEpoch: old.Leader == _registering);
+        _references[key]
+            .Follow(
+                old,
+                now,
+                _forced || configs["unclean.leader.election.enable"] == "true",
+                _asked,
+                _tracksEligible ? Math.Min(int.Parse(configs["min.insync.replicas"]), topic.Partitions[0].Replicas.Length) : null,
+                hasNewEpoch: old.Leader == _registering
+            );
     }
 }

@@ -26,7 +26,14 @@ internal sealed class PartitionReference(PartitionImage first)
     /// <param name="mayBeUnclean">True when the topic or the request allows a leader without all records.</param>
     /// <param name="requested">The ISR that the leader itself requested; it guarantees that they are complete.</param>
     /// <param name="minInSync">Null where an ISR below the minimum may commit.</param>
-    public void Follow(PartitionImage old, PartitionImage now, bool mayBeUnclean, IEnumerable<NodeId> requested, int? minInSync, bool hasNewEpoch)
+    public void Follow(
+        PartitionImage old,
+        PartitionImage now,
+        bool mayBeUnclean,
+        IEnumerable<NodeId> requested,
+        int? minInSync,
+        bool hasNewEpoch
+    )
     {
         var lostReplicas = old.Replicas.Except(now.Replicas).Any();
         var steps = now.PartitionEpoch - old.PartitionEpoch;
@@ -40,16 +47,21 @@ internal sealed class PartitionReference(PartitionImage first)
         var complete = Complete.Union(requested);
         if (now.Leader != NodeId.None && now.Leader != old.Leader && !complete.Contains(now.Leader))
         {
-            Assert.True(mayBeUnclean || (minInSync is not null && complete.IsEmpty), $"{now.Leader} leads and may lack records; complete are {string.Join(",", complete)}; {ImageRules.Describe(old)} became {ImageRules.Describe(now)}");
+            Assert.True(
+                mayBeUnclean || (minInSync is not null && complete.IsEmpty),
+                $"{now.Leader} leads and may lack records; complete are {string.Join(",", complete)}; "
+                    + $"{ImageRules.Describe(old)} became {ImageRules.Describe(now)}"
+            );
             Assert.Equal(1, now.LeaderRecoveryState);
             Assert.Equal([now.Leader], now.InSyncReplicas.AsEnumerable());
             Complete = [now.Leader];
             return;
         }
 
-        Complete = now.InSyncReplicas.Length >= (minInSync ?? 1)
-            ? [.. now.InSyncReplicas]
-            : complete.Union(now.InSyncReplicas).Intersect(now.Replicas);
+        Complete =
+            now.InSyncReplicas.Length >= (minInSync ?? 1)
+                ? [.. now.InSyncReplicas]
+                : complete.Union(now.InSyncReplicas).Intersect(now.Replicas);
         // During several changes in one step, the ISR may have been large enough without a replica that is not tracked now.
         if (steps > 1 && minInSync is not null)
             Complete = Complete.Intersect([.. now.InSyncReplicas, .. now.EligibleLeaderReplicas, .. now.LastKnownEligibleLeaderReplicas]);

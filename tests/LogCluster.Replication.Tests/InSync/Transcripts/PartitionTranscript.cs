@@ -4,8 +4,8 @@ using LogCluster.Core;
 namespace LogCluster.Replication.Tests.InSync.Transcripts;
 
 /// <summary>
-/// A partition with replicas 1, 2 and 3 and min.insync.replicas=2. Each step is a command. Its output has the replicas that changed, and the
-/// metadata if the controller changed it. Each record is shown with its leader epoch.
+/// A partition with replicas 1, 2 and 3 and min.insync.replicas=2. Each step is a command. Its output has the replicas that changed, and
+/// the metadata if the controller changed it. Each record is shown with its leader epoch.
 /// <code>
 /// produce 1 a b       the leader appends a batch with acks=all; write 1 a b: with acks=1
 /// fetch 2 1           replica 2 fetches once from replica 1; replicate 1 2 3: 2 and 3 fetch from 1 until nothing changes
@@ -98,11 +98,16 @@ internal sealed class PartitionTranscript : IDisposable
     {
         var state = _cluster.Controller.State;
         var leader = state.Leader == NodeId.None ? "no leader" : $"leader {state.Leader}";
-        var eligible = _cluster.Controller.EligibleLeaders.Count > 0 ? $", ELR {string.Join(' ', _cluster.Controller.EligibleLeaders)}" : "";
+        var eligible =
+            _cluster.Controller.EligibleLeaders.Count > 0 ? $", ELR {string.Join(' ', _cluster.Controller.EligibleLeaders)}" : "";
         (string Name, string State)[] states =
         [
             .. _cluster.Nodes.Select(node => ($"{node.Id}", Describe(node))),
-            ("metadata", $"{leader}, epoch {state.Epoch}, ISR {string.Join(' ', state.InSyncReplicas)}{eligible}{(state.IsRecovering ? ", recovering" : "")}"),
+            (
+                "metadata",
+                $"{leader}, epoch {state.Epoch}, "
+                    + $"ISR {string.Join(' ', state.InSyncReplicas)}{eligible}{(state.IsRecovering ? ", recovering" : "")}"
+            ),
         ];
         foreach (var (name, now) in states.Where(one => _known.GetValueOrDefault(one.Name) != one.State))
         {
@@ -116,9 +121,12 @@ internal sealed class PartitionTranscript : IDisposable
         if (!node.IsUp)
             return "down";
         var (partition, leadership) = (node.Partition, node.Partition.Leadership);
-        var role = partition.Leader is { } leader
-            ? $"leads epoch {leader.Epoch} with ISR {string.Join(' ', leader.InSync.Members)}{(leader.InSync.Pending is { } pending ? $", proposes {string.Join(' ', pending.Members.Select(member => member.Broker))}" : "")}"
-            : leadership.Leader == NodeId.None ? $"has no leader in epoch {leadership.Epoch}" : $"follows {leadership.Leader} in epoch {leadership.Epoch}";
+        var role =
+            partition.Leader is { } leader
+                ? $"leads epoch {leader.Epoch} with ISR "
+                    + $"{string.Join(' ', leader.InSync.Members)}{(leader.InSync.Pending is { } pending ? $", proposes {string.Join(' ', pending.Members.Select(member => member.Broker))}" : "")}"
+            : leadership.Leader == NodeId.None ? $"has no leader in epoch {leadership.Epoch}"
+            : $"follows {leadership.Leader} in epoch {leadership.Epoch}";
         return $"{role}, log [{string.Join(' ', node.Records())}], committed {node.HighWatermark}";
     }
 

@@ -40,11 +40,16 @@ public sealed class DriverSnapshotTests
         }
     }
 
-    private void UntilAllHaveEverything() => _cluster.Until(
-        () => _cluster.Replicas.All(replica => replica.Raft is not null && replica.Machine!.Values.Count == _next), "everything on every replica");
+    private void UntilAllHaveEverything() =>
+        _cluster.Until(
+            () => _cluster.Replicas.All(replica => replica.Raft is not null && replica.Machine!.Values.Count == _next),
+            "everything on every replica"
+        );
 
     private void CheckValues() =>
-        Assert.All(_cluster.Replicas, replica => Assert.Equal(Enumerable.Range(0, (int)_next).Select(value => (long)value), replica.Machine!.Values));
+        Assert.All(_cluster.Replicas, replica =>
+            Assert.Equal(Enumerable.Range(0, (int)_next).Select(value => (long)value), replica.Machine!.Values)
+        );
 
     private DriverCluster.Replica LeaveBehind()
     {
@@ -64,7 +69,10 @@ public sealed class DriverSnapshotTests
         UntilAllHaveEverything();
         Append(40);
         UntilAllHaveEverything();
-        _cluster.Until(() => _cluster.Replicas.All(replica => replica.Raft!.LogStartOffset > 0), "the deletion of records below the snapshots");
+        _cluster.Until(
+            () => _cluster.Replicas.All(replica => replica.Raft!.LogStartOffset > 0),
+            "the deletion of records below the snapshots"
+        );
         Assert.All(_cluster.Replicas, replica =>
         {
             Assert.True(replica.Raft!.LogStartOffset > 0);
@@ -177,7 +185,10 @@ public sealed class DriverSnapshotTests
         Assert.Equal(ErrorCode.UnknownLeaderEpoch, Ask(RaftDriverOf.Leader, newer, snapshot.Id, 0).Error);
         var refused = Ask(RaftDriverOf.Follower, epoch, snapshot.Id, 0);
         Assert.Equal((ErrorCode.NotLeaderOrFollower, leader.Key.Id, epoch), (refused.Error, refused.Leader, refused.Epoch));
-        Assert.Equal(ErrorCode.SnapshotNotFound, Ask(RaftDriverOf.Leader, epoch, new OffsetAndEpoch(snapshot.Id.Offset + 1, epoch), 0).Error);
+        Assert.Equal(
+            ErrorCode.SnapshotNotFound,
+            Ask(RaftDriverOf.Leader, epoch, new OffsetAndEpoch(snapshot.Id.Offset + 1, epoch), 0).Error
+        );
         Assert.Equal(ErrorCode.SnapshotNotFound, Ask(RaftDriverOf.Leader, epoch, new OffsetAndEpoch(0, new LeaderEpoch(0)), 0).Error);
         Assert.Equal(ErrorCode.PositionOutOfRange, Ask(RaftDriverOf.Leader, epoch, snapshot.Id, -1).Error);
         Assert.Equal(ErrorCode.PositionOutOfRange, Ask(RaftDriverOf.Leader, epoch, snapshot.Id, snapshot.SizeBytes).Error);
@@ -230,7 +241,10 @@ public sealed class DriverSnapshotTests
 
         cluster.Until(() => cluster.Leader is not null, "an election");
         cluster.Leader!.Do(raft => raft.TryAppend(Batch(raft, next)));
-        cluster.Until(() => cluster.Replicas.All(replica => replica.Host?.Applied.Current == cluster.Leader?.Raft!.LogEndOffset), "catching up");
+        cluster.Until(
+            () => cluster.Replicas.All(replica => replica.Host?.Applied.Current == cluster.Leader?.Raft!.LogEndOffset),
+            "catching up"
+        );
         var values = cluster.Replicas[0].Machine!.Values;
         Assert.All(cluster.Replicas, replica => Assert.Equal(values, replica.Machine!.Values));
         Assert.Empty(committed.Except(values));
@@ -241,7 +255,10 @@ public sealed class DriverSnapshotTests
     private static async Task NoteAsync(RaftDriver raft, long offset, long value, SortedSet<long> committed)
     {
         var epoch = raft.LeaderEpoch;
-        if (await raft.HighWatermark.WaitForAsync(offset + 1, TimeSpan.FromSeconds(10)) == LogCluster.Core.Waiting.WaitOutcome.Reached && raft.LeaderEpoch == epoch)
+        if (
+            await raft.HighWatermark.WaitForAsync(offset + 1, TimeSpan.FromSeconds(10)) == LogCluster.Core.Waiting.WaitOutcome.Reached
+            && raft.LeaderEpoch == epoch
+        )
             committed.Add(value);
     }
 }

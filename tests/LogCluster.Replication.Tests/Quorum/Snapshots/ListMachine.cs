@@ -15,9 +15,7 @@ internal sealed class ListMachine : IStateMachine
 
     public void Apply(AppliedRecord record) => Values.Add(BitConverter.ToInt64(record.Value!.Value.Span));
 
-    public void OnApplied(long nextOffset)
-    {
-    }
+    public void OnApplied(long nextOffset) { }
 
     public void Reset()
     {

@@ -11,8 +11,9 @@ namespace LogCluster.Replication.Tests.Quorum.Snapshots;
 
 public sealed class SnapshotStoreTests
 {
-    private static readonly VoterSet Voters =
-        VoterSet.Of(new Voter(new ReplicaKey(new NodeId(1), new Uuid(5)), [new VoterEndpoint("CONTROLLER", "h", 9093)]));
+    private static readonly VoterSet Voters = VoterSet.Of(
+        new Voter(new ReplicaKey(new NodeId(1), new Uuid(5)), [new VoterEndpoint("CONTROLLER", "h", 9093)])
+    );
 
     private readonly SimulatedDisk _disk = new();
 

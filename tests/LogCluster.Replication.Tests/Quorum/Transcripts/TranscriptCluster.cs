@@ -80,7 +80,9 @@ internal sealed class TranscriptCluster
                 {
                     Assert.True(steps < StepsMax, "it does not campaign");
                     // Meanwhile the replica asks a random voter for the leader.
-                    replica.IsSilent = replica.Node.RoleName == "Unattached" || replica.Node.NextDeadlineMs < _nowMs + TranscriptReplica.Options.FetchTimeoutMs / 2;
+                    replica.IsSilent =
+                        replica.Node.RoleName == "Unattached"
+                        || replica.Node.NextDeadlineMs < _nowMs + TranscriptReplica.Options.FetchTimeoutMs / 2;
                     Tick(replica);
                     replica.IsSilent = false;
                 }
@@ -123,7 +125,10 @@ internal sealed class TranscriptCluster
                 _told.Add($"{replica.Id}: {replica.Change(node => node.TryRemoveVoter(KeyOf(words[2])))}");
                 break;
             case "tell":
-                _told.Add($"{replica.Id}: {replica.Change(node => node.TryUpdateVoter(VoterOf(words[2]) with { KRaftVersionMax = words.Length > 3 ? short.Parse(words[3], CultureInfo.InvariantCulture) : (short)1 }))}");
+                _told.Add(
+                    $"{replica.Id}: "
+                        + $"{replica.Change(node => node.TryUpdateVoter(VoterOf(words[2]) with { KRaftVersionMax = words.Length > 3 ? short.Parse(words[3], CultureInfo.InvariantCulture) : (short)1 }))}"
+                );
                 break;
             case "upgrade":
                 _told.Add($"{replica.Id}: {replica.Change(node => node.TryUpgradeVoters(VoterOf($"{replica.Id}a")))}");
@@ -149,7 +154,13 @@ internal sealed class TranscriptCluster
 
     private TranscriptReplica Add(int id, QuorumDisk disk)
     {
-        var replica = new TranscriptReplica(new NodeId(id), disk, line => _told.Add(line), _underway.Add, leader => _replicas[leader.Value].Disk);
+        var replica = new TranscriptReplica(
+            new NodeId(id),
+            disk,
+            line => _told.Add(line),
+            _underway.Add,
+            leader => _replicas[leader.Value].Disk
+        );
         _replicas[id] = replica;
         return replica;
     }
@@ -188,8 +199,11 @@ internal sealed class TranscriptCluster
 
     private static Uuid DirectoryId(char letter) => new(letter);
 
-    private static ReplicaKey KeyOf(string name) => new(
-        new NodeId(int.Parse(name.TrimEnd('a', 'b', 'c'), CultureInfo.InvariantCulture)), char.IsLetter(name[^1]) ? DirectoryId(name[^1]) : Uuid.Zero);
+    private static ReplicaKey KeyOf(string name) =>
+        new(
+            new NodeId(int.Parse(name.TrimEnd('a', 'b', 'c'), CultureInfo.InvariantCulture)),
+            char.IsLetter(name[^1]) ? DirectoryId(name[^1]) : Uuid.Zero
+        );
 
     private static Voter VoterOf(string name) => new(KeyOf(name), []);
 }

@@ -7,7 +7,12 @@ namespace LogCluster.Replication.Tests.Quorum.Transcripts;
 
 /// <summary>A replica of a transcript with its disk. It executes the outputs of the node, and prints them.</summary>
 internal sealed class TranscriptReplica(
-    NodeId id, QuorumDisk disk, Action<string> print, Action<RaftMessage> send, Func<NodeId, QuorumDisk> diskOf)
+    NodeId id,
+    QuorumDisk disk,
+    Action<string> print,
+    Action<RaftMessage> send,
+    Func<NodeId, QuorumDisk> diskOf
+)
 {
     private readonly List<RaftFetchRequest> _held = [];
     private RaftFetchRequest? _asked;
@@ -149,13 +154,24 @@ internal sealed class TranscriptReplica(
                 _installing = install;
                 break;
             case RaftOutput.LeadershipChanged changed:
-                Print(changed.IsLeader ? $"leads epoch {changed.Epoch}" : $"is in epoch {changed.Epoch}, led by {(changed.Leader == NodeId.None ? "an unknown node" : changed.Leader)}");
+                Print(
+                    changed.IsLeader
+                        ? $"leads epoch {changed.Epoch}"
+                        : $"is in epoch {changed.Epoch}, led by {(changed.Leader == NodeId.None ? "an unknown node" : changed.Leader)}"
+                );
                 break;
             case RaftOutput.HighWatermarkAdvanced advanced:
                 Print($"advances its high watermark to {advanced.Offset}");
                 break;
             case RaftOutput.Send { Message: var message }:
-                SendOut(message is RaftFetchResponse { ReadFrom: { } offset } read ? read with { Batches = Disk.Read(offset, RecordsPerFetchMax) } : message);
+                SendOut(
+                    message is RaftFetchResponse { ReadFrom: { } offset } read
+                        ? read with
+                        {
+                            Batches = Disk.Read(offset, RecordsPerFetchMax),
+                        }
+                        : message
+                );
                 break;
         }
 
@@ -167,7 +183,10 @@ internal sealed class TranscriptReplica(
         if (IsSilent && message is RaftFetchRequest)
             return;
         // The driver holds a fetch if there is nothing to return.
-        if (message is RaftFetchResponse { Error: ErrorCode.None, Diverging: null, Snapshot: null, Batches.Count: 0 } empty && empty.HighWatermark <= _asked!.HighWatermark)
+        if (
+            message is RaftFetchResponse { Error: ErrorCode.None, Diverging: null, Snapshot: null, Batches.Count: 0 } empty
+            && empty.HighWatermark <= _asked!.HighWatermark
+        )
         {
             _held.Add(_asked);
             return;
@@ -185,9 +204,13 @@ internal sealed class TranscriptReplica(
     {
         if (Node is null)
             return $"{Id}: down";
-        var log = string.Join(' ', Enumerable.Range((int)Disk.SnapshotId.Offset, Disk.RecordCount).Select(offset => $"{Disk.EpochBefore(offset + 1)}"));
+        var log = string.Join(
+            ' ',
+            Enumerable.Range((int)Disk.SnapshotId.Offset, Disk.RecordCount).Select(offset => $"{Disk.EpochBefore(offset + 1)}")
+        );
         var snapshot = Disk.SnapshotId.Offset > 0 ? $"after {Disk.SnapshotId} " : "";
         var leader = Node.Leader == NodeId.None ? "unknown" : $"{Node.Leader}";
-        return $"{Id}: {Node.RoleName}, epoch {Node.Epoch} led by {leader}, log {snapshot}[{log}], committed {Node.HighWatermark}, voters {TranscriptText.Of(Node.Voters)}";
+        return $"{Id}: {Node.RoleName}, epoch {Node.Epoch} led by {leader}, log {snapshot}[{log}], committed {Node.HighWatermark}, "
+            + $"voters {TranscriptText.Of(Node.Voters)}";
     }
 }

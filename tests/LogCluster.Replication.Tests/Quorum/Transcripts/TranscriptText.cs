@@ -7,18 +7,20 @@ namespace LogCluster.Replication.Tests.Quorum.Transcripts;
 /// <summary>The text of messages in a transcript, without random values.</summary>
 internal static class TranscriptText
 {
-    public static string Of(RaftMessage message) => message switch
-    {
-        RaftVoteRequest request => $"{(request.IsPreVote ? "PreVote" : "Vote")} epoch {request.Epoch}, log ends {request.End}",
-        RaftVoteResponse response => $"{(response.IsPreVote ? "PreVote" : "Vote")} {(response.IsGranted ? "granted" : "refused")}{Rest(response)}",
-        BeginEpochRequest request => $"BeginEpoch {request.Epoch}",
-        BeginEpochResponse response => $"BeginEpoch response{Rest(response)}",
-        EndEpochRequest request => $"EndEpoch {request.Epoch}, successors {string.Join(' ', request.Successors.Select(Of))}",
-        EndEpochResponse response => $"EndEpoch response{Rest(response)}",
-        RaftFetchRequest request => $"Fetch epoch {request.Epoch}, log ends {request.End}, committed {request.HighWatermark}",
-        RaftFetchResponse response => $"Fetched{Content(response)}, committed {response.HighWatermark}{Rest(response)}",
-        _ => message.GetType().Name,
-    };
+    public static string Of(RaftMessage message) =>
+        message switch
+        {
+            RaftVoteRequest request => $"{(request.IsPreVote ? "PreVote" : "Vote")} epoch {request.Epoch}, log ends {request.End}",
+            RaftVoteResponse response =>
+                $"{(response.IsPreVote ? "PreVote" : "Vote")} {(response.IsGranted ? "granted" : "refused")}{Rest(response)}",
+            BeginEpochRequest request => $"BeginEpoch {request.Epoch}",
+            BeginEpochResponse response => $"BeginEpoch response{Rest(response)}",
+            EndEpochRequest request => $"EndEpoch {request.Epoch}, successors {string.Join(' ', request.Successors.Select(Of))}",
+            EndEpochResponse response => $"EndEpoch response{Rest(response)}",
+            RaftFetchRequest request => $"Fetch epoch {request.Epoch}, log ends {request.End}, committed {request.HighWatermark}",
+            RaftFetchResponse response => $"Fetched{Content(response)}, committed {response.HighWatermark}{Rest(response)}",
+            _ => message.GetType().Name,
+        };
 
     public static string Of(VoterSet voters) => string.Join(' ', voters.Keys.Select(Of));
 
