@@ -14,6 +14,9 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     private IDiskFile? _file;
     private List<IDiskFile>? _replaced;
 
+    /// <summary>A search by time needs the last entry of every segment, and must not open all their files each time.</summary>
+    private volatile StoredEntry? _last;
+
     public string Path => name.Path;
 
     /// <summary>Follows from the file's length at first use; 0 for a missing file.</summary>
@@ -27,7 +30,7 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     /// <summary>Starts without entries, in memory. Sealing replaces the file.</summary>
     public void StartEmpty()
     {
-        (_entries, _storedBytes) = ([], -1);
+        (_entries, _storedBytes, _last) = ([], -1, null);
         Volatile.Write(ref _count, 0);
     }
 
@@ -45,9 +48,21 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
         // The writer sets the count after the entries, and drops the entries only after writing the file.
         if (_entries is { } entries)
             entries.AsSpan(index * entryBytes, entryBytes).CopyTo(entry);
-        else if (OpenFile().Read((long)index * entryBytes, entry) < entryBytes)
-            throw new EndOfStreamException($"{Path} ends before its entry {index}");
+        else if (_last is { } last && last.Index == index)
+            last.Bytes.CopyTo(entry);
+        else
+            ReadStored(index, entry);
     }
+
+    private void ReadStored(int index, Span<byte> entry)
+    {
+        if (OpenFile().Read((long)index * entryBytes, entry) < entryBytes)
+            throw new EndOfStreamException($"{Path} ends before its entry {index}");
+        if (index == Count - 1)
+            _last = new StoredEntry(index, entry.ToArray());
+    }
+
+    private sealed record StoredEntry(int Index, byte[] Bytes);
 
     /// <summary>
     /// False when the file is missing, too short or unreadable. An index is only a hint: the caller reads the log instead.
