@@ -13,13 +13,14 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker;
 
 /// <summary>A stage of a node: its log directories, open and locked. <see cref="Format"/> completes it. Closed or disposed once.</summary>
-internal sealed partial class NodeStorage : IDisposable
+internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
 {
     private readonly NodeRuntime _runtime;
     private readonly string _baseDirectory;
     private readonly bool _isBroker;
     private readonly ILogger _logger;
     private readonly DirectorySpace _space;
+    private readonly Action<RecoveryProgress> _opening;
     private readonly List<JournalLoops> _journals;
 
     /// <summary>Directories whose device failed; each fails at most once.</summary>
@@ -29,6 +30,7 @@ internal sealed partial class NodeStorage : IDisposable
     {
         (_runtime, _baseDirectory, _isBroker) = (runtime, settings.BaseDirectory, settings.IsBroker);
         _logger = runtime.Logging.Of(LogArea.Storage);
+        _opening = opening;
         _space = new DirectorySpace(runtime.Time, _logger);
         var startedAt = runtime.Time.GetTimestamp();
         Directories = LogDirectorySet.Open(
@@ -40,12 +42,8 @@ internal sealed partial class NodeStorage : IDisposable
                 Random = runtime.OwnRandom(),
                 JournalBytesMax = settings.JournalBytesMax,
                 RecoveryThreads = settings.RecoveryThreads,
-                Failed = directory => _failed.TryPost(directory),
-                Full = _space.OnFull,
-                Opening = opening,
-                Damaged = ReportDamage,
-                Unopened = ReportUnopened,
-            }
+            },
+            observer: this
         );
         Directories.KeepsMetadataApart = settings.KeepsMetadataApart;
         ReportRecovery(runtime.Time.GetElapsedTime(startedAt));
@@ -263,7 +261,13 @@ internal sealed partial class NodeStorage : IDisposable
         }
     }
 
-    private void ReportUnopened(TopicPartition partition, Exception fault)
+    public void OnOpening(RecoveryProgress progress) => _opening(progress);
+
+    public void OnFailed(LogDirectory directory) => _failed.TryPost(directory);
+
+    public void OnFull(LogDirectory directory) => _space.OnFull(directory);
+
+    public void OnUnopened(TopicPartition partition, Exception fault)
     {
         // An I/O error and damaged data have their own explanation; anything else is a defect of this program.
         if (fault is IOException or InvalidDataException)
@@ -272,7 +276,7 @@ internal sealed partial class NodeStorage : IDisposable
             _runtime.Failures.Report(FailureDomain.Partition, partition.ToString(), fault);
     }
 
-    private void ReportDamage(PartitionLog log)
+    public void OnDamaged(PartitionLog log)
     {
         var report = log.RecoveryReport;
         if (report.DamagedFiles.Count > 0)

@@ -90,9 +90,9 @@ public sealed class ConcurrentFlushTests
         var log = Open(slow);
         Append(log);
         log.Roll(0);
-        log.AdvanceLogStartOffset(1);
-        Assert.Equal(1, log.DeleteOldSegments(1, 0));
-        await AppendDuringAsync(slow, log, () => log.PurgeDeleted(long.MaxValue));
+        log.Retention.AdvanceLogStartOffset(1);
+        Assert.Equal(1, log.Retention.DeleteOldSegments(1, 0));
+        await AppendDuringAsync(slow, log, () => log.Retention.PurgeDeleted(long.MaxValue));
         Assert.DoesNotContain(_disk.ListFiles(TestLog.Directory), name => name.EndsWith(".deleted", StringComparison.Ordinal));
     }
 

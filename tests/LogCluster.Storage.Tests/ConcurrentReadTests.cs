@@ -48,7 +48,7 @@ public sealed class ConcurrentReadTests : IDisposable
 
         await Task.WhenAll(readers);
         Assert.True(_reads >= 1000, $"only {_reads} reads");
-        log.PurgeDeleted(long.MaxValue);
+        log.Retention.PurgeDeleted(long.MaxValue);
         Assert.DoesNotContain(Directory.GetFiles(_directory), name => name.EndsWith(".deleted", StringComparison.Ordinal));
         log.Close(0);
     }
@@ -66,8 +66,8 @@ public sealed class ConcurrentReadTests : IDisposable
                     log.Roll(i);
                     break;
                 case 2:
-                    log.DeleteOldSegments(log.LogEndOffset, i);
-                    log.PurgeDeleted(i);
+                    log.Retention.DeleteOldSegments(log.LogEndOffset, i);
+                    log.Retention.PurgeDeleted(i);
                     break;
                 case 3 when random.Next(5) == 0:
                     log.Flush(i);

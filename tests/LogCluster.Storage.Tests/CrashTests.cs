@@ -75,7 +75,7 @@ public sealed class CrashTests
 
         private void Open()
         {
-            _directory = LogDirectory.Open(_disk, Root, new LogDirectoryOptions { ConfigOf = _ => Config, NowMs = _nowMs });
+            _directory = LogDirectory.Open(_disk, Root, new LogDirectoryOptions { Config = Config, NowMs = _nowMs });
             _log = _directory.GetOrCreate(Partition, new Uuid(4711), Config, _nowMs);
         }
 
@@ -99,8 +99,8 @@ public sealed class CrashTests
                     Resync();
                     break;
                 case 3:
-                    _log!.DeleteOldSegments(_flushedOffset, _nowMs);
-                    _log!.PurgeDeleted(_nowMs);
+                    _log!.Retention.DeleteOldSegments(_flushedOffset, _nowMs);
+                    _log!.Retention.PurgeDeleted(_nowMs);
                     _directory!.PurgeDeleted(_nowMs);
                     break;
                 case 4:

@@ -159,7 +159,7 @@ public sealed class DamageTests
             test.Config,
             new LogOpenOptions { WasCleanlyClosed = true }
         );
-        Assert.Equal(0, log.DeleteOldSegments(log.LogEndOffset, test.NowMs));
-        Assert.NotEqual(0, log.DeleteOldSegments(log.LogEndOffset, test.NowMs + 10_001));
+        Assert.Equal(0, log.Retention.DeleteOldSegments(log.LogEndOffset, test.NowMs));
+        Assert.NotEqual(0, log.Retention.DeleteOldSegments(log.LogEndOffset, test.NowMs + 10_001));
     }
 }

@@ -20,7 +20,7 @@ public sealed class LargeNumbersTests
     public void Retention_keeps_few_files_open()
     {
         var (test, disk, log) = ManySegments(TestLog.Small with { RetentionMs = 1 });
-        Assert.Equal(Segments, log.DeleteOldSegments(log.LogEndOffset, test.NowMs + 10));
+        Assert.Equal(Segments, log.Retention.DeleteOldSegments(log.LogEndOffset, test.NowMs + 10));
         Assert.InRange(disk.OpenCountMax, 1, 100);
     }
 
@@ -36,6 +36,16 @@ public sealed class LargeNumbersTests
     }
 
     [Fact]
+    public void A_second_search_by_time_reads_no_index_of_older_segments()
+    {
+        var (test, disk, log) = ManySegments(TestLog.Small);
+        Assert.Null(log.FindByTimestamp(test.NowMs + 1_000_000));
+        var before = disk.ReadBytes;
+        Assert.Null(log.FindByTimestamp(test.NowMs + 1_000_000));
+        Assert.Equal(before, disk.ReadBytes);
+    }
+
+    [Fact]
     public void A_truncation_keeps_few_files_open()
     {
         var (test, disk, log) = ManySegments(TestLog.Small);
@@ -48,7 +58,7 @@ public sealed class LargeNumbersTests
     {
         var (test, _, log) = ManySegments(TestLog.Small with { RetentionMs = 1 });
         test.Disk.Faults.Unrenamable = path => path.EndsWith("00020.log", StringComparison.Ordinal);
-        Assert.ThrowsAny<IOException>(() => log.DeleteOldSegments(log.LogEndOffset, test.NowMs + 10));
+        Assert.ThrowsAny<IOException>(() => log.Retention.DeleteOldSegments(log.LogEndOffset, test.NowMs + 10));
         Assert.Equal((20, false), (log.LogStartOffset, log.IsFailed));
     }
 

@@ -32,7 +32,7 @@ public sealed class LookupTests
             Assert.Equal(First(appended, entry => entry.TimestampMs >= timestampMs), test.Log.FindByTimestamp(timestampMs));
         var max = appended.Max(entry => entry.TimestampMs);
         Assert.Equal(First(appended, entry => entry.TimestampMs == max), test.Log.FindMaxTimestamp());
-        test.Log.AdvanceLogStartOffset(51);
+        test.Log.Retention.AdvanceLogStartOffset(51);
         Assert.Equal(51, test.Log.FindByTimestamp(0)!.Value.Offset);
     }
 
@@ -73,7 +73,7 @@ public sealed class LookupTests
         Assert.Equal(new LeaderEpoch(5), test.Log.LeaderEpochs.EpochAt(39));
 
         test.Log.TruncateTo(40, 0);
-        test.Log.AdvanceLogStartOffset(25);
+        test.Log.Retention.AdvanceLogStartOffset(25);
         Assert.Equal([new EpochStart(new(5), 25)], test.Log.LeaderEpochs.Entries);
         test.Log.AssignLeaderEpoch(new(7));
         test.Log.AssignLeaderEpoch(new(8));

@@ -53,11 +53,11 @@ public sealed class PartitionLogModelTests
                     break;
                 case 26:
                     var start = model.LogStartOffset + random.NextInt64(model.LogEndOffset - model.LogStartOffset + 1) / 4;
-                    Assert.Equal(ErrorCode.None, test.Log.AdvanceLogStartOffset(start));
+                    Assert.Equal(ErrorCode.None, test.Log.Retention.AdvanceLogStartOffset(start));
                     model.LogStartOffset = start;
                     break;
                 case 27:
-                    test.Log.DeleteOldSegments(model.LogEndOffset, test.NowMs);
+                    test.Log.Retention.DeleteOldSegments(model.LogEndOffset, test.NowMs);
                     Assert.True(test.Log.LogStartOffset >= model.LogStartOffset);
                     model.LogStartOffset = test.Log.LogStartOffset;
                     break;
@@ -77,7 +77,7 @@ public sealed class PartitionLogModelTests
                     Resync(test, producers);
                     break;
                 case 31:
-                    test.Log.PurgeDeleted(test.NowMs);
+                    test.Log.Retention.PurgeDeleted(test.NowMs);
                     break;
                 case 32 when held.Count < 10:
                     Hold(test, held, random);
@@ -96,7 +96,7 @@ public sealed class PartitionLogModelTests
         model.CheckReads(test.Log, random);
         model.CheckProducers(test.Log);
         test.Log.Close(test.NowMs);
-        test.Log.PurgeDeleted(long.MaxValue);
+        test.Log.Retention.PurgeDeleted(long.MaxValue);
         Assert.Equal(0, test.Disk.OpenHandleCount);
     }
 

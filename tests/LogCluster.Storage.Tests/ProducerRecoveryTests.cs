@@ -91,7 +91,7 @@ public sealed class ProducerRecoveryTests
     public void A_transaction_whose_first_records_were_deleted_stays_open(long logStartOffset, bool crashes)
     {
         _test.Append(TestBatch.Of(10, "aborted", _test.NowMs, 1, 0, 0, transactional: true));
-        _test.Log.AdvanceLogStartOffset(logStartOffset);
+        _test.Log.Retention.AdvanceLogStartOffset(logStartOffset);
         _test.Append();
         if (crashes)
             _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
@@ -109,8 +109,8 @@ public sealed class ProducerRecoveryTests
     public void A_producer_whose_records_were_all_deleted_is_known_after_a_crash()
     {
         _test.Append(TestBatch.Of(3, "value", _test.NowMs, 1, 0, 0));
-        _test.Log.AdvanceLogStartOffset(3);
-        Assert.Equal(1, _test.Log.DeleteOldSegments(3, _test.NowMs));
+        _test.Log.Retention.AdvanceLogStartOffset(3);
+        Assert.Equal(1, _test.Log.Retention.DeleteOldSegments(3, _test.NowMs));
         _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
         Assert.True(_test.Append(TestBatch.Of(3, "value", _test.NowMs, 1, 0, 0)).IsDuplicate);
     }

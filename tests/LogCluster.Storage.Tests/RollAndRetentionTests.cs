@@ -26,13 +26,13 @@ public sealed class RollAndRetentionTests
         test.Append(TestBatch.Of(timestampMs: 1000));
         test.Disk.Faults.IsFull = _ => true;
         test.NowMs = 1_000_000;
-        Assert.Equal(0, test.Log.DeleteOldSegments(2, test.NowMs));
+        Assert.Equal(0, test.Log.Retention.DeleteOldSegments(2, test.NowMs));
         var handles = test.Disk.OpenHandleCount;
         for (var i = 0; i < 10; i++)
-            Assert.Equal(0, test.Log.DeleteOldSegments(2, test.NowMs));
+            Assert.Equal(0, test.Log.Retention.DeleteOldSegments(2, test.NowMs));
         Assert.Equal(handles, test.Disk.OpenHandleCount);
         test.Disk.Faults.IsFull = null;
-        Assert.Equal(1, test.Log.DeleteOldSegments(2, test.NowMs));
+        Assert.Equal(1, test.Log.Retention.DeleteOldSegments(2, test.NowMs));
     }
 
     [Fact]
@@ -131,8 +131,8 @@ public sealed class RollAndRetentionTests
         for (var i = 0; i < 30; i++)
             test.Append(2);
         test.Disk.Faults.IsFull = _ => true;
-        Assert.Equal(ErrorCode.None, test.Log.AdvanceLogStartOffset(31));
-        Assert.True(test.Log.DeleteOldSegments(60, test.NowMs) > 0);
+        Assert.Equal(ErrorCode.None, test.Log.Retention.AdvanceLogStartOffset(31));
+        Assert.True(test.Log.Retention.DeleteOldSegments(60, test.NowMs) > 0);
         Assert.False(test.Log.IsFailed);
     }
 
@@ -143,12 +143,12 @@ public sealed class RollAndRetentionTests
         var test = new TestLog(LogConfig.Default with { IndexIntervalBytes = 1 });
         for (var i = 0; i < 30; i++)
             test.Append();
-        Assert.Equal(ErrorCode.None, test.Log.AdvanceLogStartOffset(29));
-        Assert.Equal((0, 1), (test.Log.DeleteOldSegments(30, test.NowMs), test.Log.SegmentCount));
+        Assert.Equal(ErrorCode.None, test.Log.Retention.AdvanceLogStartOffset(29));
+        Assert.Equal((0, 1), (test.Log.Retention.DeleteOldSegments(30, test.NowMs), test.Log.SegmentCount));
         test.Disk.Faults.IsFull = path => path.EndsWith("index", StringComparison.Ordinal);
-        Assert.Equal(ErrorCode.None, test.Log.AdvanceLogStartOffset(30));
+        Assert.Equal(ErrorCode.None, test.Log.Retention.AdvanceLogStartOffset(30));
         Assert.Equal(0, test.Log.NextUpkeep(test.NowMs).RetentionMs);
-        Assert.Equal(1, test.Log.DeleteOldSegments(30, test.NowMs));
+        Assert.Equal(1, test.Log.Retention.DeleteOldSegments(30, test.NowMs));
         Assert.Equal((30, 30, 0), (test.Log.LogStartOffset, test.Log.LogEndOffset, test.Log.SizeBytes));
         Assert.Equal(30, test.Append().BaseOffset);
         test.Disk.Faults.IsFull = null;
@@ -167,13 +167,13 @@ public sealed class RollAndRetentionTests
         }
 
         var before = test.Log.SegmentCount;
-        Assert.Equal(0, test.Log.DeleteOldSegments(60, test.NowMs));
-        Assert.InRange(test.Log.DeleteOldSegments(60, test.NowMs + 850), 1, before - 1);
-        Assert.True(test.Log.DeleteOldSegments(60, test.NowMs + 1001) > 0);
+        Assert.Equal(0, test.Log.Retention.DeleteOldSegments(60, test.NowMs));
+        Assert.InRange(test.Log.Retention.DeleteOldSegments(60, test.NowMs + 850), 1, before - 1);
+        Assert.True(test.Log.Retention.DeleteOldSegments(60, test.NowMs + 1001) > 0);
         Assert.Equal((60, 60, 1), (test.Log.LogStartOffset, test.Log.LogEndOffset, test.Log.SegmentCount));
-        Assert.Equal(0, test.Log.DeleteOldSegments(60, test.NowMs + 100_000));
+        Assert.Equal(0, test.Log.Retention.DeleteOldSegments(60, test.NowMs + 100_000));
         Assert.Equal(60, test.Append().BaseOffset);
-        test.Log.PurgeDeleted(test.NowMs + 100_000);
+        test.Log.Retention.PurgeDeleted(test.NowMs + 100_000);
         Assert.DoesNotContain(test.Files, name => name.EndsWith(".deleted", StringComparison.Ordinal));
         test.Reopen();
         Assert.Equal((60, 61), (test.Log.LogStartOffset, test.Log.LogEndOffset));
@@ -185,13 +185,13 @@ public sealed class RollAndRetentionTests
         var test = new TestLog(TestLog.Small with { RetentionMs = -1, DeletesByRetention = false });
         for (var i = 0; i < 30; i++)
             test.Append(2);
-        Assert.Equal(ErrorCode.OffsetOutOfRange, test.Log.AdvanceLogStartOffset(61));
-        Assert.Equal(ErrorCode.None, test.Log.AdvanceLogStartOffset(31));
-        Assert.Equal(ErrorCode.None, test.Log.AdvanceLogStartOffset(3));
+        Assert.Equal(ErrorCode.OffsetOutOfRange, test.Log.Retention.AdvanceLogStartOffset(61));
+        Assert.Equal(ErrorCode.None, test.Log.Retention.AdvanceLogStartOffset(31));
+        Assert.Equal(ErrorCode.None, test.Log.Retention.AdvanceLogStartOffset(3));
         Assert.Equal(31, test.Log.LogStartOffset);
         Assert.Equal(ErrorCode.OffsetOutOfRange, test.Log.Read(30, 100).Error);
         Assert.Equal(30, test.ReadAll(31)[0].BaseOffset);
-        Assert.True(test.Log.DeleteOldSegments(60, test.NowMs) > 0);
+        Assert.True(test.Log.Retention.DeleteOldSegments(60, test.NowMs) > 0);
         Assert.Equal(31, test.Log.LogStartOffset);
         Assert.Equal(30, test.ReadAll(31)[0].BaseOffset);
         test.Reopen();

@@ -232,7 +232,7 @@ public sealed class TransactionTests
         _test.NowMs += LogConfig.Default.RetentionMs + 1;
         Data(1, 1);
         _test.Append();
-        Assert.Equal(1, _test.Log.DeleteOldSegments(3, _test.NowMs));
+        Assert.Equal(1, _test.Log.Retention.DeleteOldSegments(3, _test.NowMs));
         if (crashes)
             _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
         Assert.Equal((1, 1), (_test.Log.LogStartOffset, _test.Log.LastStableOffset(highWatermark: 3)));

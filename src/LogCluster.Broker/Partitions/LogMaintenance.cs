@@ -184,8 +184,8 @@ internal sealed partial class LogMaintenance : IDisposable
             Try(partition.TopicPartition.ToString(), () =>
             {
                 if (!partition.Log.IsFailed)
-                    partition.Log.DeleteOldSegments(partition.HighWatermark.Current, NowMs);
-                partition.Log.PurgeDeleted(long.MaxValue);
+                    partition.Log.Retention.DeleteOldSegments(partition.HighWatermark.Current, NowMs);
+                partition.Log.Retention.PurgeDeleted(long.MaxValue);
             });
         }
 

@@ -468,7 +468,7 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
             // The log of an unavailable replica may never come back.
             foreach (
                 var future in directories
-                    .All.SelectMany(directory => directory.FutureLogs)
+                    .All.SelectMany(directory => directory.Futures.All)
                     .Where(future =>
                         !_byName.ContainsKey(future.Partition)
                         && !_unavailable.ContainsKey((future.TopicId ?? Uuid.Zero, future.Partition.Partition))

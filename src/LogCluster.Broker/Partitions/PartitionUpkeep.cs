@@ -38,13 +38,13 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
         if (due.RetentionMs <= nowMs && _retentionFromMs <= nowMs)
         {
             _retentionFromMs = retentionRounds.AtOrAfter(nowMs + 1);
-            deleted = log.DeleteOldSegments(partition.HighWatermark.Current, nowMs);
+            deleted = log.Retention.DeleteOldSegments(partition.HighWatermark.Current, nowMs);
         }
 
         if (due.FlushMs <= nowMs)
             log.FlushIfDue(nowMs);
         if (due.UnlinkMs <= nowMs)
-            log.PurgeDeleted(nowMs);
+            log.Retention.PurgeDeleted(nowMs);
         if (due.HasProducers && _producersFromMs <= nowMs)
         {
             _producersFromMs = nowMs + ProducersIntervalMs;

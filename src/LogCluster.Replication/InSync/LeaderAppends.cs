@@ -209,7 +209,7 @@ public sealed class LeaderAppends
         acks switch
         {
             -1 => IsCommitted(appended),
-            1 => _partition.Log.AcknowledgeableOffset > appended.LastOffset,
+            1 => _partition.Log.Journal.AcknowledgeableOffset > appended.LastOffset,
             _ => true,
         };
 

@@ -58,7 +58,7 @@ public sealed class Partition
         _core = new PartitionCore(parameters, leadership, HighWatermark.Current);
         Producing = new LeaderAppends(this, context);
         Reading = new PartitionReads(this, context);
-        log.Synced = OnSynced;
+        log.Journal.Synced = OnSynced;
         lock (_lock)
             StartEpoch(leadership);
     }
@@ -178,7 +178,7 @@ public sealed class Partition
     /// </summary>
     public void ReportJournalShortage()
     {
-        if (!IsSynced && Log.JournalShortage is { } shortage)
+        if (!IsSynced && Log.Journal.Shortage is { } shortage)
             ReportFailure(shortage);
     }
 
@@ -250,7 +250,7 @@ public sealed class Partition
         if (Leader is not { } leader)
             return;
         var end = Log.LogEndOffset;
-        _core.Commit(end, Log.AcknowledgeableOffset, _settings.MinInSyncReplicas, _context.MonotonicMs);
+        _core.Commit(end, Log.Journal.AcknowledgeableOffset, _settings.MinInSyncReplicas, _context.MonotonicMs);
         PublishHighWatermark();
         if (leader.ReplicaCount > 1)
             _logEnd ??= new OffsetMonitor(_context.Time, leader.EpochStartOffset);
@@ -262,7 +262,7 @@ public sealed class Partition
         lock (_lock)
         {
             AdvanceHighWatermark();
-            _synced?.Advance(Log.AcknowledgeableOffset);
+            _synced?.Advance(Log.Journal.AcknowledgeableOffset);
         }
     }
 
@@ -270,7 +270,7 @@ public sealed class Partition
     /// False while the log has batches that flush.policy=group has not made durable. A follower must not fetch then: a fetch says that it
     /// has everything below its offset.
     /// </summary>
-    public bool IsSynced => Log.AcknowledgeableOffset >= Log.LogEndOffset;
+    public bool IsSynced => Log.Journal.AcknowledgeableOffset >= Log.LogEndOffset;
 
     /// <summary>
     /// Waits until everything below an offset may be acknowledged by this replica alone. The end of an epoch ends the wait.
@@ -281,7 +281,7 @@ public sealed class Partition
         {
             if (_isClosed || _isOffline)
                 return new(WaitOutcome.Closed);
-            var synced = Log.AcknowledgeableOffset;
+            var synced = Log.Journal.AcknowledgeableOffset;
             if (synced >= offset)
                 return new(WaitOutcome.Reached);
             _synced ??= new OffsetMonitor(_context.Time);
@@ -444,7 +444,7 @@ public sealed class Partition
                 return (ErrorCode.OffsetOutOfRange, offset, null);
             try
             {
-                var refused = Log.AdvanceLogStartOffset(target);
+                var refused = Log.Retention.AdvanceLogStartOffset(target);
                 SignalChange();
                 if (leader.ReplicaCount == 1)
                     return (refused, target, null);
@@ -532,7 +532,7 @@ public sealed class Partition
         _core.OnFollowed(answer.HighWatermark, Log.LogEndOffset);
         PublishHighWatermark();
         return answer.LogStartOffset > Log.LogStartOffset && answer.LogStartOffset <= Log.LogEndOffset
-            ? Log.AdvanceLogStartOffset(answer.LogStartOffset)
+            ? Log.Retention.AdvanceLogStartOffset(answer.LogStartOffset)
             : ErrorCode.None;
     }
 

@@ -63,7 +63,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     /// changed.
     /// </summary>
     /// <param name="acknowledgeableOffset">
-    /// The leader counts as a replica that ends here, see <see cref="PartitionLog.AcknowledgeableOffset"/>.
+    /// The leader counts as a replica that ends here, see <see cref="JournalLink.AcknowledgeableOffset"/>.
     /// </param>
     public void Commit(long logEndOffset, long acknowledgeableOffset, int minInSyncReplicas, long nowMs)
     {

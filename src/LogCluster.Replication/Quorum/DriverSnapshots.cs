@@ -59,7 +59,7 @@ internal static class SnapshotStart
                 $"The log of {log.Partition} starts at offset {log.LogStartOffset}, "
                     + $"and no snapshot in {log.Directory} covers the missing records."
             );
-        log.AdvanceLogStartOffset(start.Id.Offset);
+        log.Retention.AdvanceLogStartOffset(start.Id.Offset);
         snapshots.DeleteBelow(start.Id.Offset);
         return start.Id;
     }

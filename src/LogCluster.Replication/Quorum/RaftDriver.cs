@@ -582,15 +582,15 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
                     // Otherwise the records would stay as long as the active segment.
                     if (start == _snapshots.Newest!.Id)
                         _log.Roll(WallClockMs);
-                    Invariant.Check(_log.AdvanceLogStartOffset(start.Offset) == ErrorCode.None);
-                    _log.DeleteOldSegments(HighWatermark.Current, WallClockMs);
+                    Invariant.Check(_log.Retention.AdvanceLogStartOffset(start.Offset) == ErrorCode.None);
+                    _log.Retention.DeleteOldSegments(HighWatermark.Current, WallClockMs);
                     node.OnLogStartAdvanced(start);
                 }
 
                 _snapshots.DeleteBelow(start.Offset);
             }
 
-            _log.PurgeDeleted(WallClockMs);
+            _log.Retention.PurgeDeleted(WallClockMs);
         });
 
     private void Fail(Exception reason)

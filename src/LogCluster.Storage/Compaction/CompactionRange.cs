@@ -22,7 +22,7 @@ public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOff
     /// </summary>
     public static CompactionRange? Find(PartitionLog log, long highWatermark, long nowMs)
     {
-        var truncations = log.Truncations;
+        var truncations = log.Swaps.Truncations;
         var (view, config, compactedOffset) = (log.View, log.Config, log.CompactedOffset ?? 0);
         if (!config.Compacts || !log.IsUsable || log.IsMoving)
             return null;

@@ -57,13 +57,13 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             BytesRead += group.Sum(segment => (long)segment.SizeBytes);
             BytesWritten += merge.Merged.SizeBytes;
             // The log was truncated meanwhile, lost old segments, moves, or is compacted no more. The next run reads it again.
-            if (!log.TryReplace(group, merge.Merged, nowMs, range.Truncations))
+            if (!log.Swaps.TryReplace(group, merge.Merged, nowMs, range.Truncations))
                 yield break;
             // Otherwise the disk would need room for a second copy of the whole log.
             leases.Release(group);
         }
 
-        log.OnCompacted(latest.EndOffset, range.Truncations);
+        log.Swaps.OnCompacted(latest.EndOffset, range.Truncations);
     }
 
     /// <summary>The batches of a segment. A damaged one ends the run: a wrong key or offset would remove sound records elsewhere.</summary>
@@ -75,7 +75,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         if (!checker.IsDamaged)
             yield break;
         var offset = checker.NextOffset!.Value;
-        if (log.Contains(segment))
+        if (log.Swaps.Contains(segment))
         {
             segment.OnDamaged();
             Damaged?.Invoke(offset);

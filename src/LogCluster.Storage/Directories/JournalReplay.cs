@@ -100,15 +100,15 @@ internal sealed class JournalReplay(
 
         if (entry.LengthBytes > 0 && entry.End > log.LogEndOffset)
             pieces.Add(new Piece(handle, entry));
-        file.Note(log, new JournaledEnd(entry.End, entry.LengthBytes == 0));
+        file.Note(log.Journal, new JournaledEnd(entry.End, entry.LengthBytes == 0));
     }
 
     private void Restore(PartitionLog log, List<Piece> pieces)
     {
         var startOffset = log.LogStartOffset;
         // A checkpoint that is written before the log has its start offset again would undo the deletion of records.
-        var writeCheckpoints = log.CheckpointStale;
-        log.CheckpointStale = null;
+        var writeCheckpoints = log.Truncation.CheckpointStale;
+        log.Truncation.CheckpointStale = null;
         try
         {
             foreach (var piece in pieces)
@@ -119,7 +119,7 @@ internal sealed class JournalReplay(
 
             if (log.LogStartOffset < startOffset)
             {
-                log.AdvanceLogStartOffset(Math.Min(startOffset, log.LogEndOffset));
+                log.Retention.AdvanceLogStartOffset(Math.Min(startOffset, log.LogEndOffset));
                 writeCheckpoints?.Invoke();
             }
         }
@@ -131,7 +131,7 @@ internal sealed class JournalReplay(
         }
         finally
         {
-            log.CheckpointStale = writeCheckpoints;
+            log.Truncation.CheckpointStale = writeCheckpoints;
         }
     }
 

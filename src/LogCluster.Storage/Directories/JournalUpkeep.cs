@@ -10,15 +10,15 @@ internal static class JournalUpkeep
 
     public static void Run(LogJournal journal, WatchedDisk disk, string directory, long nowMs)
     {
-        List<PartitionLog> logs = [.. journal.TakeUnflushed().OfType<PartitionLog>().Where(log => log.IsUsable)];
+        List<PartitionLog> logs = [.. journal.TakeUnflushed().Cast<JournalLink>().Select(link => link.Owner).Where(log => log.IsUsable)];
         if (logs.Count > 0)
         {
             var shortage = Flush(logs, disk, directory, nowMs);
-            journal.OnFlushed(logs);
+            journal.OnFlushed(logs.ConvertAll(log => log.Journal));
             if (shortage is not null)
             {
                 // The caller pauses after a failure, and the next run flushes these logs again.
-                logs.ForEach(journal.Join);
+                logs.ForEach(log => journal.Join(log.Journal));
                 throw shortage;
             }
         }
@@ -34,10 +34,10 @@ internal static class JournalUpkeep
         var isWholeDisk = logs.Count > FlushedSinglyMax && TryFlushAll(disk, directory);
         var plans = new List<(PartitionLog Log, FlushPlan Plan)>();
         foreach (var log in logs)
-            UnlessUnusable(() => plans.Add((log, log.BeginFlush(nowMs))));
+            UnlessUnusable(() => plans.Add((log, log.Flusher.BeginFlush(nowMs))));
         isWholeDisk = isWholeDisk && TryFlushAll(disk, directory);
         foreach (var (log, plan) in plans)
-            UnlessUnusable(() => log.FinishFlush(plan, isWholeDisk && IsHere(plan.Directory)));
+            UnlessUnusable(() => log.Flusher.FinishFlush(plan, isWholeDisk && IsHere(plan.Directory)));
         return shortage;
 
         // A log that fails, or is deleted meanwhile, does not keep others from being flushed. Its users notice that.

@@ -50,7 +50,12 @@ public sealed class LogDirectorySet : IDisposable
     /// one, and IOException when another process uses one of them.
     /// A partition may have logs in two of them, see <see cref="SetDuplicatesAside"/>.
     /// </summary>
-    public static LogDirectorySet Open(IDisk disk, IReadOnlyList<string> paths, LogDirectoryOptions options)
+    public static LogDirectorySet Open(
+        IDisk disk,
+        IReadOnlyList<string> paths,
+        LogDirectoryOptions options,
+        ILogDirectoryObserver? observer = null
+    )
     {
         var directories = new LogDirectory?[paths.Count];
         var faults = new UnopenedDirectory?[paths.Count];
@@ -68,7 +73,7 @@ public sealed class LogDirectorySet : IDisposable
                                 try
                                 {
                                     Create(disk, paths[index]);
-                                    directories[index] = LogDirectory.Open(disk, paths[index], ownOptions[index]);
+                                    directories[index] = LogDirectory.Open(disk, paths[index], ownOptions[index], observer);
                                 }
                                 catch (Exception e) when (index > 0 && CostsOnlyItsDirectory(e))
                                 {
@@ -108,7 +113,7 @@ public sealed class LogDirectorySet : IDisposable
     {
         Invariant.Check(directory != Metadata);
         foreach (var move in Moves.Where(move => move.Target == directory))
-            move.Log.IsMoving = false;
+            move.Log.Swaps.IsMoving = false;
         (All, Unopened) = ([.. All.Where(other => other != directory)], [.. Unopened, new UnopenedDirectory(directory.Path, reason)]);
         directory.Dispose();
     }
@@ -133,10 +138,14 @@ public sealed class LogDirectorySet : IDisposable
     {
         foreach (var move in Moves)
         {
-            if (move.Log.IsMoving || Of(move.Log) == move.Target || move.Log.TopicId != move.Target.FindFuture(move.Log.Partition)?.TopicId)
+            if (
+                move.Log.IsMoving
+                || Of(move.Log) == move.Target
+                || move.Log.TopicId != move.Target.Futures.Find(move.Log.Partition)?.TopicId
+            )
                 DeleteFutureUnlessOffline(move, nowMs);
             else
-                move.Log.IsMoving = true;
+                move.Log.Swaps.IsMoving = true;
         }
     }
 
@@ -144,7 +153,7 @@ public sealed class LogDirectorySet : IDisposable
     {
         try
         {
-            move.Target.DeleteFuture(move.Log.Partition, nowMs);
+            move.Target.Futures.Delete(move.Log.Partition, nowMs);
         }
         catch (IOException) when (move.Target.IsOffline)
         {
@@ -225,7 +234,7 @@ public sealed class LogDirectorySet : IDisposable
             try
             {
                 foreach (var directory in All)
-                    directory.DeleteFuture(partition, nowMs);
+                    directory.Futures.Delete(partition, nowMs);
             }
             finally
             {
@@ -239,14 +248,14 @@ public sealed class LogDirectorySet : IDisposable
     public IReadOnlyList<LogMove> Moves =>
         [
             .. All.SelectMany(target =>
-                    target.FutureLogs.Select(copy => Find(copy.Partition) is { } log ? new LogMove(log, copy, target) : null)
+                    target.Futures.All.Select(copy => Find(copy.Partition) is { } log ? new LogMove(log, copy, target) : null)
                 )
                 .OfType<LogMove>(),
         ];
 
     public LogMove? FindMove(PartitionLog log) =>
         All.Select(target =>
-                target.FindFuture(log.Partition) is { } copy && Find(log.Partition) == log ? new LogMove(log, copy, target) : null
+                target.Futures.Find(log.Partition) is { } copy && Find(log.Partition) == log ? new LogMove(log, copy, target) : null
             )
             .FirstOrDefault(move => move is not null);
 
@@ -262,13 +271,13 @@ public sealed class LogDirectorySet : IDisposable
             if (Find(log.Partition) != log)
                 return;
             // While a copy stays in use, compaction must not begin even for a moment.
-            log.IsMoving &= Of(log) != target && target.FindFuture(log.Partition) is not null;
+            log.Swaps.IsMoving &= Of(log) != target && target.Futures.Find(log.Partition) is not null;
             foreach (var directory in All.Where(directory => directory != target))
-                directory.DeleteFuture(log.Partition, nowMs);
+                directory.Futures.Delete(log.Partition, nowMs);
             if (Of(log) == target)
                 return;
-            target.GetOrCreateFuture(log.Partition, topicId, log.Config, nowMs);
-            log.IsMoving = true;
+            target.Futures.GetOrCreate(log.Partition, topicId, log.Config, nowMs);
+            log.Swaps.IsMoving = true;
         }
     }
 
@@ -285,16 +294,16 @@ public sealed class LogDirectorySet : IDisposable
             return false;
         lock (_places)
         {
-            if (Find(move.Log.Partition) != move.Log || !move.IsUnderWay || !Of(move.Log).TryMove(move, nowMs))
+            if (Find(move.Log.Partition) != move.Log || !move.IsUnderWay || !Of(move.Log).Futures.TryMoveAway(move, nowMs))
                 return false;
         }
 
         // With flush.policy=group, all its records are durable now.
-        ((IJournaledLog)move.Log).OnSynced();
+        ((IJournaledLog)move.Log.Journal).OnSynced();
         return true;
     }
 
-    public bool HasFuture(TopicPartition partition) => All.Any(directory => directory.FindFuture(partition) is not null);
+    public bool HasFuture(TopicPartition partition) => All.Any(directory => directory.Futures.Find(partition) is not null);
 
     /// <summary>
     /// Call it for a partition that lost its log during a move. Its future log becomes the log if the controller knows its directory: it
@@ -306,12 +315,12 @@ public sealed class LogDirectorySet : IDisposable
         {
             foreach (var directory in All)
             {
-                if (directory.FindFuture(partition) is not { } copy)
+                if (directory.Futures.Find(partition) is not { } copy)
                     continue;
                 if (copy.TopicId == topicId && directory.Id == directoryId && Find(partition) is null)
-                    directory.PromoteFuture(partition, nowMs);
+                    directory.Futures.Promote(partition, nowMs);
                 else
-                    directory.DeleteFuture(partition, nowMs);
+                    directory.Futures.Delete(partition, nowMs);
             }
         }
     }

@@ -26,7 +26,7 @@ public sealed class LogMove
     public LogDirectory Target { get; }
 
     /// <summary>False when the move was cancelled, even if another one to the same directory has begun since.</summary>
-    internal bool IsUnderWay => Target.FindFuture(Log.Partition) == _future;
+    internal bool IsUnderWay => Target.Futures.Find(Log.Partition) == _future;
 
     /// <summary>The offset of the next record to copy.</summary>
     public long NextOffset => _future.LogEndOffset;
@@ -102,11 +102,11 @@ public sealed class LogMove
             _future.TruncateTo(end, nowMs);
         if (startOffset > _future.LogStartOffset)
         {
-            _future.AdvanceLogStartOffset(startOffset);
-            _future.DeleteOldSegments(startOffset, nowMs);
+            _future.Retention.AdvanceLogStartOffset(startOffset);
+            _future.Retention.DeleteOldSegments(startOffset, nowMs);
         }
 
-        _future.PurgeDeleted(nowMs);
+        _future.Retention.PurgeDeleted(nowMs);
         _future.FlushIfDue(nowMs);
     }
 

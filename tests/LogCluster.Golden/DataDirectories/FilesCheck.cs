@@ -35,7 +35,7 @@ internal static class FilesCheck
                 .ToList();
             var kafka = files.ToDictionary(file => file, File.ReadAllBytes, StringComparer.Ordinal);
             files.ForEach(File.Delete);
-            var config = OpenedArchive.ConfigOf(log.Partition.Topic);
+            var config = OpenedArchive.Config;
             PartitionLog.Open(PosixDisk.Instance, directory, log.Partition, config, new LogOpenOptions { RecoveryPoint = 0 }).Close(0);
             // Kafka restarted in the middle of a segment, which reset its index interval. So only the aborted transactions of txn can be
             // compared.

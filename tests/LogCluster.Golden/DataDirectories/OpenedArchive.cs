@@ -25,14 +25,14 @@ public sealed class OpenedArchive : IDisposable
         foreach (var node in _copy.Nodes)
         {
             // The clock stands still at 0, so that no producer expires: Kafka still knew all of them.
-            var directory = LogDirectory.Open(PosixDisk.Instance, _copy.DataOf(node), new LogDirectoryOptions { ConfigOf = ConfigOf });
+            var directory = LogDirectory.Open(PosixDisk.Instance, _copy.DataOf(node), new LogDirectoryOptions { Config = Config });
             _directories[node] = directory;
             foreach (var log in directory.Logs)
                 log.OnHighWatermarkAdvanced(log.LogEndOffset);
         }
     }
 
-    public static LogConfig ConfigOf(string topic) => LogConfig.Default with { IndexIntervalBytes = 256 };
+    public static LogConfig Config { get; } = LogConfig.Default with { IndexIntervalBytes = 256 };
 
     public IReadOnlyList<JsonElement> Partitions { get; } = [];
 

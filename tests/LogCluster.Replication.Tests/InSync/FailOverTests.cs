@@ -220,7 +220,7 @@ public sealed class FailOverTests
         cluster.Publish();
         cluster.Replicate(1, 3);
         // The offset is within the second batch.
-        Assert.Equal(ErrorCode.None, cluster[1].Partition.Log.AdvanceLogStartOffset(2));
+        Assert.Equal(ErrorCode.None, cluster[1].Partition.Log.Retention.AdvanceLogStartOffset(2));
         Assert.Equal(ErrorCode.OffsetOutOfRange, cluster[2].FetchFrom(cluster[1]));
         cluster[2].TakeBoundsOf(cluster[1]);
         Assert.Equal((2, 2), (cluster[2].Partition.Log.LogStartOffset, cluster[2].HighWatermark));
@@ -237,7 +237,7 @@ public sealed class FailOverTests
         cluster[1].Produce(1, "b");
         cluster.Replicate(1, 2, 3);
         cluster[1].Produce(1, "c");
-        Assert.Equal(ErrorCode.None, cluster[1].Partition.Log.AdvanceLogStartOffset(1));
+        Assert.Equal(ErrorCode.None, cluster[1].Partition.Log.Retention.AdvanceLogStartOffset(1));
         cluster[2].IsDiskFull = true;
         Assert.Equal(ErrorCode.KafkaStorageError, cluster[2].FetchFrom(cluster[1]));
         Assert.Equal((1, 2), (cluster[2].Partition.Log.LogStartOffset, cluster[2].End));

@@ -148,7 +148,7 @@ public sealed class PartitionTests : IDisposable
         partition.Producing.Append(Batch("b"), -1, 12);
         partition.ReportDamage(0);
         Assert.Equal(0, partition.Damage?.Offset);
-        partition.Log.AdvanceLogStartOffset(1);
+        partition.Log.Retention.AdvanceLogStartOffset(1);
         Assert.Null(partition.Damage);
         partition.ReportDamage(1);
         Assert.Equal(1, partition.Damage?.Offset);

@@ -23,7 +23,7 @@ namespace LogCluster.Simulation.Reloads;
 /// At random moments it copies the disk of a node, recovers the copy as after a kill, and compares producers, groups, transactions and
 /// metadata with the live ones. It has its own source of chance and causes no event, so a seed tells the same story without it.
 /// </summary>
-internal sealed class ReloadCheck
+internal sealed class ReloadCheck : ILogDirectoryObserver
 {
     /// <summary>The checks become rarer as a run goes on, so that long runs stay cheap.</summary>
     private const double FirstPauseSecondsMax = 6;
@@ -72,10 +72,12 @@ internal sealed class ReloadCheck
             path,
             new LogDirectoryOptions
             {
-                ConfigOf = topic => partitions.Find(partition => partition.TopicPartition.Topic == topic)?.Log.Config ?? LogConfig.Default,
+                TopicConfigs = partitions
+                    .DistinctBy(partition => partition.TopicPartition.Topic)
+                    .ToDictionary(partition => partition.TopicPartition.Topic, partition => partition.Log.Config),
                 NowMs = NowMs,
-                Unopened = (partition, fault) => _world.Fail($"{_machine.Name}: a copy of {partition} cannot be loaded: {fault}"),
-            }
+            },
+            observer: this
         );
         var logs = directory.Logs.ToDictionary(log => log.Partition);
         foreach (var live in partitions.Select(partition => partition.Log))
@@ -191,4 +193,7 @@ internal sealed class ReloadCheck
 
         public IByteRegion? Read(long offset, int bytesMax) => log.ReadChecked(offset, bytesMax).Slice;
     }
+
+    public void OnUnopened(TopicPartition partition, Exception fault) =>
+        _world.Fail($"{_machine.Name}: a copy of {partition} cannot be loaded: {fault}");
 }

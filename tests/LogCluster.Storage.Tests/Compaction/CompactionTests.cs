@@ -217,7 +217,7 @@ public sealed class CompactionTests
         var test = new TestLog(CompactedLog.Config);
         for (var i = 0; i < 50; i++)
             test.Append(TestBatch.Keyed([("k", $"v{i}")]));
-        Assert.True(Compaction(test).Run().Sum(_ => test.Log.PurgeDeleted(test.NowMs)) > 0);
+        Assert.True(Compaction(test).Run().Sum(_ => test.Log.Retention.PurgeDeleted(test.NowMs)) > 0);
     }
 
     [Fact]

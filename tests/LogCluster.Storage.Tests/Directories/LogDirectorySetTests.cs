@@ -18,7 +18,8 @@ public sealed class LogDirectorySetTests
         var set = LogDirectorySet.Open(
             _disk,
             ["/one", "/two", "/three"],
-            new LogDirectoryOptions { NowMs = TestBatch.StartMs, Failed = _failed.Add }
+            new LogDirectoryOptions { NowMs = TestBatch.StartMs },
+            new FailedDirectories(_failed)
         );
         foreach (
             var (directory, index) in set.All.Select((directory, index) => (directory, index)).Where(entry => entry.directory.Meta is null)
@@ -122,5 +123,10 @@ public sealed class LogDirectorySetTests
         Assert.Throws<IOException>(() => Append(log));
         Assert.Empty(_failed);
         Assert.False(set.HasOffline);
+    }
+
+    private sealed class FailedDirectories(List<LogDirectory> failed) : ILogDirectoryObserver
+    {
+        public void OnFailed(LogDirectory directory) => failed.Add(directory);
     }
 }

@@ -21,7 +21,7 @@ public sealed class LogDirectoryTests
     }
 
     private LogDirectory Open() =>
-        LogDirectory.Open(_disk, Root, new LogDirectoryOptions { ConfigOf = _ => TestLog.Small, NowMs = TestBatch.StartMs });
+        LogDirectory.Open(_disk, Root, new LogDirectoryOptions { Config = TestLog.Small, NowMs = TestBatch.StartMs });
 
     private static void Append(PartitionLog log) =>
         Assert.True(log.AppendAsLeader(TestBatch.Of(2), new LeaderEpoch(1), AppendOrigin.Client, 0).Succeeded);
@@ -36,7 +36,7 @@ public sealed class LogDirectoryTests
         var log = directory.GetOrCreate(Partition, Topic, TestLog.Small, 0);
         for (var i = 0; i < 20; i++)
             Append(log);
-        log.AdvanceLogStartOffset(3);
+        log.Retention.AdvanceLogStartOffset(3);
         directory.WriteHighWatermarks([KeyValuePair.Create(Partition, 37L)]);
         directory.Close(brokerEpoch: 17, 0);
 
@@ -145,15 +145,15 @@ public sealed class LogDirectoryTests
         var directory = Open();
         Append(directory.GetOrCreate(Partition, Topic, TestLog.Small, 0));
         directory.MarkStray(Partition, 0);
-        var future = directory.GetOrCreateFuture(Partition, Topic, TestLog.Small, 0);
+        var future = directory.Futures.GetOrCreate(Partition, Topic, TestLog.Small, 0);
         Append(future);
         Append(future);
         directory.Close(1, 0);
         directory = Open();
         Assert.Null(directory.Find(Partition));
-        Assert.Equal(4, directory.FindFuture(Partition)!.LogEndOffset);
-        var log = directory.PromoteFuture(Partition, 0);
-        Assert.Null(directory.FindFuture(Partition));
+        Assert.Equal(4, directory.Futures.Find(Partition)!.LogEndOffset);
+        var log = directory.Futures.Promote(Partition, 0);
+        Assert.Null(directory.Futures.Find(Partition));
         Assert.Equal((4, Topic), (log.LogEndOffset, log.TopicId));
         Append(log);
         directory.Close(1, 0);
@@ -183,7 +183,7 @@ public sealed class LogDirectoryTests
         for (var i = 0; i < 10; i++)
             Append(log);
         log.Flush(0);
-        log.AdvanceLogStartOffset(11);
+        log.Retention.AdvanceLogStartOffset(11);
         directory.WriteCheckpoints();
         log.TruncateTo(4, 0);
         Append(log);

@@ -87,7 +87,7 @@ public sealed class LogMoveCrashTests
                 ["/one", "/two"],
                 new LogDirectoryOptions
                 {
-                    ConfigOf = _ => _config,
+                    Config = _config,
                     JournalBytesMax = 4_000,
                     NowMs = _nowMs,
                 }
@@ -135,8 +135,8 @@ public sealed class LogMoveCrashTests
                     BeginEpoch();
                     break;
                 case 4:
-                    _log!.DeleteOldSegments(_durableOffset, _nowMs);
-                    _log!.PurgeDeleted(_nowMs);
+                    _log!.Retention.DeleteOldSegments(_durableOffset, _nowMs);
+                    _log!.Retention.PurgeDeleted(_nowMs);
                     _set!.PurgeDeleted(_nowMs);
                     break;
                 case 5:
@@ -184,7 +184,7 @@ public sealed class LogMoveCrashTests
             if (_log!.IsFailed)
                 throw new SimulatedDiskCrashException();
             if (_config.FlushesInGroups)
-                _durableOffset = Math.Max(_durableOffset, _log.AcknowledgeableOffset);
+                _durableOffset = Math.Max(_durableOffset, _log.Journal.AcknowledgeableOffset);
         }
 
         private void Append()

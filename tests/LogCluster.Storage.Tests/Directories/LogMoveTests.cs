@@ -24,7 +24,7 @@ public sealed class LogMoveTests : IDisposable
         var set = LogDirectorySet.Open(
             disk ?? _disk,
             ["/one", "/two", "/three"],
-            new LogDirectoryOptions { ConfigOf = _ => TestLog.Small, NowMs = 0 }
+            new LogDirectoryOptions { Config = TestLog.Small, NowMs = 0 }
         );
         foreach (var (index, directory) in set.All.Index().Where(entry => entry.Item.Meta is null))
             directory.Format(new MetaProperties("cluster", new NodeId(4), new Uuid((ulong)(1_000 + index))));
@@ -59,14 +59,14 @@ public sealed class LogMoveTests : IDisposable
         var log = Create(set);
         Append(log, 20);
         // In the middle of a batch.
-        log.AdvanceLogStartOffset(31);
+        log.Retention.AdvanceLogStartOffset(31);
         var move = Begin(set, log, 1);
         Copy(move);
         log.TruncateTo(42, 0);
         log.AssignLeaderEpoch(new LeaderEpoch(2));
         Append(log, 30, epoch: 2);
         Copy(move);
-        log.AdvanceLogStartOffset(100);
+        log.Retention.AdvanceLogStartOffset(100);
         Append(log, 1, epoch: 2);
         Copy(move);
         log.TruncateFullyAndStartAt(7, 0);
@@ -232,7 +232,7 @@ public sealed class LogMoveTests : IDisposable
                 return false;
             isMoved = true;
             Assert.True(set.TryFinish(move, 0));
-            log.AdvanceLogStartOffset(30);
+            log.Retention.AdvanceLogStartOffset(30);
             set.WriteCheckpoints();
             return false;
         };
@@ -283,7 +283,7 @@ public sealed class LogMoveTests : IDisposable
         var move = Begin(set, log, 1);
         Copy(move);
         var counted = -1L;
-        var waiting = new Thread(() => counted = log.AcknowledgeableOffset);
+        var waiting = new Thread(() => counted = log.Journal.AcknowledgeableOffset);
         _disk.Faults.Unreadable = _ =>
         {
             // Called while the log holds its lock.
@@ -325,7 +325,7 @@ public sealed class LogMoveTests : IDisposable
         using var set = LogDirectorySet.Open(
             disk,
             [Path.Combine(_root, "a"), Path.Combine(_root, "b")],
-            new LogDirectoryOptions { ConfigOf = _ => config }
+            new LogDirectoryOptions { Config = config }
         );
         var log = set.GetOrCreate(Partition, Topic, config, 0);
         Append(log);

@@ -40,13 +40,18 @@ public sealed class DiskJobsTests
             for (var partition = 0; partition < 10 * Threads; partition++)
                 Directory.CreateDirectory(Path.Combine(path, $"t-{partition}"));
             using var all = new Barrier(Threads);
-            var options = new LogDirectoryOptions { RecoveryThreads = Threads, Opening = _ => Assert.True(all.SignalAndWait(60_000)) };
-            using var directory = LogDirectory.Open(PosixDisk.Instance, path, options);
+            var options = new LogDirectoryOptions { RecoveryThreads = Threads };
+            using var directory = LogDirectory.Open(PosixDisk.Instance, path, options, new OpeningTogether(all));
             Assert.Equal(10 * Threads, directory.Count);
         }
         finally
         {
             Directory.Delete(path, recursive: true);
         }
+    }
+
+    private sealed class OpeningTogether(Barrier all) : ILogDirectoryObserver
+    {
+        public void OnOpening(RecoveryProgress progress) => Assert.True(all.SignalAndWait(60_000));
     }
 }

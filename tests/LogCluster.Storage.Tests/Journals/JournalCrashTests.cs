@@ -80,7 +80,7 @@ public sealed class JournalCrashTests
                 Root,
                 new LogDirectoryOptions
                 {
-                    ConfigOf = _ => Config,
+                    Config = Config,
                     JournalBytesMax = 4_000,
                     NowMs = _nowMs,
                 }
@@ -127,8 +127,8 @@ public sealed class JournalCrashTests
                     tested.Producer.Resync(tested.Log!);
                     break;
                 case 10:
-                    tested.Log!.DeleteOldSegments(tested.AcknowledgedOffset, _nowMs);
-                    tested.Log!.PurgeDeleted(_nowMs);
+                    tested.Log!.Retention.DeleteOldSegments(tested.AcknowledgedOffset, _nowMs);
+                    tested.Log!.Retention.PurgeDeleted(_nowMs);
                     break;
                 case 11:
                     Close();
@@ -157,7 +157,7 @@ public sealed class JournalCrashTests
         private void Acknowledge()
         {
             foreach (var tested in _logs)
-                tested.AcknowledgedOffset = Math.Max(tested.AcknowledgedOffset, tested.Log!.AcknowledgeableOffset);
+                tested.AcknowledgedOffset = Math.Max(tested.AcknowledgedOffset, tested.Log!.Journal.AcknowledgeableOffset);
         }
 
         public void WorkAndRecover()

@@ -20,9 +20,9 @@ public sealed class JournalTests
         PartitionLog[] logs = [test.Log("a"), test.Log("bb")];
         for (var i = 0; i < 10; i++)
             Array.ForEach(logs, log => test.Append(log, 2));
-        Assert.All(logs, log => Assert.Equal((0, 20), (log.AcknowledgeableOffset, log.LogEndOffset)));
+        Assert.All(logs, log => Assert.Equal((0, 20), (log.Journal.AcknowledgeableOffset, log.LogEndOffset)));
         test.Sync();
-        Assert.All(logs, log => Assert.Equal(20, log.AcknowledgeableOffset));
+        Assert.All(logs, log => Assert.Equal(20, log.Journal.AcknowledgeableOffset));
         test.Append(logs[0]);
 
         test.CrashAndReopen();
@@ -65,7 +65,7 @@ public sealed class JournalTests
         var before = test.Disk.FlushCount;
         test.Sync();
         Assert.Equal(before + 1, test.Disk.FlushCount);
-        Assert.All(logs, log => Assert.Equal(2, log.AcknowledgeableOffset));
+        Assert.All(logs, log => Assert.Equal(2, log.Journal.AcknowledgeableOffset));
     }
 
     [Fact]
@@ -75,7 +75,7 @@ public sealed class JournalTests
         var log = test.Log();
         test.Sync();
         var seen = new List<long>();
-        log.Synced = () => seen.Add(log.AcknowledgeableOffset);
+        log.Journal.Synced = () => seen.Add(log.Journal.AcknowledgeableOffset);
         test.Append(log);
         test.Append(log);
         test.Sync();
@@ -105,13 +105,13 @@ public sealed class JournalTests
         var log = test.Log();
         log.Config = JournaledDirectory.Config with { FlushesInGroups = false };
         test.Append(log);
-        Assert.Equal(1, log.AcknowledgeableOffset);
+        Assert.Equal(1, log.Journal.AcknowledgeableOffset);
         log.Config = JournaledDirectory.Config;
         test.Append(log);
         test.Sync();
-        Assert.Equal(0, log.AcknowledgeableOffset);
+        Assert.Equal(0, log.Journal.AcknowledgeableOffset);
         test.Directory.MaintainJournal(TestBatch.StartMs);
-        Assert.Equal(2, log.AcknowledgeableOffset);
+        Assert.Equal(2, log.Journal.AcknowledgeableOffset);
         test.CrashAndReopen();
         Assert.Equal(2, test.Log().LogEndOffset);
     }
@@ -238,12 +238,12 @@ public sealed class JournalTests
         test.Disk.Faults.IsFull = path => path.StartsWith($"{JournaledDirectory.Root}/journal-", StringComparison.Ordinal);
         Assert.False(test.Sync());
         Assert.True(DiskFull.Is(Assert.Throws<IOException>(() => test.Append(log))));
-        Assert.Equal((0, 1), (log.AcknowledgeableOffset, log.LogEndOffset));
+        Assert.Equal((0, 1), (log.Journal.AcknowledgeableOffset, log.LogEndOffset));
 
         test.Disk.Faults.IsFull = null;
         Assert.True(test.Sync());
         test.Append(log);
-        Assert.Equal((1, 2), (log.AcknowledgeableOffset, log.LogEndOffset));
+        Assert.Equal((1, 2), (log.Journal.AcknowledgeableOffset, log.LogEndOffset));
         test.Sync();
         test.CrashAndReopen();
         Assert.Equal(2, test.Log().LogEndOffset);
@@ -258,7 +258,7 @@ public sealed class JournalTests
         test.Disk.Faults.FailFlushIn = 1;
         Assert.Throws<IOException>(() => test.Sync());
         Assert.Throws<IOException>(() => test.Sync());
-        Assert.Equal((true, 0), (test.Directory.IsOffline, log.AcknowledgeableOffset));
+        Assert.Equal((true, 0), (test.Directory.IsOffline, log.Journal.AcknowledgeableOffset));
     }
 
     [Theory]
@@ -331,7 +331,7 @@ public sealed class JournalTests
             for (var i = 0; i < 4; i++)
                 test.Append(log, 5);
             test.Sync();
-            log.AdvanceLogStartOffset(12);
+            log.Retention.AdvanceLogStartOffset(12);
             test.Directory.WriteCheckpoints();
             test.CrashAndReopen();
             log = test.Log();

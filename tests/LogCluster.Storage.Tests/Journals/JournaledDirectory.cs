@@ -43,7 +43,7 @@ internal sealed class JournaledDirectory
             Root,
             new LogDirectoryOptions
             {
-                ConfigOf = _ => Config,
+                Config = Config,
                 JournalBytesMax = _journalBytesMax,
                 NowMs = TestBatch.StartMs,
                 Random = _marks,

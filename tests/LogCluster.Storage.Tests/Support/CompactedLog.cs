@@ -58,7 +58,7 @@ internal sealed class CompactedLog
 
     public void Open()
     {
-        _directory = LogDirectory.Open(Disk, Root, new LogDirectoryOptions { ConfigOf = _ => Config, NowMs = NowMs });
+        _directory = LogDirectory.Open(Disk, Root, new LogDirectoryOptions { Config = Config, NowMs = NowMs });
         Log = _directory.GetOrCreate(Partition, new Uuid(4711), Config, NowMs);
         _compaction = null;
         // The node leads again, and whatever it still has is committed.
@@ -94,7 +94,7 @@ internal sealed class CompactedLog
                 Log.Roll(NowMs);
                 break;
             case 4:
-                Log.PurgeDeleted(NowMs);
+                Log.Retention.PurgeDeleted(NowMs);
                 _directory!.WriteCheckpoints();
                 break;
             case 5 when _random.Next(4) == 0:

@@ -106,7 +106,7 @@ public sealed class SegmentRepair : IDisposable
         _copy.Seal();
         _copy.Flush(isSealed: true);
         _copy.File.CheckContent(_copy.Path, _copy.SizeBytes, _checksum);
-        return _copy.Transactions.Load()?.SequenceEqual(aborted) == true && _log.TryReplace([_damaged], _copy, nowMs);
+        return _copy.Transactions.Load()?.SequenceEqual(aborted) == true && _log.Swaps.TryReplace([_damaged], _copy, nowMs);
     }
 
     /// <summary>Deletes the files, unless they have their place in the log.</summary>

@@ -6,7 +6,7 @@ namespace LogCluster.Storage;
 /// <summary>
 /// Decides which segments a log can delete: by time, by size, and below the log start offset. Pure, except that it reads the log.
 /// </summary>
-internal static class Retention
+internal static class RetentionPolicy
 {
     /// <summary>A step keeps all files of its segments open for their readers, and appends wait for it.</summary>
     public static int SegmentsPerStepMax => Knob.Of(16);

@@ -34,7 +34,7 @@ public static class LogScrub
                 {
                     segment.OnChecked(0, checker.Position);
                 }
-                else if (log.Contains(segment))
+                else if (log.Swaps.Contains(segment))
                 {
                     segment.OnDamaged();
                     damaged(checker.NextOffset!.Value);

@@ -121,7 +121,7 @@ public static class CheckedReads
         using var checker = new BatchChecker(view, index, slice.Position, null, log.LeaderEpochs);
         while (checker.Position < end && checker.MoveNext()) { }
 
-        if (checker.IsDamaged && !log.Contains(segment))
+        if (checker.IsDamaged && !log.Swaps.Contains(segment))
             return false;
         if (!checker.IsDamaged)
             segment.OnChecked(slice.Position, end);

@@ -1,0 +1,127 @@
+using LogCluster.Storage.Checkpoints;
+
+namespace LogCluster.Storage.Directories;
+
+/// <summary>
+/// The logs of one <see cref="LogDirectory"/>, and how one is opened, created and removed. <see cref="Sync"/> guards the sets.
+/// </summary>
+internal sealed class DirectoryLogs
+{
+    public static readonly TopicPartition MetadataPartition = new(LogDirectory.MetadataTopic, 0);
+
+    private readonly Random _random;
+    private readonly bool _wasCleanlyClosed;
+    private readonly ILogDirectoryObserver? _observer;
+
+    public DirectoryLogs(WatchedDisk disk, string path, Random random, bool wasCleanlyClosed, ILogDirectoryObserver? observer)
+    {
+        (Disk, Path, _random, _wasCleanlyClosed, _observer) = (disk, path, random, wasCleanlyClosed, observer);
+        Checkpoints = new LogCheckpoints(disk, path, OfPartitions);
+        Removed = new RemovedLogs(disk, path, random);
+    }
+
+    public Lock Sync { get; } = new();
+
+    public WatchedDisk Disk { get; }
+
+    public string Path { get; }
+
+    public bool IsOffline => Disk.Fault is not null;
+
+    public LogCheckpoints Checkpoints { get; }
+
+    public RemovedLogs Removed { get; }
+
+    /// <summary>The logs that serve their partitions.</summary>
+    public SortedDictionary<TopicPartition, PartitionLog> Current { get; } = [];
+
+    /// <summary>See <see cref="FutureLogs"/>.</summary>
+    public SortedDictionary<TopicPartition, PartitionLog> Futures { get; } = [];
+
+    /// <summary>Logs that could not be opened, with the reason. Their files stay unchanged until they are set aside as strays.</summary>
+    public SortedDictionary<TopicPartition, Exception> Unopened { get; } = [];
+
+    /// <summary>The metadata log; null until it is opened.</summary>
+    public PartitionLog? Metadata { get; set; }
+
+    /// <summary>Current and future logs.</summary>
+    public List<PartitionLog> OfPartitions()
+    {
+        lock (Sync)
+            return [.. Current.Values, .. Futures.Values];
+    }
+
+    public List<PartitionLog> All() => Metadata is null ? OfPartitions() : [.. OfPartitions(), Metadata];
+
+    public string PathOf(string name) => System.IO.Path.Combine(Path, name);
+
+    public PartitionLog Open(string name, TopicPartition partition, LogConfig config, long nowMs, bool isOnlyCopy = false)
+    {
+        var directory = PathOf(name);
+        var log = PartitionLog.Open(
+            Disk,
+            directory,
+            partition,
+            config,
+            new LogOpenOptions
+            {
+                LogStartOffset = Checkpoints.LogStartOffsetOf(partition),
+                RecoveryPoint = Checkpoints.RecoveryPointOf(partition),
+                HighWatermark = Checkpoints.HighWatermarks.GetValueOrDefault(partition),
+                CompactedOffset = Checkpoints.CompactedOffsetOf(partition),
+                WasCleanlyClosed = _wasCleanlyClosed,
+                IsOnlyCopy = isOnlyCopy,
+                NowMs = nowMs,
+            }
+        );
+        log.TopicId = PartitionMetadata.Read(Disk, directory);
+        log.Truncation.CheckpointStale = Checkpoints.Write;
+        if (log.RecoveryReport is { DamagedFiles.Count: > 0 } or { BytesTruncated: > 0 } or { HeadersCorrected: > 0 })
+            _observer?.OnDamaged(log);
+        return log;
+    }
+
+    public PartitionLog Create(TopicPartition partition, PartitionDirectoryKind kind, Uuid topicId, LogConfig config, long nowMs)
+    {
+        Checkpoints.RemoveFormer(partition);
+        var name = PartitionDirectoryName.Make(partition, kind, _random);
+        Disk.CreateDirectory(PathOf(name));
+        try
+        {
+            PartitionMetadata.Write(Disk, PathOf(name), topicId, durable: false);
+            var log = Open(name, partition, config, nowMs);
+            log.TopicId = topicId;
+            log.Flusher.OnDirectoryCreated();
+            return log;
+        }
+        catch (IOException) when (!IsOffline)
+        {
+            // An incomplete log here would conflict with a complete one in another directory.
+            Disk.DeleteDirectory(PathOf(name));
+            throw;
+        }
+    }
+
+    public bool Remove(
+        SortedDictionary<TopicPartition, PartitionLog> logs,
+        TopicPartition partition,
+        PartitionDirectoryKind kind,
+        long nowMs
+    )
+    {
+        lock (Sync)
+        {
+            logs.Remove(partition, out var log);
+            if (log is null)
+                return false;
+            Checkpoints.OnLogRemoved();
+            log.Dispose();
+            // An offline directory keeps the log: the next start finds that the metadata does not know it.
+            if (IsOffline)
+                return true;
+            log.Journal.Leave();
+            Removed.Rename(log.Directory, partition, kind, nowMs + log.Config.FileDeleteDelayMs);
+            return true;
+        }
+    }
+}

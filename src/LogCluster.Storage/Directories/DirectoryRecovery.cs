@@ -1,0 +1,131 @@
+using LogCluster.Storage.Journals;
+
+namespace LogCluster.Storage.Directories;
+
+/// <summary>Opens all logs of a directory at the start, side by side, and appends what only the journal has. Runs once.</summary>
+internal sealed class DirectoryRecovery(
+    DirectoryLogs directory,
+    LogJournal journal,
+    LogDirectoryOptions options,
+    ILogDirectoryObserver? observer
+)
+{
+    /// <summary>A log is missing, too short, damaged, or could not be opened.</summary>
+    public bool IsIncomplete { get; private set; }
+
+    public JournalReport JournalReport { get; private set; } = JournalReport.Empty;
+
+    public void Run()
+    {
+        var found = new List<(string Name, TopicPartition Partition, SortedDictionary<TopicPartition, PartitionLog> Logs)>();
+        foreach (var name in directory.Disk.ListDirectories(directory.Path))
+        {
+            if (!PartitionDirectoryName.TryParse(name, out var parsed) || parsed.Partition == DirectoryLogs.MetadataPartition)
+                continue;
+            switch (parsed.Kind)
+            {
+                case PartitionDirectoryKind.Log:
+                    found.Add((name, parsed.Partition, directory.Current));
+                    break;
+                case PartitionDirectoryKind.Future:
+                    found.Add((name, parsed.Partition, directory.Futures));
+                    break;
+                case PartitionDirectoryKind.Deleting:
+                    directory.Removed.DeleteLater(name, options.NowMs);
+                    break;
+                default:
+                    // Strays stay for an operator to look at.
+                    break;
+            }
+        }
+
+        var begun = 0;
+        directory.Disk.RunInParallel(
+            found.ConvertAll<Action>(log =>
+                () =>
+                {
+                    observer?.OnOpening(new RecoveryProgress(directory.Path, Interlocked.Increment(ref begun) - 1, found.Count));
+                    TryOpenLog(log.Name, log.Partition, log.Logs);
+                }
+            ),
+            options.RecoveryThreads
+        );
+        IsIncomplete |= directory.Checkpoints.RecoveryPoints.Any(durable => EndOffsetOf(durable.Key) < durable.Value);
+        LowerCheckpoints();
+        ReplayJournal();
+    }
+
+    /// <summary>0 for a partition whose directory is gone.</summary>
+    private long EndOffsetOf(TopicPartition partition) =>
+        (directory.Current.GetValueOrDefault(partition) ?? directory.Futures.GetValueOrDefault(partition))?.LogEndOffset ?? 0;
+
+    /// <summary>
+    /// Recovery may have truncated a log below its recovery point. If the node crashed again before the next checkpoint, the old one would
+    /// say that the records which replace the truncated ones are durable, and compacted.
+    /// </summary>
+    private void LowerCheckpoints()
+    {
+        if (!directory.OfPartitions().Exists(log => log.LogEndOffset < directory.Checkpoints.RecoveryPointOf(log.Partition)))
+            return;
+        try
+        {
+            directory.Checkpoints.Write();
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            // A full disk takes no new records either. The next regular checkpoint tries again.
+        }
+    }
+
+    private void ReplayJournal()
+    {
+        var replay = new JournalReplay(directory.Disk, directory.Path, directory.Current, directory.Unopened.Keys, options.NowMs);
+        JournalReport = replay.Run(journal);
+        foreach (var (partition, fault) in replay.Failed)
+        {
+            directory.Current.Remove(partition, out var log);
+            log!.Dispose();
+            directory.Unopened.Add(partition, fault);
+            OnUnopened(partition, fault);
+        }
+
+        foreach (var log in directory.Current.Values)
+            log.Journal.Attach(journal, replay.HasEntriesOf(log));
+    }
+
+    /// <summary>
+    /// A log that cannot be opened makes only its partition unavailable; a fault of the device fails the whole directory.
+    /// </summary>
+    private void TryOpenLog(string name, TopicPartition partition, SortedDictionary<TopicPartition, PartitionLog> logs)
+    {
+        try
+        {
+            var log = directory.Open(
+                name,
+                partition,
+                options.TopicConfigs?.GetValueOrDefault(partition.Topic) ?? options.Config,
+                options.NowMs
+            );
+            lock (directory.Sync)
+            {
+                logs.Add(partition, log);
+                IsIncomplete |= log.RecoveryReport.BytesTruncated + log.RecoveryReport.SegmentsDropped > 0;
+            }
+        }
+        catch (Exception fault) when (fault is not IOException io || !DeviceFault.Is(io))
+        {
+            lock (directory.Sync)
+            {
+                if (ReferenceEquals(logs, directory.Current))
+                    directory.Unopened.Add(partition, fault);
+                OnUnopened(partition, fault);
+            }
+        }
+    }
+
+    private void OnUnopened(TopicPartition partition, Exception fault)
+    {
+        IsIncomplete = true;
+        observer?.OnUnopened(partition, fault);
+    }
+}

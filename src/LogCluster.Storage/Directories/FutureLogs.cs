@@ -1,0 +1,141 @@
+using LogCluster.Storage.Journals;
+
+namespace LogCluster.Storage.Directories;
+
+/// <summary>
+/// The future logs of a directory: copies of logs that move here from another log directory of the node (KIP-113). See
+/// <see cref="LogMove"/>. Thread-safe.
+/// </summary>
+public sealed class FutureLogs
+{
+    private readonly DirectoryLogs _logs;
+    private readonly LogJournal _journal;
+
+    internal FutureLogs(DirectoryLogs logs, LogJournal journal) => (_logs, _journal) = (logs, journal);
+
+    /// <summary>By topic and partition.</summary>
+    public IReadOnlyList<PartitionLog> All
+    {
+        get
+        {
+            lock (_logs.Sync)
+                return [.. _logs.Futures.Values];
+        }
+    }
+
+    public PartitionLog? Find(TopicPartition partition)
+    {
+        lock (_logs.Sync)
+            return _logs.Futures.GetValueOrDefault(partition);
+    }
+
+    /// <summary>The log that will replace the partition's log in another log directory, created if there is none.</summary>
+    public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long nowMs)
+    {
+        lock (_logs.Sync)
+        {
+            if (!_logs.Futures.TryGetValue(partition, out var log))
+                _logs.Futures.Add(partition, log = _logs.Create(partition, PartitionDirectoryKind.Future, topicId, config, nowMs));
+            return log;
+        }
+    }
+
+    public bool Delete(TopicPartition partition, long nowMs) =>
+        _logs.Remove(_logs.Futures, partition, PartitionDirectoryKind.Deleting, nowMs);
+
+    /// <summary>Makes a future log the log of its partition, which has no other one.</summary>
+    public PartitionLog Promote(TopicPartition partition, long nowMs)
+    {
+        lock (_logs.Sync)
+        {
+            _logs.Futures[partition].Close(nowMs);
+            _logs.Checkpoints.Write();
+            var log = RenameFuture(partition, nowMs);
+            log.Journal.Attach(_journal);
+            _logs.Current.Add(partition, log);
+            return log;
+        }
+    }
+
+    /// <summary>
+    /// The last step of a move: the log continues in the other directory, and its files here are deleted later. False if that is not
+    /// possible yet. The caller keeps others from looking for the log meanwhile.
+    /// </summary>
+    internal bool TryMoveAway(LogMove move, long nowMs)
+    {
+        var (log, target) = (move.Log, move.Target.Futures);
+        lock (_logs.Sync)
+        {
+            lock (target._logs.Sync)
+            {
+                var former = log.TryMove(Complete, () => target.RenameFuture(log.Partition, nowMs), target._journal);
+                if (former is null)
+                    return false;
+                _logs.Current.Remove(log.Partition);
+                _logs.Checkpoints.OnLogRemoved();
+                target._logs.Current.Add(log.Partition, log);
+                Discard(former, log.Partition, nowMs + log.Config.FileDeleteDelayMs);
+                return true;
+            }
+        }
+
+        bool Complete()
+        {
+            var isComplete = move.TryComplete(nowMs);
+            if (!isComplete)
+                return false;
+            // On a full disk this fails while the log can still stay where it is.
+            target._logs.Checkpoints.Write();
+            return true;
+        }
+    }
+
+    /// <summary>
+    /// Gives a closed future log the name of the partition's log, and opens it. The checkpoints must have its offsets: only they hide
+    /// deleted records after a crash.
+    /// </summary>
+    private PartitionLog RenameFuture(TopicPartition partition, long nowMs)
+    {
+        Invariant.Check(!_logs.Current.ContainsKey(partition));
+        _logs.Futures.Remove(partition, out var future);
+        // A checkpoint that is being written may have the offsets of the future log, which do not change any more.
+        _logs.Checkpoints.OnLogRemoved();
+        var directory = _logs.PathOf(partition.ToString());
+        _logs.Disk.Rename(future!.Directory, directory);
+        _logs.Disk.FlushDirectory(_logs.Path);
+        var log = PartitionLog.Open(
+            _logs.Disk,
+            directory,
+            partition,
+            future.Config,
+            new LogOpenOptions
+            {
+                LogStartOffset = future.LogStartOffset,
+                RecoveryPoint = future.RecoveryPoint,
+                WasCleanlyClosed = true,
+                NowMs = nowMs,
+            }
+        );
+        log.TopicId = future.TopicId;
+        log.Truncation.CheckpointStale = _logs.Checkpoints.Write;
+        return log;
+    }
+
+    private void Discard(FormerFiles former, TopicPartition partition, long dueMs)
+    {
+        try
+        {
+            former.Release();
+            _logs.Removed.Rename(former.Directory, partition, PartitionDirectoryKind.Deleting, dueMs);
+        }
+        catch (IOException) when (!_logs.IsOffline)
+        {
+            // A full disk may have no room for the longer name. The old log must not be found here when the partition comes back.
+            _logs.Disk.DeleteDirectory(former.Directory);
+        }
+        catch (IOException)
+        {
+            // The next start finds the log in two directories, and keeps the other one.
+        }
+    }
+}

@@ -1,0 +1,96 @@
+using LogCluster.Storage.Journals;
+
+namespace LogCluster.Storage;
+
+/// <summary>
+/// Connects a log to the journal of its log directory (flush.policy=group), and says which of its batches may be acknowledged. Thread-safe.
+/// </summary>
+public sealed class JournalLink : IJournaledLog
+{
+    private readonly LocalLog _log;
+    private LogJournal? _journal;
+    private volatile JournaledTail? _tail;
+
+    internal JournalLink(PartitionLog owner, LocalLog log) => (Owner, _log) = (owner, log);
+
+    internal PartitionLog Owner { get; }
+
+    /// <summary>Null while the journal has nothing of this log. Use it under the lock of the log.</summary>
+    internal JournaledTail? Tail => _tail;
+
+    TopicPartition IJournaledLog.Partition => _log.Partition;
+
+    Uuid? IJournaledLog.TopicId => _log.TopicId;
+
+    long IJournaledLog.LogEndOffset => _log.View.LogEndOffset;
+
+    long IJournaledLog.RecoveryPoint => _log.Files.Unflushed.RecoveryPoint;
+
+    bool IJournaledLog.IsClosed => _log.IsClosed;
+
+    /// <summary>
+    /// Everything below this offset may be acknowledged, and counts for the high watermark. With flush.policy=group it is durable.
+    /// Otherwise it is the log end offset.
+    /// </summary>
+    public long AcknowledgeableOffset
+    {
+        get
+        {
+            if (_tail is null)
+                return _log.View.LogEndOffset;
+            // The log may move to another directory, and so to another journal, while this thread waits for the lock.
+            lock (_log.Sync)
+                return _tail?.AcknowledgeableOffset(_log.View.LogEndOffset) ?? _log.View.LogEndOffset;
+        }
+    }
+
+    /// <summary>Why <see cref="AcknowledgeableOffset"/> cannot advance now, such as a full disk; null while the journal can grow.</summary>
+    public IOException? Shortage => _journal?.Shortage;
+
+    /// <summary>Called without a lock after <see cref="AcknowledgeableOffset"/> advanced because more became durable.</summary>
+    public Action? Synced { get; set; }
+
+    void IJournaledLog.OnSynced() => Synced?.Invoke();
+
+    void IJournaledLog.StartWriteBack()
+    {
+        var view = _log.View;
+        view.Segments[^1].StartWriteBack(view.SizeOf(view.Segments.Length - 1));
+    }
+
+    /// <summary>Called when the log is opened in a log directory, or has moved to one.</summary>
+    /// <param name="hasEntries">The journal may have entries of this log already.</param>
+    internal void Attach(LogJournal journal, bool hasEntries = false)
+    {
+        lock (_log.Sync)
+        {
+            _journal = journal;
+            _tail = hasEntries ? new JournaledTail(journal, this, _log.Files.Unflushed) : null;
+            if (_log.Config.FlushesInGroups)
+                Join();
+        }
+    }
+
+    /// <summary>The log is deleted. Without this a crash could give its records to the next topic of the same name.</summary>
+    internal void Leave()
+    {
+        lock (_log.Sync)
+            _tail?.Truncate(0);
+    }
+
+    /// <summary>The batches of the log go to the journal from now on. Under the lock of the log.</summary>
+    internal void Join()
+    {
+        if (_journal is null)
+            return;
+        _tail ??= new JournaledTail(_journal, this, _log.Files.Unflushed);
+        _tail.Join(_log.View.LogEndOffset);
+    }
+
+    /// <summary>Copies batches that the log has just appended at this offset. Under the lock of the log.</summary>
+    internal void Append(long from, ReadOnlyMemory<byte> batches)
+    {
+        if (_log.Config.FlushesInGroups)
+            _tail?.Append(from, _log.View.LogEndOffset, batches.Span);
+    }
+}

@@ -1,0 +1,139 @@
+namespace LogCluster.Storage;
+
+/// <summary>Makes a log durable. It plans a flush under the lock of the log, and waits for the disk without it. Thread-safe.</summary>
+internal sealed class LogFlusher(LocalLog log, JournalLink journal)
+{
+    /// <summary>Held while a flush uses the files. It may be taken under the lock of the log, never the other way round.</summary>
+    public Lock Flushing { get; } = new();
+
+    /// <summary>
+    /// Makes all appended batches durable and advances the recovery point. Appends continue meanwhile. A failure fails the log.
+    /// </summary>
+    public void Flush(long nowMs) => FinishFlush(BeginFlush(nowMs));
+
+    public FlushPlan BeginFlush(long nowMs)
+    {
+        lock (log.Sync)
+        {
+            log.CheckUsable();
+            foreach (var snapshot in log.Files.Snapshots.TakeUnflushed())
+                log.Files.Unflushed.OnWritten(snapshot);
+            if (log.Files.Epochs.TakeUnflushed() is { } epochs)
+                log.Files.Unflushed.OnWritten(epochs);
+            // A start trusts the indexes of the segments that this flush takes below the recovery point.
+            if (log.Files.Unflushed.HasNames)
+                log.Files.Checksums.Write(log.View.Segments);
+            return log.Files.Unflushed.Plan(log.View, nowMs);
+        }
+    }
+
+    /// <param name="isDone">The whole disk was flushed since the plan was made.</param>
+    public void FinishFlush(FlushPlan plan, bool isDone = false)
+    {
+        // One at a time: the system reports a failed write-back only once, so a second flush beside the failed one would seem to succeed.
+        lock (Flushing)
+        {
+            try
+            {
+                // A log that moved to another directory since the plan was made is durable there.
+                plan.Run(log.IsFailed, isDone || plan.Directory != log.Files.Directory);
+            }
+            catch (Exception e)
+            {
+                // A closed log may have been deleted with its directory.
+                if (log.IsClosed)
+                    return;
+                // A file that could not be opened was not flushed in vain, so a later flush still proves that it is durable.
+                if (e is not IOException fault || !OutOfHandles.Is(fault))
+                    log.Fail();
+                throw;
+            }
+        }
+
+        lock (log.Sync)
+        {
+            log.Files.Unflushed.OnFlushed(plan);
+            journal.Tail?.OnFlushed(log.View.LogEndOffset);
+        }
+    }
+
+    /// <summary>
+    /// Flushes when the oldest unflushed append may be older than flush.ms, or segments were sealed since the last flush.
+    /// </summary>
+    public bool FlushIfDue(long nowMs)
+    {
+        lock (log.Sync)
+        {
+            if (!log.IsUsable || !log.Files.Unflushed.IsDue(log.View.LogEndOffset, log.Config.FlushMs, nowMs))
+                return false;
+        }
+
+        Flush(nowMs);
+        return true;
+    }
+
+    /// <summary>The log's directory is new: its name and its content are not durable yet.</summary>
+    public void OnDirectoryCreated()
+    {
+        lock (log.Sync)
+            log.Files.Unflushed.OnDirectoryCreated();
+    }
+
+    /// <summary>
+    /// Writes and flushes everything, indexes and producer state included, and closes the log. The next open needs no recovery.
+    /// </summary>
+    public void Close(long nowMs)
+    {
+        lock (log.Sync)
+        {
+            if (log.IsClosed)
+                return;
+            Save();
+            if (HasUnflushed)
+                Flush(nowMs);
+            log.Close();
+        }
+    }
+
+    /// <summary>
+    /// Writes what is only in memory. The caller then flushes and calls <see cref="CloseFlushed"/>, without an append in between.
+    /// </summary>
+    public void Save()
+    {
+        lock (log.Sync)
+        {
+            log.CheckUsable();
+            if (log.Active.SizeBytes > 0 && log.HasChanged)
+            {
+                log.ChangeOrFail(log.Active.Seal);
+                log.Files.Unflushed.OnSealed(log.Active);
+                log.Files.Unflushed.OnNamesChanged();
+            }
+
+            if (log.HasChanged)
+                log.Files.Checksums.Write(log.View.Segments);
+            log.ChangeOrFail(() => log.Files.Snapshots.WriteIfNewer(log.Producers, log.View.BaseOffset));
+        }
+    }
+
+    /// <summary>Whether closing must flush anything.</summary>
+    public bool HasUnflushed
+    {
+        get
+        {
+            lock (log.Sync)
+                return log.HasChanged || log.Files.Unflushed.HasNames;
+        }
+    }
+
+    /// <summary>Closes a saved log after its whole disk was flushed.</summary>
+    public void CloseFlushed()
+    {
+        lock (log.Sync)
+        {
+            log.CheckUsable();
+            log.Files.Unflushed.OnFlushedElsewhere(log.View.LogEndOffset);
+            log.Close();
+        }
+    }
+}

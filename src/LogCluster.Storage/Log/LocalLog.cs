@@ -1,0 +1,136 @@
+using LogCluster.Storage.Producers;
+using LogCluster.Storage.Segments;
+
+namespace LogCluster.Storage;
+
+/// <summary>
+/// The state that the parts of a <see cref="PartitionLog"/> share: its segments, its files and its producers. A part holds
+/// <see cref="Sync"/> while it changes them, and ends by publishing a new <see cref="View"/> for readers.
+/// </summary>
+internal sealed class LocalLog
+{
+    private volatile LogView _view;
+    private volatile bool _failed;
+    private volatile bool _closed;
+    private long _compactedOffset = -1;
+
+    public LocalLog(IDisk disk, string directory, TopicPartition partition, LogConfig config, LoadedLog loaded, long nowMs)
+    {
+        (Partition, Config, Producers) = (partition, config, loaded.Producers);
+        HasChanged = loaded.Report.HasChanges || loaded.LogEndOffset == loaded.Segments[0].BaseOffset;
+        var unflushed = UnflushedParts.Of(disk, directory, loaded, HasChanged, nowMs);
+        var segments = new SegmentChanges(disk, directory, Producers, loaded.Snapshots, unflushed);
+        Files = new LogFiles(disk, directory, segments, loaded.Epochs, loaded.Snapshots, loaded.Checksums, unflushed);
+        _view = new LogView([.. loaded.Segments], loaded.LogStartOffset, loaded.LogEndOffset, FirstUnstableOffset, -1, 0);
+    }
+
+    public Lock Sync { get; } = new();
+
+    public TopicPartition Partition { get; }
+
+    public Uuid? TopicId { get; set; }
+
+    public LogConfig Config { get; set; }
+
+    public LogFiles Files { get; private set; }
+
+    public ProducerStateTable Producers { get; }
+
+    public LogView View => _view;
+
+    public LogSegment Active => _view.Segments[^1];
+
+    /// <summary>The log differs from what the last clean stop left.</summary>
+    public bool HasChanged { get; private set; }
+
+    public bool IsFailed => _failed;
+
+    public bool IsClosed => _closed;
+
+    public bool IsUsable => !_closed && !_failed;
+
+    private long FirstUnstableOffset => Producers.FirstUnstableOffset ?? LogView.NoOffset;
+
+    /// <summary>Everything below was compacted; null for a log that never was. The log directory keeps it in a checkpoint.</summary>
+    public long? CompactedOffset
+    {
+        get => Volatile.Read(ref _compactedOffset) is var offset and >= 0 ? offset : null;
+        set => Volatile.Write(ref _compactedOffset, value ?? -1);
+    }
+
+    public void CheckUsable()
+    {
+        ObjectDisposedException.ThrowIf(_closed, this);
+        if (_failed)
+            throw new IOException($"the log {Partition} has failed and accepts no changes until it is opened again");
+    }
+
+    /// <summary>Runs a change that cannot be undone: when it throws, the log has failed.</summary>
+    public void ChangeOrFail(Action change)
+    {
+        try
+        {
+            change();
+        }
+        catch
+        {
+            _failed = true;
+            throw;
+        }
+    }
+
+    public void RollAt(long baseOffset, long nowMs, bool keepsActive = true) =>
+        Publish(Files.Segments.Roll(_view, baseOffset, Config, nowMs, keepsActive), _view.LogStartOffset, _view.LogEndOffset, -1, 0);
+
+    public void Publish(LogSegment[] segments, long logStartOffset, long logEndOffset, long lastAppendOffset, int lastAppendPosition)
+    {
+        Invariant.Check(Sync.IsHeldByCurrentThread);
+        HasChanged = true;
+        _view = new LogView(segments, logStartOffset, logEndOffset, FirstUnstableOffset, lastAppendOffset, lastAppendPosition);
+    }
+
+    public void PublishWith(long logStartOffset, LogSegment[]? segments = null) =>
+        Publish(segments ?? _view.Segments, logStartOffset, _view.LogEndOffset, _view.LastAppendOffset, _view.LastAppendPosition);
+
+    /// <summary>Transactions whose markers are below the offset no longer hold back the last stable offset.</summary>
+    public void ForgetTransactionsBelow(long offset)
+    {
+        var hasRemoved = Producers.RemoveTransactionsEndedBelow(offset);
+        if (hasRemoved)
+            PublishWith(_view.LogStartOffset);
+    }
+
+    /// <summary>The files may differ from the state in memory, so the log accepts no more changes.</summary>
+    public void Fail() => _failed = true;
+
+    /// <summary>Takes over the files of a copy, but keeps its own producers: their records may have been deleted.</summary>
+    public void ContinueWith(LocalLog copy)
+    {
+        Invariant.Check(copy.View.LogEndOffset == _view.LogEndOffset && copy.View.LogStartOffset == _view.LogStartOffset);
+        var files = copy.Files;
+        Files = files with { Segments = new SegmentChanges(files.Disk, files.Directory, Producers, files.Snapshots, files.Unflushed) };
+        Publish(copy.View.Segments, _view.LogStartOffset, _view.LogEndOffset, -1, 0);
+    }
+
+    /// <summary>Closes the files without saving anything: after a failure, or before the directory is deleted.</summary>
+    public void Close()
+    {
+        lock (Sync)
+        {
+            _closed = true;
+            foreach (var segment in _view.Segments)
+                segment.Close();
+        }
+    }
+}
+
+/// <summary>The files of a log in one directory. A move to another log directory replaces all of them at once.</summary>
+internal sealed record LogFiles(
+    IDisk Disk,
+    string Directory,
+    SegmentChanges Segments,
+    LeaderEpochHistory Epochs,
+    ProducerSnapshotFiles Snapshots,
+    TransactionIndexChecksums Checksums,
+    UnflushedParts Unflushed
+);

@@ -1,0 +1,384 @@
+using LogCluster.Storage.Journals;
+using LogCluster.Storage.Producers;
+using LogCluster.Storage.Segments;
+
+namespace LogCluster.Storage;
+
+/// <summary>
+/// The log of one partition: segments in one directory. Changes take one lock, are synchronous and are in effect when the call returns.
+/// Reads take no lock: they use the newest <see cref="View"/> and lease segments, so they neither wait for appends nor see half of one.
+/// The log reads no clock: callers pass the time, in milliseconds since 1970.
+/// <para>
+/// When the write of an append throws an IOException, the log does not contain its batches; when only its flush does, it does, and they may
+/// be committed. A log fails (<see cref="IsFailed"/>) when a flush fails, or when its files may differ from its state in memory. A failed
+/// log can be read but refuses changes: appends return KAFKA_STORAGE_ERROR, other changes throw. Opening the log again repairs it. A failed
+/// flush is never retried.
+/// </para>
+/// This type appends, reads and moves. Its parts flush, truncate and delete; they share a <see cref="LocalLog"/>.
+/// The owner calls <see cref="Close"/>; otherwise the next open treats the log as crashed.
+/// </summary>
+public sealed class PartitionLog : IDisposable
+{
+    private readonly LocalLog _local;
+    private readonly Action<CompletedTransaction, long> _addAborted;
+
+    private PartitionLog(LocalLog local, LogRecoveryReport report)
+    {
+        (_local, RecoveryReport) = (local, report);
+        Journal = new JournalLink(this, local);
+        Flusher = new LogFlusher(local, Journal);
+        Truncation = new LogTruncation(local, Journal);
+        Retention = new LogRetention(local);
+        Swaps = new SegmentSwaps(local);
+        _addAborted = (transaction, lastStableOffset) =>
+        {
+            ProducerReplay.AddAborted(local.Active, transaction, lastStableOffset);
+            local.Active.Transactions.WriteUnlessFull();
+        };
+    }
+
+    /// <summary>
+    /// Opens the log in an existing directory. In an empty directory the log starts at the log start offset of the options.
+    /// </summary>
+    public static PartitionLog Open(IDisk disk, string directory, TopicPartition partition, LogConfig config, LogOpenOptions options)
+    {
+        var loaded = LogLoader.Load(disk, directory, config, options);
+        // Recovery may have truncated compacted records. Those that come into their place are not compacted.
+        var compactedOffset = options.CompactedOffset is { } offset ? Math.Min(offset, loaded.LogEndOffset) : (long?)null;
+        var local = new LocalLog(disk, directory, partition, config, loaded, options.NowMs) { CompactedOffset = compactedOffset };
+        return new PartitionLog(local, loaded.Report);
+    }
+
+    public JournalLink Journal { get; }
+
+    public LogRetention Retention { get; }
+
+    internal LogFlusher Flusher { get; }
+
+    internal LogTruncation Truncation { get; }
+
+    internal SegmentSwaps Swaps { get; }
+
+    public TopicPartition Partition => _local.Partition;
+
+    public string Directory => _local.Files.Directory;
+
+    internal IDisk Disk => _local.Files.Disk;
+
+    public LeaderEpochHistory LeaderEpochs => _local.Files.Epochs;
+
+    /// <inheritdoc cref="LocalLog.CompactedOffset"/>
+    public long? CompactedOffset => _local.CompactedOffset;
+
+    /// <inheritdoc cref="SegmentSwaps.IsMoving"/>
+    public bool IsMoving => Swaps.IsMoving;
+
+    internal bool IsUsable => _local.IsUsable;
+
+    /// <summary>The id of the topic that the log belongs to (KIP-516); null when it is not known.</summary>
+    public Uuid? TopicId
+    {
+        get => _local.TopicId;
+        set => _local.TopicId = value;
+    }
+
+    /// <summary>May be replaced at any time.</summary>
+    public LogConfig Config
+    {
+        get => _local.Config;
+        set
+        {
+            lock (_local.Sync)
+            {
+                var joins = value.FlushesInGroups && !_local.Config.FlushesInGroups;
+                _local.Config = value;
+                _local.Active.Configure(value.Indexes);
+                if (joins)
+                    Journal.Join();
+            }
+        }
+    }
+
+    public LogRecoveryReport RecoveryReport { get; }
+
+    /// <summary>The part of the log that can be read now. All its offsets are from the same moment.</summary>
+    public LogView View => _local.View;
+
+    public long LogStartOffset => _local.View.LogStartOffset;
+
+    public long LogEndOffset => _local.View.LogEndOffset;
+
+    /// <summary>Everything below this offset is durable.</summary>
+    public long RecoveryPoint => _local.Files.Unflushed.RecoveryPoint;
+
+    /// <summary>Bytes of all segments.</summary>
+    public long SizeBytes => RetentionPolicy.SizeBytes(_local.View);
+
+    public int SegmentCount => _local.View.Segments.Length;
+
+    public bool IsFailed => _local.IsFailed;
+
+    internal bool IsClosed => _local.IsClosed;
+
+    /// <summary>
+    /// Appends validated batches at the end of the log, and writes their base offsets and <paramref name="epoch"/> into
+    /// <paramref name="batches"/>, which the log does not keep. Refuses batches that contradict the producer state, and answers a duplicate
+    /// with its first offsets. With flush.messages at 1 the batches are durable on return.
+    /// </summary>
+    public AppendResult AppendAsLeader(Memory<byte> batches, LeaderEpoch epoch, AppendOrigin origin, long nowMs)
+    {
+        lock (_local.Sync)
+        {
+            if (!IsUsable)
+                return AppendResult.Refused(ErrorCode.KafkaStorageError);
+            if (batches.Length > Config.SegmentBytes)
+                return AppendResult.Refused(ErrorCode.RecordListTooLarge);
+            var staged = StagedAppend.AsLeader(batches, _local.View.LogEndOffset, epoch, origin, _local.Producers);
+            if (staged.Result.Error == ErrorCode.OutOfOrderSequenceNumber)
+            {
+                var hasFound = ProducerHistory.TryFindEarlierBatches(_local.Producers, _local.View.Segments, batches.Span);
+                if (hasFound)
+                    staged = StagedAppend.AsLeader(batches, _local.View.LogEndOffset, epoch, origin, _local.Producers);
+            }
+
+            return AppendStaged(batches, staged, nowMs);
+        }
+    }
+
+    /// <summary>
+    /// Appends batches from another replica's log and keeps their offsets and epochs. Ends before the first damaged batch, and refuses it
+    /// if nothing precedes it (CORRUPT_MESSAGE). Refuses batches below the log end offset (OFFSET_OUT_OF_RANGE).
+    /// </summary>
+    public AppendResult AppendAsFollower(ReadOnlyMemory<byte> batches, long nowMs)
+    {
+        lock (_local.Sync)
+        {
+            if (!IsUsable)
+                return AppendResult.Refused(ErrorCode.KafkaStorageError);
+            var staged = StagedAppend.AsFollower(batches, _local.View.LogEndOffset, _local.Producers);
+            return AppendStaged(batches, staged, nowMs);
+        }
+    }
+
+    private AppendResult AppendStaged(ReadOnlyMemory<byte> batches, StagedAppend staged, long nowMs)
+    {
+        var end = _local.View.LogEndOffset;
+        if (staged.MustBeWritten && !batches.IsEmpty)
+        {
+            Write(batches[..staged.SizeBytes], staged.Result, staged.LastEpoch, nowMs);
+            Journal.Append(end, batches[..staged.SizeBytes]);
+        }
+        else
+        {
+            _local.Producers.Discard();
+        }
+
+        // A duplicate flushes too: a crash may have prevented the flush of the original.
+        if (_local.View.LogEndOffset - RecoveryPoint >= Config.FlushMessages)
+            Flush(nowMs);
+        return staged.Result;
+    }
+
+    private void Write(ReadOnlyMemory<byte> batches, in AppendResult result, LeaderEpoch lastEpoch, long nowMs)
+    {
+        try
+        {
+            if (Config.FlushesInGroups && Journal.Shortage is { } shortage)
+                throw shortage;
+            if (RollPolicy.ShouldRoll(_local.Active, Config, Partition, batches.Length, result, nowMs))
+                _local.RollAt(RollPolicy.BaseOffset(_local.View.LogEndOffset, result), nowMs);
+            LeaderEpochs.AssignFrom(batches.Span, lastEpoch);
+            _local.Active.LoadIndexes();
+            _local.Active.Write(batches.Span);
+        }
+        catch (Exception fault)
+        {
+            if (fault is SegmentDamagedException)
+                _local.Fail();
+            _local.Producers.Discard();
+            throw;
+        }
+
+        var position = _local.Active.SizeBytes;
+        _local.Active.LastAppendMs = nowMs;
+        try
+        {
+            _local.Active.AddToIndexes(batches.Span);
+            _local.Producers.Commit(result.LastOffset + 1, _addAborted, nowMs);
+        }
+        catch
+        {
+            // The file already holds the batches, but the indexes or the producer state may lack them.
+            _local.Fail();
+            throw;
+        }
+
+        _local.Publish(_local.View.Segments, _local.View.LogStartOffset, result.LastOffset + 1, result.BaseOffset, position);
+    }
+
+    /// <summary>Records that a new leader's epoch starts at the log end offset, before the leader appends anything (KIP-101).</summary>
+    public void AssignLeaderEpoch(LeaderEpoch epoch)
+    {
+        lock (_local.Sync)
+        {
+            _local.CheckUsable();
+            LeaderEpochs.AssignAtEnd(epoch, _local.View.LogEndOffset);
+        }
+    }
+
+    /// <summary>Starts a new segment at the log end offset, unless the active one is empty.</summary>
+    public void Roll(long nowMs)
+    {
+        lock (_local.Sync)
+        {
+            _local.CheckUsable();
+            if (_local.Active.SizeBytes > 0)
+                _local.RollAt(_local.View.LogEndOffset, nowMs);
+        }
+    }
+
+    /// <summary>
+    /// Reads whole batches from one segment, starting with the batch that contains <paramref name="offset"/>: as many as fit into
+    /// <paramref name="maxBytes"/> and end below <paramref name="upToOffset"/>. With <paramref name="minOneBatch"/> the first batch may be
+    /// larger (KIP-74). With <paramref name="committedOnly"/> the result lists the aborted transactions in that range; the caller limits
+    /// <paramref name="upToOffset"/> to <see cref="LogView.LastStableOffset"/>. Errors: OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE for damaged
+    /// data, and KAFKA_STORAGE_ERROR when the log is closed meanwhile.
+    /// </summary>
+    public ReadResult Read(
+        long offset,
+        int maxBytes,
+        long upToOffset = long.MaxValue,
+        bool minOneBatch = true,
+        bool committedOnly = false
+    ) => LogReader.Read(this, offset, maxBytes, upToOffset, minOneBatch, committedOnly);
+
+    /// <summary>
+    /// The first record with this timestamp or a larger one (ListOffsets by time); null when there is none. Looks into batches, so it costs
+    /// more than a read.
+    /// </summary>
+    public FoundRecord? FindByTimestamp(long timestampMs) =>
+        TimestampLookup.Find(this, view => TimestampLookup.TryFindByTimestamp(view, timestampMs));
+
+    /// <summary>The first record with the largest timestamp of the log (KIP-734); null in an empty log.</summary>
+    public FoundRecord? FindMaxTimestamp() => TimestampLookup.Find(this, TimestampLookup.TryFindMaxTimestamp);
+
+    /// <summary>The first offset that read_committed may not pass (KIP-98).</summary>
+    public long LastStableOffset(long highWatermark) => _local.View.LastStableOffset(highWatermark);
+
+    /// <summary>Transactions whose markers are below the high watermark no longer hold back the last stable offset.</summary>
+    public void OnHighWatermarkAdvanced(long highWatermark)
+    {
+        if (_local.View.FirstUnstableOffset == LogView.NoOffset)
+            return;
+        lock (_local.Sync)
+            _local.ForgetTransactionsBelow(highWatermark);
+    }
+
+    /// <summary>The state of all known producers, by producer id (DescribeProducers).</summary>
+    public IReadOnlyList<ProducerState> GetProducers()
+    {
+        lock (_local.Sync)
+            return _local.Producers.Producers;
+    }
+
+    /// <summary>Null when the log does not know the producer.</summary>
+    public ProducerState? FindProducer(long producerId)
+    {
+        lock (_local.Sync)
+            return _local.Producers.Find(producerId);
+    }
+
+    /// <summary>Removes producers that were idle for producer.id.expiration.ms; returns how many.</summary>
+    public int RemoveExpiredProducers(long nowMs)
+    {
+        lock (_local.Sync)
+            return _local.Producers.RemoveExpired(nowMs, Config.ProducerIdExpirationMs);
+    }
+
+    /// <summary>Which maintenance the log needs next, and when. None while it is failed or closed.</summary>
+    public LogUpkeep NextUpkeep(long nowMs)
+    {
+        lock (_local.Sync)
+        {
+            return !IsUsable
+                ? LogUpkeep.None
+                : new LogUpkeep(
+                    _local.Files.Unflushed.DueMs(_local.View.LogEndOffset, Config.FlushMs, nowMs),
+                    RetentionPolicy.DueMs(_local.View, Config),
+                    _local.Files.Segments.NextPurgeMs,
+                    _local.Producers.Count > 0
+                );
+        }
+    }
+
+    /// <summary>
+    /// Continues with the files of a copy in another directory. Readers notice nothing, and changes wait. Returns the files that the log
+    /// leaves behind; null if it cannot move now.
+    /// </summary>
+    /// <param name="complete">Gives the copy the last records, while nothing changes this log. Returns false if it cannot.</param>
+    /// <param name="promote">
+    /// Gives the copy its final name and opens it. If that throws, this log fails: the next start may use either copy, so neither may get
+    /// more records.
+    /// </param>
+    internal FormerFiles? TryMove(Func<bool> complete, Func<PartitionLog> promote, LogJournal journal)
+    {
+        lock (_local.Sync)
+        {
+            // A flush that is under way uses the files.
+            if (!IsUsable || !Flusher.Flushing.TryEnter())
+                return null;
+            try
+            {
+                var isComplete = complete();
+                if (!isComplete)
+                    return null;
+                var former = new FormerFiles(Directory, _local.View.Segments, Journal.Tail);
+                _local.ChangeOrFail(() => ContinueWith(promote()));
+                Swaps.IsMoving = false;
+                Journal.Attach(journal);
+                return former;
+            }
+            finally
+            {
+                Flusher.Flushing.Exit();
+            }
+        }
+    }
+
+    private void ContinueWith(PartitionLog copy)
+    {
+        _local.ContinueWith(copy._local);
+        Truncation.CheckpointStale = copy.Truncation.CheckpointStale;
+    }
+
+    /// <inheritdoc cref="LogTruncation.TruncateTo"/>
+    public long TruncateTo(long offset, long nowMs) => Truncation.TruncateTo(offset, nowMs);
+
+    /// <inheritdoc cref="LogTruncation.TruncateFullyAndStartAt"/>
+    public void TruncateFullyAndStartAt(long offset, long nowMs) => Truncation.TruncateFullyAndStartAt(offset, nowMs);
+
+    /// <inheritdoc cref="LogFlusher.Flush"/>
+    public void Flush(long nowMs) => Flusher.Flush(nowMs);
+
+    /// <inheritdoc cref="LogFlusher.FlushIfDue"/>
+    public bool FlushIfDue(long nowMs) => Flusher.FlushIfDue(nowMs);
+
+    /// <inheritdoc cref="LogFlusher.Close"/>
+    public void Close(long nowMs) => Flusher.Close(nowMs);
+
+    /// <inheritdoc cref="LocalLog.Close"/>
+    public void Dispose() => _local.Close();
+}
+
+/// <summary>The files of a log in the directory that it has left.</summary>
+internal sealed record FormerFiles(string Directory, LogSegment[] Segments, JournaledTail? Tail)
+{
+    /// <summary>Afterwards the directory may be renamed and deleted: only readers that have a file open still use it.</summary>
+    public void Release()
+    {
+        foreach (var segment in Segments)
+            segment.Retire();
+        // Otherwise a crash could give old records to a log that comes back to this directory.
+        Tail?.Truncate(0);
+    }
+}

@@ -1,0 +1,130 @@
+using LogCluster.Storage.Segments;
+
+namespace LogCluster.Storage;
+
+/// <summary>Removes records from the start of a log, by <see cref="RetentionPolicy"/> or on request. Thread-safe.</summary>
+public sealed class LogRetention
+{
+    private readonly LocalLog _log;
+
+    internal LogRetention(LocalLog log) => _log = log;
+
+    /// <summary>
+    /// Hides all records below the offset (DeleteRecords, KIP-107); the next <see cref="DeleteOldSegments"/> deletes their segments. Only
+    /// the log start checkpoint keeps them hidden after a crash. OFFSET_OUT_OF_RANGE above the log end offset; no effect below the log
+    /// start offset.
+    /// </summary>
+    public ErrorCode AdvanceLogStartOffset(long offset)
+    {
+        lock (_log.Sync)
+        {
+            _log.CheckUsable();
+            if (offset > _log.View.LogEndOffset)
+                return ErrorCode.OffsetOutOfRange;
+            if (offset > _log.View.LogStartOffset)
+            {
+                _log.PublishWith(offset);
+                _log.ChangeOrFail(OnLogStartAdvanced);
+            }
+
+            return ErrorCode.None;
+        }
+    }
+
+    /// <summary>
+    /// Deletes segments by retention and log start offset, but never beyond the high watermark; returns how many. Their files stay under
+    /// another name until <see cref="PurgeDeleted"/>.
+    /// </summary>
+    public int DeleteOldSegments(long highWatermark, long nowMs)
+    {
+        for (var deleted = 0; ; )
+        {
+            var count = DeleteSomeOldSegments(highWatermark, nowMs);
+            deleted += count;
+            if (count < RetentionPolicy.SegmentsPerStepMax)
+                return deleted;
+        }
+    }
+
+    private int DeleteSomeOldSegments(long highWatermark, long nowMs)
+    {
+        lock (_log.Sync)
+        {
+            _log.CheckUsable();
+            var count = RetentionPolicy.CountDeletable(_log.View, _log.Config, highWatermark, nowMs);
+            if (count == _log.View.Segments.Length)
+            {
+                var hasRolled = TryRoll(nowMs);
+                if (!hasRolled)
+                    count--;
+            }
+
+            var renamed = 0;
+            try
+            {
+                // A rename may fail, so they come first: the log then keeps the other segments, and still accepts appends.
+                for (; renamed < count; renamed++)
+                    _log.Files.Segments.RenameFiles(_log.View.Segments[renamed]);
+            }
+            finally
+            {
+                if (renamed > 0)
+                    _log.ChangeOrFail(() => RemoveFirstSegments(renamed, nowMs));
+            }
+
+            return count;
+        }
+    }
+
+    /// <summary>Rolls before the active segment is deleted. False on a full disk without room for even the smallest file.</summary>
+    private bool TryRoll(long nowMs)
+    {
+        try
+        {
+            _log.RollAt(_log.View.LogEndOffset, nowMs, keepsActive: false);
+            return true;
+        }
+        catch (IOException fault) when (DiskFull.Is(fault))
+        {
+            return false;
+        }
+    }
+
+    private void RemoveFirstSegments(int count, long nowMs)
+    {
+        var (deleted, kept) = (_log.View.Segments[..count], _log.View.Segments[count..]);
+        _log.PublishWith(Math.Max(_log.View.LogStartOffset, kept[0].BaseOffset), kept);
+        _log.Files.Segments.Delete(deleted, _log.Config, nowMs);
+        OnLogStartAdvanced();
+    }
+
+    private void OnLogStartAdvanced()
+    {
+        _log.Files.Epochs.TruncateFromStart(_log.View.LogStartOffset);
+        _log.ForgetTransactionsBelow(_log.View.LogStartOffset);
+    }
+
+    /// <summary>
+    /// Unlinks the files of segments that were deleted file.delete.delay.ms ago and have no readers; returns how many segments. Appends
+    /// continue meanwhile, because the system takes long to free a large file.
+    /// </summary>
+    public int PurgeDeleted(long nowMs)
+    {
+        for (var purged = 0; ; purged++)
+        {
+            LogSegment? due;
+            lock (_log.Sync)
+                due = _log.Files.Segments.TakePurgeable(nowMs);
+            if (due is null)
+                return purged;
+            try
+            {
+                due.UnlinkDeletedFiles();
+            }
+            catch (DirectoryNotFoundException)
+            {
+                // The log was deleted or moved meanwhile. Its files go with the directory.
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+using LogCluster.Storage.Producers;
+using LogCluster.Storage.Segments;
+
+namespace LogCluster.Storage;
+
+/// <summary>Removes records from the end of a log, and rebuilds the epochs and producers for those that stay. Thread-safe.</summary>
+internal sealed class LogTruncation(LocalLog log, JournalLink journal)
+{
+    /// <summary>
+    /// Set by the log directory; called without the lock after a truncation lowered the recovery point or the log start offset, before the
+    /// caller can append. With the old checkpoint a recovery would skip the new records, or delete them.
+    /// </summary>
+    public Action? CheckpointStale { get; set; }
+
+    /// <summary>
+    /// Durably removes all records from the offset on, and returns the new log end offset. It may be lower than asked for, as a batch that
+    /// contains the offset is removed as a whole. An offset below the first segment empties the log, which then starts there.
+    /// </summary>
+    public long TruncateTo(long offset, long nowMs)
+    {
+        Invariant.Check(offset >= 0);
+        Truncate(() =>
+        {
+            if (offset < log.View.BaseOffset)
+                StartAt(offset, nowMs);
+            else if (offset < log.View.LogEndOffset)
+                EndNear(offset, nowMs);
+            else
+                log.Files.Epochs.TruncateFromEnd(log.View.LogEndOffset); // The epoch of a leader that appended nothing.
+        });
+        return log.View.LogEndOffset;
+    }
+
+    /// <summary>
+    /// Removes all records and starts the log at the offset, as a follower does when its leader's log starts above its own end.
+    /// </summary>
+    public void TruncateFullyAndStartAt(long offset, long nowMs)
+    {
+        Invariant.Check(offset >= 0);
+        Truncate(() => StartAt(offset, nowMs));
+    }
+
+    private void Truncate(Action change)
+    {
+        bool isCheckpointStale;
+        lock (log.Sync)
+        {
+            log.CheckUsable();
+            var (recoveryPoint, logStartOffset) = (log.Files.Unflushed.RecoveryPoint, log.View.LogStartOffset);
+            log.Files.Unflushed.OnTruncating();
+            log.ChangeOrFail(change);
+            isCheckpointStale = log.Files.Unflushed.RecoveryPoint < recoveryPoint || log.View.LogStartOffset < logStartOffset;
+        }
+
+        if (isCheckpointStale)
+            CheckpointStale?.Invoke();
+    }
+
+    private void StartAt(long offset, long nowMs)
+    {
+        journal.Tail?.Truncate(0);
+        log.Files.Segments.Delete(log.View.Segments, log.Config, nowMs);
+        log.Files.Snapshots.DeleteAll();
+        log.Files.Epochs.Clear();
+        var segment = LogSegment.Create(log.Files.Disk, log.Files.Directory, offset, log.Config.Indexes, nowMs);
+        log.Files.Disk.FlushDirectory(log.Files.Directory);
+        OnTruncated([segment], offset, offset, nowMs);
+    }
+
+    private void EndNear(long offset, long nowMs)
+    {
+        journal.Tail?.Truncate(offset);
+        var (segments, endOffset) = log.Files.Segments.Truncate(log.View, offset, log.Config, nowMs);
+        OnTruncated(segments, Math.Min(log.View.LogStartOffset, endOffset), endOffset, nowMs);
+    }
+
+    private void OnTruncated(LogSegment[] segments, long logStartOffset, long logEndOffset, long nowMs)
+    {
+        log.Files.Unflushed.OnTruncated(logEndOffset);
+        if (log.CompactedOffset > logEndOffset)
+            log.CompactedOffset = logEndOffset;
+        log.Files.Epochs.TruncateFromEnd(logEndOffset);
+        log.Files.Snapshots.DeleteAbove(logEndOffset);
+        ProducerReplay.Rebuild(
+            log.Producers,
+            log.Files.Snapshots,
+            [.. segments],
+            logEndOffset,
+            log.CompactedOffset > logStartOffset,
+            nowMs
+        );
+        log.Publish(segments, logStartOffset, logEndOffset, -1, 0);
+    }
+}
