@@ -53,7 +53,10 @@ internal sealed class ConnectionPlaces
     {
         if (_reserved.Remove(connection))
             EndTrial(connection);
-        else if (_ordinary.Remove(connection) && --_ordinaryByHost[connection.Remote.Host] == 0)
+        else if (!_ordinary.Remove(connection))
+            return;
+        var left = --_ordinaryByHost[connection.Remote.Host];
+        if (left == 0)
             _ordinaryByHost.Remove(connection.Remote.Host);
     }
 }

@@ -95,8 +95,14 @@ public sealed partial class ConnectionServer(
         {
             if (_stopping || _suspension is not null)
                 return _suspension ?? "the node is stopping";
-            if (_places.TryAdd(connection, _limits) is { } limit && !TryAddOnTrial(connection, limit))
-                return limit;
+            var exceeded = _places.TryAdd(connection, _limits);
+            if (exceeded is { } limit)
+            {
+                var isOnTrial = TryAddOnTrial(connection, limit);
+                if (!isOnTrial)
+                    return limit;
+            }
+
             _connections[connection] = network.RunOnLoopAsync(() => ServeAsync(connection));
             return null;
         }

@@ -263,10 +263,14 @@ public sealed class StateMachineHost<TMachine>
     private void Lead()
     {
         _snapshots?.Abandon();
-        if (Rules.MustApply(_applier.NextOffset, _log.LogEndOffset) && !_applier.CatchUp(_log.LogEndOffset))
+        if (Rules.MustApply(_applier.NextOffset, _log.LogEndOffset))
         {
-            _hasMore = true;
-            return;
+            var hasCaughtUp = _applier.CatchUp(_log.LogEndOffset);
+            if (!hasCaughtUp)
+            {
+                _hasMore = true;
+                return;
+            }
         }
 
         if (_leadingEpoch is null)
@@ -344,7 +348,8 @@ public sealed class StateMachineHost<TMachine>
     /// </summary>
     private bool TryAppendBatch()
     {
-        if (!_batch.IsEmpty && AppendBatch() is { } failure)
+        var failure = _batch.IsEmpty ? null : AppendBatch();
+        if (failure is not null)
         {
             FailTurn(failure);
             return false;

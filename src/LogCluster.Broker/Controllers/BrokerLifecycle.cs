@@ -205,8 +205,13 @@ internal sealed partial class BrokerLifecycle(
         switch (response.ErrorCode)
         {
             case ErrorCode.None:
-                if (!response.IsFenced && _unfenced.TrySetResult())
-                    LogServiceBegun();
+                if (!response.IsFenced)
+                {
+                    var isFirst = _unfenced.TrySetResult();
+                    if (isFirst)
+                        LogServiceBegun();
+                }
+
                 if (response.ShouldShutDown)
                     _mayStop.TrySetResult();
                 break;

@@ -24,10 +24,14 @@ internal sealed class FeatureGuard(MetadataCache metadata, OffsetMonitor applied
         {
             var seen = applied.Current;
             var isInDoubt = Fault is not null;
-            if (isInDoubt && await TryCatchUpAsync() && Fault is { } fault)
+            if (isInDoubt)
             {
-                fail(fault);
-                return;
+                var hasCaughtUp = await TryCatchUpAsync();
+                if (hasCaughtUp && Fault is { } fault)
+                {
+                    fail(fault);
+                    return;
+                }
             }
 
             if (await applied.WaitForAsync(seen + 1, isInDoubt ? RetryInterval : Timeout.InfiniteTimeSpan) == WaitOutcome.Closed)

@@ -133,8 +133,12 @@ internal sealed class VoterMembership(
     private async Task UpdateOnceAsync(bool isVoter)
     {
         var epoch = raft.LeaderEpoch;
-        if (isVoter && !raft.IsLeader && epoch != _updatedEpoch && (await UpdateAsync()).ErrorCode == ErrorCode.None)
-            _updatedEpoch = epoch;
+        if (isVoter && !raft.IsLeader && epoch != _updatedEpoch)
+        {
+            var updated = await UpdateAsync();
+            if (updated.ErrorCode == ErrorCode.None)
+                _updatedEpoch = epoch;
+        }
     }
 
     private Task<UpdateRaftVoterResponse> UpdateAsync() =>

@@ -128,8 +128,13 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
     {
         foreach (var idle in _sessions.Values.Where(other => !other.IsInUse && time.GetElapsedTime(other.LastUsed) > ExpireAfter).ToList())
             TryRemove(idle.Id);
-        if (_sessions.Count >= slots && !TryEvict())
-            return null;
+        if (_sessions.Count >= slots)
+        {
+            var hasEvicted = TryEvict();
+            if (!hasEvicted)
+                return null;
+        }
+
         int id;
         do
         {

@@ -37,8 +37,13 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
         if (request.Topics.Count == 0)
             return Respond(asked, _ => ErrorCode.UnknownTopicOrPartition);
         var guard = broker.Groups.GuardUnknownTransaction(request);
-        if (guard is not null && await ConfirmAsync(request, context.Version, RenewGuard) is var refusal and not ErrorCode.None)
-            return Respond(asked, id => Exists(id) ? refusal : ErrorCode.UnknownTopicOrPartition);
+        if (guard is not null)
+        {
+            var refusal = await ConfirmAsync(request, context.Version, RenewGuard);
+            if (refusal != ErrorCode.None)
+                return Respond(asked, id => Exists(id) ? refusal : ErrorCode.UnknownTopicOrPartition);
+        }
+
         var committed = await broker.Groups.CommitOffsetsAsync(request, guard, topic => image.FindTopic(topic)!.Id);
         var errors = committed
             .Topics.SelectMany(topic =>

@@ -54,7 +54,8 @@ public sealed class LogLevels
     public static LogLevels From(NodeConfig config)
     {
         var levels = new LogLevels();
-        Invariant.Check(levels.TrySet(Root, config.Text("logcluster.log.level")!));
+        var isKnown = levels.TrySet(Root, config.Text("logcluster.log.level")!);
+        Invariant.Check(isKnown);
         foreach (var entry in config.List("logcluster.log.levels"))
         {
             var parts = entry.Split(':', StringSplitOptions.TrimEntries);

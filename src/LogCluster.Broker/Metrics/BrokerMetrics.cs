@@ -270,7 +270,10 @@ internal sealed class TopicLabels(int topicsMax)
     {
         if (_known.TryGetValue(topic, out var label))
             return label;
-        if (Volatile.Read(ref _count) >= topicsMax || Interlocked.Increment(ref _count) > topicsMax)
+        if (Volatile.Read(ref _count) >= topicsMax)
+            return Others;
+        var count = Interlocked.Increment(ref _count);
+        if (count > topicsMax)
             return Others;
         return _known.GetOrAdd(topic, topic);
     }

@@ -229,7 +229,8 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
             return;
         }
 
-        if (partition is null && (partition = Add(name, topicId, settings, placed)) is null)
+        partition ??= Add(name, topicId, settings, placed);
+        if (partition is null)
             return;
         if (partition.Settings != settings)
             partition.Configure(settings);
@@ -239,8 +240,13 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         if (partition.IsLeader && !formerIsr.SequenceEqual(partition.Leadership.InSyncReplicas))
             IsrChanged?.Invoke(partition, formerIsr);
         ReportDirectory(partition, placed);
-        if (placed.InSyncReplicas.Contains(context.Self) && _copying.Remove((topicId, name.Partition)))
-            TryChange(name, () => directories.DeleteStrays(name, topicId, NowMs));
+        if (placed.InSyncReplicas.Contains(context.Self))
+        {
+            var wasCopying = _copying.Remove((topicId, name.Partition));
+            if (wasCopying)
+                TryChange(name, () => directories.DeleteStrays(name, topicId, NowMs));
+        }
+
         RoleChanged?.Invoke(partition);
     }
 
@@ -257,17 +263,25 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
     {
         if (directories.SetDuplicatesAside(name, topicId, placed.DirectoryOf(context.Self), NowMs))
             SetAside?.Invoke(name);
-        if (directories.Find(name) is { } found && !TryAdopt(found, topicId, placed))
+        if (directories.Find(name) is { } found)
         {
-            directories.MarkStray(name, NowMs);
-            SetAside?.Invoke(name);
+            var isAdopted = TryAdopt(found, topicId, placed);
+            if (!isAdopted)
+            {
+                directories.MarkStray(name, NowMs);
+                SetAside?.Invoke(name);
+            }
         }
 
         var assigned = placed.DirectoryOf(context.Self);
-        if (directories.OpenFailureOf(name) is { } reason && !TryReplace(name, placed, reason))
+        if (directories.OpenFailureOf(name) is { } reason)
         {
-            _unavailable[(topicId, name.Partition)] = true;
-            return null;
+            var isReplaced = TryReplace(name, placed, reason);
+            if (!isReplaced)
+            {
+                _unavailable[(topicId, name.Partition)] = true;
+                return null;
+            }
         }
 
         // The controller learns the directory of a future log before the log moves there, see DirectoryMoves.

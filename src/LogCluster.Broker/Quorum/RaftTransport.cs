@@ -180,7 +180,10 @@ internal sealed class ClusterIdCheck(string clusterId, int controllerCount, Acti
         lock (_lock)
         {
             _isOver |= error != ErrorCode.InconsistentClusterId;
-            if (_isOver || !_rejecting.Add(controller) || _rejecting.Count * 2 <= controllerCount)
+            if (_isOver)
+                return;
+            var isNew = _rejecting.Add(controller);
+            if (!isNew || _rejecting.Count * 2 <= controllerCount)
                 return;
             _isOver = true;
         }

@@ -72,7 +72,8 @@ internal sealed partial class DirectoryMoves(
             if (moves.Count == 0)
                 _assignedAt.Clear();
             // Stops at the first replica that lacks many records, and continues with it in the next turn.
-            if (!quota.IsExceeded && moves.Any(move => Advance(move, partitions)))
+            var hasAdvanced = !quota.IsExceeded && moves.Any(move => Advance(move, partitions));
+            if (hasAdvanced)
                 await Task.Yield();
             else
                 await _wakes.WaitForAsync(wakes + 1, moves.Count > 0 ? CheckInterval : Timeout.InfiniteTimeSpan);

@@ -161,11 +161,15 @@ internal sealed partial class ReplicaRecovery(
         partitions.RefreshRole(partition);
         var leader = partition.Leadership.Leader;
         var outcome = await repair.RunAsync(partition);
-        if (outcome == RepairOutcome.Impossible && !TryChooseDirectoryForCopy(partition, partitions))
+        if (outcome == RepairOutcome.Impossible)
         {
-            if (_withoutRoom.Add(KeyOf(partition)))
-                LogCopyLacksSpace(partition.TopicPartition, partition.Log.SizeBytes);
-            return RepairOutcome.Postponed;
+            var hasRoom = TryChooseDirectoryForCopy(partition, partitions);
+            if (!hasRoom)
+            {
+                if (_withoutRoom.Add(KeyOf(partition)))
+                    LogCopyLacksSpace(partition.TopicPartition, partition.Log.SizeBytes);
+                return RepairOutcome.Postponed;
+            }
         }
 
         _withoutRoom.Remove(KeyOf(partition));

@@ -73,8 +73,12 @@ internal sealed class OffsetTable
 
     public void Remove(string topic, int partition)
     {
-        if (_byTopic.TryGetValue(topic, out var partitions) && partitions.Remove(partition) && partitions.Count == 0)
-            _byTopic.Remove(topic);
+        if (_byTopic.TryGetValue(topic, out var partitions))
+        {
+            var isRemoved = partitions.Remove(partition);
+            if (isRemoved && partitions.Count == 0)
+                _byTopic.Remove(topic);
+        }
     }
 }
 

@@ -94,7 +94,8 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
         if (timeout <= TimeSpan.Zero && timeout != Timeout.InfiniteTimeSpan)
             return new(WaitOutcome.TimedOut);
         var waiter = new TaskWaiter();
-        if (Register(offset, waiter) is { } registration && timeout != Timeout.InfiniteTimeSpan)
+        var registered = Register(offset, waiter);
+        if (registered is { } registration && timeout != Timeout.InfiniteTimeSpan)
             waiter.EndAfter(timeout, registration, time);
         return new(waiter.Task);
     }

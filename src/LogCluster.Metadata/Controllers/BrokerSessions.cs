@@ -136,8 +136,13 @@ internal sealed class BrokerSessions
 
     private void ArmExpiry(BrokerSession session)
     {
-        if (session.Expiry is { } armed && armed.TryPostpone(_timeoutMs))
-            return;
+        if (session.Expiry is { } armed)
+        {
+            var isPostponed = armed.TryPostpone(_timeoutMs);
+            if (isPostponed)
+                return;
+        }
+
         session.Expiry?.Cancel();
         // The timer may be postponed, so it computes its deadline when it runs.
         session.Expiry = Timers.Schedule(_timeoutMs, () => OnDue(session, session.LastContactMs + _timeoutMs));

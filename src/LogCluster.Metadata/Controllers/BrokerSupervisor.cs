@@ -91,7 +91,8 @@ internal sealed class BrokerSupervisor(ControllerState state)
     private bool TryFence(List<BrokerSession> sessions, List<IMetadataRecord> records)
     {
         var partitions = sessions.SelectMany(session => state.Index.InSyncOf(session.Broker)).Distinct().Order().ToList();
-        if (!new PartitionSweep(state.View, records).RemoveFromIsrAndElect(sessions[0].Broker, partitions))
+        var isDone = new PartitionSweep(state.View, records).RemoveFromIsrAndElect(sessions[0].Broker, partitions);
+        if (!isDone)
         {
             Sessions.ContinueLater(sessions[0]);
             return false;

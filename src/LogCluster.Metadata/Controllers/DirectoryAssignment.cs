@@ -61,7 +61,10 @@ internal sealed class DirectoryAssignment(ControllerState state)
             return ErrorCode.NotLeaderOrFollower;
         // Each record builds on the image, so a second one for the same partition would not know about the first. The broker retries what
         // exceeds a batch.
-        if (_records.Count >= PartitionSweep.RecordsMax || !_assigned.Add(new PartitionKey(topicId, index)))
+        if (_records.Count >= PartitionSweep.RecordsMax)
+            return ErrorCode.RequestTimedOut;
+        var isFirst = _assigned.Add(new PartitionKey(topicId, index));
+        if (!isFirst)
             return ErrorCode.RequestTimedOut;
         if (IsOnNewDisk(broker.Id, partition) && directory != DirectoryIds.Unassigned)
             return ErrorCode.None;

@@ -95,8 +95,13 @@ public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider ti
         for (var i = 0; i < batch.Count; i++)
         {
             var (partition, proposal) = batch[i];
-            if (answers is not null && !partition.OnAlterPartitionResult(proposal, answers[i]))
-                continue;
+            if (answers is not null)
+            {
+                var mustResend = partition.OnAlterPartitionResult(proposal, answers[i]);
+                if (!mustResend)
+                    continue;
+            }
+
             isDone = false;
             Submit(partition);
         }

@@ -154,16 +154,17 @@ public sealed class Partition
     public void ReportDamage(long offset)
     {
         var (damage, startOffset) = (new LogDamage(offset, Log.View.FileOf(offset)), Log.LogStartOffset);
-        if (
-            offset >= startOffset
-            && ImmutableInterlocked.Update(ref _damage, known =>
+        if (offset >= startOffset)
+        {
+            var isNew = ImmutableInterlocked.Update(ref _damage, known =>
                 known.Exists(other => other.File == damage.File && other.Offset >= startOffset)
                     ? known
                     : known.RemoveAll(other => other.Offset < startOffset).Add(damage)
-            )
-        )
-        {
-            ReportFailure(new InvalidDataException($"{damage.File} is damaged at offset {offset}."));
+            );
+            if (isNew)
+            {
+                ReportFailure(new InvalidDataException($"{damage.File} is damaged at offset {offset}."));
+            }
         }
     }
 
@@ -309,13 +310,13 @@ public sealed class Partition
     /// Appends a batch as the leader of this epoch; NOT_LEADER_OR_FOLLOWER when the epoch has ended. Throws <see cref="IOException"/>, and
     /// then nothing was appended.
     /// </summary>
-    /// <param name="admit">Called right before the append, under the same lock. An error refuses the batch.</param>
+    /// <param name="verify">Called right before the append, under the same lock. An error refuses the batch.</param>
     internal AppendResult AppendAsLeader(
         Memory<byte> batch,
         LeaderEpoch epoch,
         AppendOrigin origin,
         long nowMs,
-        Func<ErrorCode>? admit = null
+        Func<ErrorCode>? verify = null
     )
     {
         AppendResult appended;
@@ -324,7 +325,8 @@ public sealed class Partition
         {
             if (Leader?.Epoch != epoch)
                 return AppendResult.Refused(ErrorCode.NotLeaderOrFollower);
-            if (admit?.Invoke() is { } refusal and not ErrorCode.None)
+            var refusal = verify?.Invoke() ?? ErrorCode.None;
+            if (refusal != ErrorCode.None)
                 return AppendResult.Refused(refusal);
             try
             {
@@ -367,7 +369,10 @@ public sealed class Partition
         _context.Interleave?.Invoke();
         lock (_lock)
         {
-            if (Leader?.Epoch != epoch || !_core.TryNoteFetch(fetch, logEndOffset, _context.MonotonicMs, out var proposal))
+            if (Leader?.Epoch != epoch)
+                return false;
+            var isNoted = _core.TryNoteFetch(fetch, logEndOffset, _context.MonotonicMs, out var proposal);
+            if (!isNoted)
                 return false;
             SignalProposal(proposal);
             AdvanceHighWatermark();
@@ -496,7 +501,8 @@ public sealed class Partition
                 return new(ErrorCode.FencedLeaderEpoch);
             try
             {
-                if (_core.OnFetched(answer, LogState) is not { } step)
+                var next = _core.OnFetched(answer, LogState);
+                if (next is not { } step)
                     return new(ErrorCode.None);
                 outcome = step.TruncateTo is null ? Append(step, answer) : Truncate(step);
             }
@@ -517,12 +523,21 @@ public sealed class Partition
         if (step.RestartAt is { } start)
             Log.TruncateFullyAndStartAt(start, _context.NowMs);
         // A full disk may have no room for the new batches until the deleted ones are gone.
-        if (answer.LogStartOffset > Log.LogStartOffset && FollowBounds(answer) is var refused and not ErrorCode.None)
-            return new(refused);
-        if (!step.Batches.IsEmpty && Log.AppendAsFollower(step.Batches, _context.NowMs).Error is var error and not ErrorCode.None)
-            return new(error);
-        if (_lacksSpace && !step.Batches.IsEmpty)
+        if (answer.LogStartOffset > Log.LogStartOffset)
+        {
+            var refused = FollowBounds(answer);
+            if (refused != ErrorCode.None)
+                return new(refused);
+        }
+
+        if (!step.Batches.IsEmpty)
+        {
+            var appended = Log.AppendAsFollower(step.Batches, _context.NowMs);
+            if (appended.Error != ErrorCode.None)
+                return new(appended.Error);
             OnSpaceFreed();
+        }
+
         return new(FollowBounds(answer));
     }
 

@@ -82,7 +82,10 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     public bool TryNoteFetch(in ReplicaFetch fetch, long logEndOffset, long nowMs, out InSyncProposal? proposal)
     {
         proposal = null;
-        if (_leader?.Find(fetch.Replica) is not { } follower || !follower.OnFetch(fetch, logEndOffset, nowMs))
+        if (_leader?.Find(fetch.Replica) is not { } follower)
+            return false;
+        var isCurrent = follower.OnFetch(fetch, logEndOffset, nowMs);
+        if (!isCurrent)
             return false;
         proposal = _leader.ProposeRecovered() ?? _leader.ProposeJoin(follower, HighWatermark);
         return true;

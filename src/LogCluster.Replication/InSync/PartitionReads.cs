@@ -88,7 +88,10 @@ public sealed class PartitionReads
             if (read.Error != ErrorCode.None)
                 return Fail(read, fetch.Offset);
             // Another leader may have taken over meanwhile, and replaced the records.
-            if (_partition.Leader?.Epoch == leader.Epoch && (!noteProgress || _partition.TryNoteFetch(fetch, leader.Epoch, endOffset)))
+            var isCurrent = _partition.Leader?.Epoch == leader.Epoch;
+            if (isCurrent && noteProgress)
+                isCurrent = _partition.TryNoteFetch(fetch, leader.Epoch, endOffset);
+            if (isCurrent)
                 return found with { Slice = read.Slice, HasMore = read.NextOffset < endOffset };
             read.Slice?.Dispose();
             return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);

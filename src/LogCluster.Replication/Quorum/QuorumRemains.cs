@@ -92,7 +92,8 @@ public sealed class QuorumRemains
 
     private void Append(RecordBatchBuilder batch, LeaderEpoch epoch, long nowMs)
     {
-        Invariant.Check(_log.AppendAsLeader(batch.Build(), epoch, AppendOrigin.Coordinator, nowMs).Succeeded);
+        var appended = _log.AppendAsLeader(batch.Build(), epoch, AppendOrigin.Coordinator, nowMs);
+        Invariant.Check(appended.Succeeded);
         batch.Clear();
     }
 }

@@ -252,7 +252,9 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
             try
             {
                 var appended = _log.AppendAsLeader(batch, node.Epoch, AppendOrigin.Coordinator, WallClockMs);
-                Invariant.Check(appended.Succeeded && node.TryAppend((int)(appended.LastOffset - appended.BaseOffset + 1)));
+                Invariant.Check(appended.Succeeded);
+                var isAccepted = node.TryAppend((int)(appended.LastOffset - appended.BaseOffset + 1));
+                Invariant.Check(isAccepted);
                 baseOffset = appended.BaseOffset;
             }
             catch (IOException e)
@@ -379,11 +381,15 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
             case RaftOutput.TruncateLog truncate:
                 if (_node.LostEnd is null)
                     _logEnd.OnTruncating(new OffsetAndEpoch(truncate.EndOffset, truncate.Epoch));
-                Invariant.Check(_log.TruncateTo(truncate.EndOffset, WallClockMs) == truncate.EndOffset);
+                var endOffset = _log.TruncateTo(truncate.EndOffset, WallClockMs);
+                Invariant.Check(endOffset == truncate.EndOffset);
                 break;
             case RaftOutput.AppendBatches append:
                 foreach (var batch in append.Batches)
-                    Invariant.Check(_log.AppendAsFollower(QuorumBatches.BytesOf(batch), WallClockMs).Succeeded);
+                {
+                    var appended = _log.AppendAsFollower(QuorumBatches.BytesOf(batch), WallClockMs);
+                    Invariant.Check(appended.Succeeded);
+                }
                 break;
             case RaftOutput.AppendLeaderChange change:
                 AppendLeaderChange(change);
@@ -454,7 +460,8 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         var nowMs = WallClockMs;
         using var batch = new RecordBatchBuilder { IsControl = true, BaseOffset = _log.LogEndOffset };
         fill(batch, nowMs);
-        Invariant.Check(_log.AppendAsLeader(batch.Build(), epoch, AppendOrigin.Coordinator, nowMs).Succeeded);
+        var appended = _log.AppendAsLeader(batch.Build(), epoch, AppendOrigin.Coordinator, nowMs);
+        Invariant.Check(appended.Succeeded);
     }
 
     private async Task SendAsync(RaftRequest request)
@@ -582,7 +589,8 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
                     // Otherwise the records would stay as long as the active segment.
                     if (start == _snapshots.Newest!.Id)
                         _log.Roll(WallClockMs);
-                    Invariant.Check(_log.Retention.AdvanceLogStartOffset(start.Offset) == ErrorCode.None);
+                    var error = _log.Retention.AdvanceLogStartOffset(start.Offset);
+                    Invariant.Check(error == ErrorCode.None);
                     _log.Retention.DeleteOldSegments(HighWatermark.Current, WallClockMs);
                     node.OnLogStartAdvanced(start);
                 }

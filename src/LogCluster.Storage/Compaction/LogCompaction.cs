@@ -110,15 +110,15 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             using var records = new RecordReader(batch);
             while (records.MoveNext())
             {
-                if (
-                    !records.Current.Key.IsNull
-                    && records.Current.Offset >= range.FirstDirtyOffset
-                    && !latest.TryAdd(records.Current.Key.Span, records.Current.Offset)
-                )
+                if (!records.Current.Key.IsNull && records.Current.Offset >= range.FirstDirtyOffset)
                 {
-                    // The next run begins within the batch, which may have more keys than the memory ever takes.
-                    latest.EndOffset = records.Current.Offset;
-                    return false;
+                    var hasRoom = latest.TryAdd(records.Current.Key.Span, records.Current.Offset);
+                    if (!hasRoom)
+                    {
+                        // The next run begins within the batch, which may have more keys than the memory ever takes.
+                        latest.EndOffset = records.Current.Offset;
+                        return false;
+                    }
                 }
             }
         }

@@ -113,8 +113,12 @@ internal sealed class JournalReplay(
         {
             foreach (var piece in pieces)
             {
-                if (piece.End > log.LogEndOffset && !TryRestore(log, piece))
-                    break;
+                if (piece.End > log.LogEndOffset)
+                {
+                    var isRestored = TryRestore(log, piece);
+                    if (!isRestored)
+                        break;
+                }
             }
 
             if (log.LogStartOffset < startOffset)
@@ -150,7 +154,8 @@ internal sealed class JournalReplay(
             // An empty log may start in the middle of a batch, after its records were deleted.
             if (first.BaseOffset < log.LogEndOffset && log.LogStartOffset == log.LogEndOffset)
                 log.TruncateFullyAndStartAt(first.BaseOffset, nowMs);
-            if (piece.From > log.LogEndOffset || !log.AppendAsFollower(bytes[missing], nowMs).Succeeded)
+            AppendResult? appended = piece.From > log.LogEndOffset ? null : log.AppendAsFollower(bytes[missing], nowMs);
+            if (appended is not { Succeeded: true })
             {
                 _incomplete.Add(log.Partition);
                 return false;

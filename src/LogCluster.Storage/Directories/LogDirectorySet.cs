@@ -294,7 +294,10 @@ public sealed class LogDirectorySet : IDisposable
             return false;
         lock (_places)
         {
-            if (Find(move.Log.Partition) != move.Log || !move.IsUnderWay || !Of(move.Log).Futures.TryMoveAway(move, nowMs))
+            if (Find(move.Log.Partition) != move.Log || !move.IsUnderWay)
+                return false;
+            var hasMoved = Of(move.Log).Futures.TryMoveAway(move, nowMs);
+            if (!hasMoved)
                 return false;
         }
 

@@ -60,7 +60,8 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
         for (var looks = _open.Count * 2; _openCount > openCount && looks > 0 && _open.Count > 0; looks--)
         {
             var candidate = _open.Dequeue();
-            if (!candidate.TryCloseIdle() && candidate.IsEvictable)
+            var isClosed = candidate.TryCloseIdle();
+            if (!isClosed && candidate.IsEvictable)
                 _open.Enqueue(candidate);
         }
     }
@@ -117,8 +118,12 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
         {
             foreach (var key in (ReadOnlySpan<string>)[path, Path.GetDirectoryName(path)!])
             {
-                if (_byPath.TryGetValue(key, out var files) && files.Remove(file) && files.Count == 0)
-                    _byPath.Remove(key);
+                if (_byPath.TryGetValue(key, out var files))
+                {
+                    var isRemoved = files.Remove(file);
+                    if (isRemoved && files.Count == 0)
+                        _byPath.Remove(key);
+                }
             }
         }
     }
