@@ -82,8 +82,8 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
             PartitionIndex = partition.TopicPartition.Partition,
             PartitionSize = partition.Log.SizeBytes,
             OffsetLag = Math.Max(partition.HighWatermark.Current - partition.Log.LogEndOffset, 0),
-            DamagedOffset = partition.Damage?.Offset ?? -1,
-            DamagedFile = partition.Damage?.File ?? "",
+            DamagedOffset = partition.Faults.Damage?.Offset ?? -1,
+            DamagedFile = partition.Faults.Damage?.File ?? "",
             EndOffset = IsInDoubt(partition) ? partition.Log.LogEndOffset : -1,
             LatestEpoch = IsInDoubt(partition) ? partition.Log.LeaderEpochs.Latest.Value : -1,
         };

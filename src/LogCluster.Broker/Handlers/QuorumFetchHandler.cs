@@ -100,7 +100,7 @@ internal sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<Fet
         var from = new ReplicaKey(new NodeId(request.ReplicaId), partition.ReplicaDirectoryId);
         var bytesMax = Math.Clamp(request.MaxBytes, 0, BytesMax);
         if (
-            quorum.Raft.ReadSnapshot(from, new LeaderEpoch(partition.CurrentLeaderEpoch), snapshot, partition.Position, bytesMax)
+            quorum.Raft.SnapshotTransfers.Read(from, new LeaderEpoch(partition.CurrentLeaderEpoch), snapshot, partition.Position, bytesMax)
             is not { } chunk
         )
             return new(new FetchSnapshotResponse { ErrorCode = ErrorCode.BrokerNotAvailable });

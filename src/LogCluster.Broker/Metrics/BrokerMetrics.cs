@@ -189,8 +189,8 @@ internal static class PartitionMetrics
     }
 
     private static IEnumerable<Measurement<long>> Damage(PartitionTable partitions) =>
-        from partition in partitions.Unordered.Where(partition => partition.Damage is not null).Take(DamagedLogsMax)
-        let damage = partition.Damage
+        from partition in partitions.Unordered.Where(partition => partition.Faults.Damage is not null).Take(DamagedLogsMax)
+        let damage = partition.Faults.Damage
         where damage is not null
         select new Measurement<long>(damage.Offset, new("partition", partition.TopicPartition.ToString()), new("file", damage.File));
 

@@ -195,7 +195,10 @@ internal sealed partial class LogCleaner(PartitionTable partitions, LiveConfig l
         var config = live.Current;
         var keysBytesMax = config.Long("log.cleaner.dedupe.buffer.size") / Math.Max(1, config.Int("log.cleaner.threads"));
         var seeds = ((ulong)runtime.Random.NextInt64(), (ulong)runtime.Random.NextInt64());
-        var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.NowMs) { Damaged = partition.ReportDamage };
+        var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.NowMs)
+        {
+            Damaged = partition.Faults.ReportDamage,
+        };
         var (bytes, stepStartedAt) = (0, startedAt);
         foreach (var step in compaction.Run())
         {

@@ -73,7 +73,7 @@ internal sealed class LogScrubber(PartitionTable partitions, LiveConfig live, No
             return;
         try
         {
-            foreach (var bytes in LogScrub.Run(partition.Log, partition.ReportDamage))
+            foreach (var bytes in LogScrub.Run(partition.Log, partition.Faults.ReportDamage))
             {
                 _unpausedBytes += bytes;
                 if (_unpausedBytes < StepBytes)

@@ -26,7 +26,7 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
     {
         try
         {
-            while (partition.Damage is { } damage)
+            while (partition.Faults.Damage is { } damage)
             {
                 using var repair = SegmentRepair.Begin(partition.Log, damage.Offset, NowMs);
                 var outcome = repair is null ? RepairOutcome.Impossible : await CopyAsync(partition, repair);
@@ -34,7 +34,7 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
                     return outcome;
                 if (!repair!.TryFinish(NowMs))
                     return RepairOutcome.Impossible;
-                partition.OnRepaired(damage);
+                partition.Faults.OnRepaired(damage);
             }
 
             return RepairOutcome.Done;
@@ -49,7 +49,7 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
     {
         var leadership = partition.Leadership;
         var source = new ReplicaSource(self, leadership.Leader, brokers, settings, _client);
-        for (var empty = 0; !partition.IsComplete(repair); )
+        for (var empty = 0; !partition.Faults.IsComplete(repair); )
         {
             using var response = await source.FetchCommittedAsync(
                 partition.TopicId,

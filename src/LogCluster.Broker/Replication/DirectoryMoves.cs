@@ -103,7 +103,7 @@ internal sealed partial class DirectoryMoves(
             var error = move.CopyNext(NowMs, out var bytes);
             quota.Record(bytes);
             if (error == ErrorCode.CorruptMessage)
-                partition.ReportDamage(move.NextOffset);
+                partition.Faults.ReportDamage(move.NextOffset);
             if (error != ErrorCode.None)
                 return false;
             if (bytes >= LogMove.StepBytes)

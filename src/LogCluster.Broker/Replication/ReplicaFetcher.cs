@@ -143,11 +143,15 @@ internal sealed partial class ReplicaFetcher(
             }
 
             // Another leader epoch comes with another assignment.
-            if (followed is { HasFailed: false } && followed.Partition.FollowerPosition is { } position && position.Epoch == followed.Epoch)
+            if (
+                followed is { HasFailed: false }
+                && followed.Partition.Following.Position is { } position
+                && position.Epoch == followed.Epoch
+            )
             {
                 followed.FetchOffset = position.Offset;
                 var wanted = source.Describe(key.Partition, position);
-                if (followed.Partition.LacksSpace)
+                if (followed.Partition.Faults.LacksSpace)
                 {
                     // The leader keeps a replica that asks for nothing out of the ISR. It still learns which records it may delete.
                     wanted.PartitionMaxBytes = 0;
@@ -185,7 +189,7 @@ internal sealed partial class ReplicaFetcher(
             await partition.WaitUntilSyncedAsync(partition.Log.LogEndOffset, left > TimeSpan.Zero ? left : TimeSpan.Zero);
         }
 
-        _unsynced.ForEach(partition => partition.ReportJournalShortage());
+        _unsynced.ForEach(partition => partition.Faults.ReportJournalShortage());
         _unsynced.Clear();
     }
 
@@ -333,7 +337,7 @@ internal sealed partial class ReplicaFetcher(
         var diverging = answer.DivergingEpoch is { EndOffset: >= 0 } part
             ? new OffsetAndEpoch(part.EndOffset, new LeaderEpoch(part.Epoch))
             : (OffsetAndEpoch?)null;
-        var outcome = followed.Partition.ApplyFetchResponse(
+        var outcome = followed.Partition.Following.ApplyFetchResponse(
             followed.Epoch,
             new FetchedPartition(followed.FetchOffset, answer.Records.Memory, answer.HighWatermark, answer.LogStartOffset, diverging)
         );
@@ -385,7 +389,7 @@ internal sealed partial class ReplicaFetcher(
     {
         if (await source.FindBoundsAsync(followed.Partition.TopicPartition, followed.Epoch) is var (start, end))
         {
-            var outcome = followed.Partition.FollowFromBounds(followed.Epoch, start, end);
+            var outcome = followed.Partition.Following.FollowFromBounds(followed.Epoch, start, end);
             if (Report(followed, outcome) == ErrorCode.None && outcome.TruncatedFrom is not null)
                 return;
             var log = followed.Partition.Log;

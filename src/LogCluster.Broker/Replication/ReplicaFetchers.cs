@@ -49,7 +49,7 @@ internal sealed class ReplicaFetchers(
         {
             if (_isStopped)
                 return;
-            var position = partition.FollowerPosition;
+            var position = partition.Following.Position;
             if (_assigned.TryGetValue(partition.TopicPartition, out var known))
             {
                 if (known.Partition == partition && position?.Epoch == known.Epoch)
@@ -86,7 +86,7 @@ internal sealed class ReplicaFetchers(
             {
                 // With another epoch a change of role follows.
                 if (
-                    partition.FollowerPosition is not { } position
+                    partition.Following.Position is not { } position
                     || position.Epoch != epoch
                     || FetcherOf(position.Leader, IndexOf(partition.TopicPartition)) == fetcher
                 )

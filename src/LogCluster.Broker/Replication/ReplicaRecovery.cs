@@ -142,7 +142,7 @@ internal sealed partial class ReplicaRecovery(
     {
         lock (_lock)
         {
-            var isOver = partition.IsClosed || partition.IsOffline || !partition.NeedsRepair;
+            var isOver = partition.IsClosed || partition.IsOffline || !partition.Faults.NeedsRepair;
             if (isOver && _failed.TryGetValue(KeyOf(partition), out var known) && known.Partition == partition)
                 _failed.Remove(KeyOf(partition));
         }
@@ -223,11 +223,11 @@ internal sealed partial class ReplicaRecovery(
     {
         if (partition.IsClosed || partition.IsOffline)
             return true;
-        if (!partition.NeedsRepair && time.GetElapsedTime(failedAt) > Recovered)
+        if (!partition.Faults.NeedsRepair && time.GetElapsedTime(failedAt) > Recovered)
         {
-            if (partition.LacksSpace && partitions.Directories.Of(partition.Log).HasFreeSpace)
-                partition.OnSpaceFreed();
-            if (!partition.LacksSpace)
+            if (partition.Faults.LacksSpace && partitions.Directories.Of(partition.Log).HasFreeSpace)
+                partition.Faults.OnSpaceFreed();
+            if (!partition.Faults.LacksSpace)
                 return true;
         }
 
@@ -242,8 +242,8 @@ internal sealed partial class ReplicaRecovery(
 
         if (leadership.Leader == self || leadership.Leader == NodeId.None)
             return false;
-        if (!partition.NeedsRepair)
-            return !partition.LacksSpace;
+        if (!partition.Faults.NeedsRepair)
+            return !partition.Faults.LacksSpace;
         if (MayRepair(partition))
             return false;
         // Keep it for the next round: a replica that needs repair does not fetch, so it would not fail and be reported again.

@@ -62,7 +62,7 @@ public sealed class LeaderAppends
             return Postpone(ErrorCode.NotEnoughReplicas);
         if (_partition.Log.IsFailed)
         {
-            _partition.ReportFailure();
+            _partition.Faults.ReportFailure();
             return ProduceResult.Refused(ErrorCode.KafkaStorageError, "The log of this partition has failed.");
         }
 
@@ -264,7 +264,7 @@ public sealed class LeaderAppends
     public long? AppendAsCoordinator(Memory<byte> batch, LeaderEpoch epoch)
     {
         if (_partition.Log.IsFailed)
-            _partition.ReportFailure();
+            _partition.Faults.ReportFailure();
         if (!_partition.CanAppend || _partition.Leader is not { } leader || leader.Epoch != epoch)
             return null;
         if (!HasEnoughReplicas(leader, leader.InSync.Members.Length))

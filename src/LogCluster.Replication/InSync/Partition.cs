@@ -1,17 +1,15 @@
-using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Records;
 using LogCluster.Storage;
-using LogCluster.Storage.Disk;
 
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// One replica of a partition with its log: the driver of an <see cref="PartitionCore"/>. It owns the only lock. Appends,
-/// truncations and changes of role happen here, under that lock, so that an append happens under the epoch in force or not at all. Reads of
+/// One replica of a partition with its log: the driver of a <see cref="PartitionCore"/>. It owns the only lock. Appends,
+/// truncations and changes of role happen under that lock, so that an append happens under the epoch in force or not at all. Reads of
 /// the log take no lock. Thread-safe. Requests use it through <see cref="Producing"/> and <see cref="Reading"/>, a fetcher through
-/// <see cref="ApplyFetchResponse"/>.
+/// <see cref="Following"/>.
 /// </summary>
 public sealed class Partition
 {
@@ -26,8 +24,6 @@ public sealed class Partition
     private OffsetMonitor? _synced;
     private volatile bool _isClosed;
     private volatile bool _isOffline;
-    private volatile bool _lacksSpace;
-    private ImmutableList<LogDamage> _damage = [];
     private int _isChangeSignalled;
 
     /// <param name="highWatermark">As of the last checkpoint; the log may have been truncated or deleted past it since.</param>
@@ -57,6 +53,8 @@ public sealed class Partition
         );
         _core = new PartitionCore(parameters, leadership, HighWatermark.Current);
         Producing = new LeaderAppends(this, context);
+        Following = new FollowerAppends(this, _core, _lock, context);
+        Faults = new ReplicaFaults(this, context);
         Reading = new PartitionReads(this, context);
         log.Journal.Synced = OnSynced;
         lock (_lock)
@@ -75,6 +73,10 @@ public sealed class Partition
 
     public PartitionReads Reading { get; }
 
+    public FollowerAppends Following { get; }
+
+    public ReplicaFaults Faults { get; }
+
     public PartitionLeadership Leadership => _core.Leadership;
 
     public PartitionSettings Settings => _settings;
@@ -83,18 +85,6 @@ public sealed class Partition
 
     /// <summary>The log directory of this replica has failed; see <see cref="TakeOffline"/>.</summary>
     public bool IsOffline => _isOffline;
-
-    /// <summary>The disk was too full for the last append. As a follower this replica stays out of the ISR meanwhile.</summary>
-    public bool LacksSpace => _lacksSpace;
-
-    /// <summary>The disk has space again.</summary>
-    public void OnSpaceFreed() => _lacksSpace = false;
-
-    /// <summary>The log cannot be trusted any more: another replica has to take over, and then this log is copied again.</summary>
-    public bool NeedsRepair => Damage is not null || Log.IsFailed;
-
-    /// <summary>The first damage that was found and not repaired yet; null without any. Retention may remove it, too.</summary>
-    public LogDamage? Damage => _damage.IsEmpty ? null : _damage.Find(damage => damage.Offset >= Log.LogStartOffset);
 
     /// <summary>True when another replica has all committed records, as far as the metadata here says.</summary>
     public bool HasOtherInSync => Leadership.InSyncReplicas.Any(replica => replica != _context.Self);
@@ -145,52 +135,6 @@ public sealed class Partition
     {
         if (Volatile.Read(ref _isChangeSignalled) == 0 && Interlocked.Exchange(ref _isChangeSignalled, 1) == 0)
             _context.Changed?.Invoke(this);
-    }
-
-    /// <summary>
-    /// The log cannot serve the batch at this offset. Each damaged file is reported once, not counting damage below the log start offset.
-    /// From any thread.
-    /// </summary>
-    public void ReportDamage(long offset)
-    {
-        var (damage, startOffset) = (new LogDamage(offset, Log.View.FileOf(offset)), Log.LogStartOffset);
-        if (offset >= startOffset)
-        {
-            var isNew = ImmutableInterlocked.Update(ref _damage, known =>
-                known.Exists(other => other.File == damage.File && other.Offset >= startOffset)
-                    ? known
-                    : known.RemoveAll(other => other.Offset < startOffset).Add(damage)
-            );
-            if (isNew)
-            {
-                ReportFailure(new InvalidDataException($"{damage.File} is damaged at offset {offset}."));
-            }
-        }
-    }
-
-    /// <summary>True when a repair has got all records of the damaged file from another replica.</summary>
-    public bool IsComplete(SegmentRepair repair) => _context.Rules.IsRepaired(repair.NextOffset, repair.EndOffset);
-
-    /// <summary>The log has the records of this file again.</summary>
-    public void OnRepaired(LogDamage damage) => ImmutableInterlocked.Update(ref _damage, known => known.Remove(damage));
-
-    /// <summary>
-    /// A follower whose journal cannot grow fetches no more. It gives up its place, or acks=all would wait until it lags.
-    /// </summary>
-    public void ReportJournalShortage()
-    {
-        if (!IsSynced && Log.Journal.Shortage is { } shortage)
-            ReportFailure(shortage);
-    }
-
-    internal void ReportFailure(Exception? reason = null)
-    {
-        if (reason is IOException fault && DiskFull.Is(fault))
-            _lacksSpace = true;
-        _context.ReplicaFailed?.Invoke(
-            this,
-            reason ?? new IOException($"The log of {TopicPartition} has failed and takes no more records.")
-        );
     }
 
     /// <summary>Takes the role that the metadata gives to this node. Metadata older than what is known is ignored.</summary>
@@ -292,8 +236,9 @@ public sealed class Partition
         }
     }
 
-    private void PublishHighWatermark()
+    internal void PublishHighWatermark()
     {
+        Invariant.Check(_lock.IsHeldByCurrentThread);
         var highWatermark = _core.HighWatermark;
         if (highWatermark > HighWatermark.Current)
         {
@@ -334,7 +279,7 @@ public sealed class Partition
             }
             catch (IOException e)
             {
-                ReportFailure(e);
+                Faults.ReportFailure(e);
                 throw;
             }
 
@@ -464,160 +409,6 @@ public sealed class Partition
         }
     }
 
-    /// <summary>Where this follower's next fetch begins; null while it does not follow, or its log needs repair first.</summary>
-    public FollowerPosition? FollowerPosition
-    {
-        get
-        {
-            lock (_lock)
-            {
-                var leadership = Leadership;
-                return NeedsRepair || !_core.Follows(leadership.Epoch)
-                    ? null
-                    : new FollowerPosition(
-                        leadership.Leader,
-                        leadership.Epoch,
-                        Log.LogEndOffset,
-                        Log.LeaderEpochs.Latest,
-                        Log.LogStartOffset,
-                        HighWatermark.Current
-                    );
-            }
-        }
-    }
-
-    private LogState LogState => new(Log.LogStartOffset, Log.LogEndOffset, Log.LeaderEpochs);
-
-    /// <summary>
-    /// Appends or truncates as the leader of <paramref name="epoch"/> answered, and takes over its high watermark and log start offset.
-    /// </summary>
-    public FollowOutcome ApplyFetchResponse(LeaderEpoch epoch, in FetchedPartition answer)
-    {
-        FollowOutcome outcome;
-        _context.Interleave?.Invoke();
-        lock (_lock)
-        {
-            if (!_core.Follows(epoch))
-                return new(ErrorCode.FencedLeaderEpoch);
-            try
-            {
-                var next = _core.OnFetched(answer, LogState);
-                if (next is not { } step)
-                    return new(ErrorCode.None);
-                outcome = step.TruncateTo is null ? Append(step, answer) : Truncate(step);
-            }
-            catch (Exception e) when (e is IOException or ObjectDisposedException)
-            {
-                return FailToFollow(e);
-            }
-        }
-
-        if (outcome.Error == ErrorCode.KafkaStorageError)
-            ReportFailure();
-        SignalChange();
-        return outcome;
-    }
-
-    private FollowOutcome Append(in FollowerStep step, in FetchedPartition answer)
-    {
-        if (step.RestartAt is { } start)
-            Log.TruncateFullyAndStartAt(start, _context.NowMs);
-        // A full disk may have no room for the new batches until the deleted ones are gone.
-        if (answer.LogStartOffset > Log.LogStartOffset)
-        {
-            var refused = FollowBounds(answer);
-            if (refused != ErrorCode.None)
-                return new(refused);
-        }
-
-        if (!step.Batches.IsEmpty)
-        {
-            var appended = Log.AppendAsFollower(step.Batches, _context.NowMs);
-            if (appended.Error != ErrorCode.None)
-                return new(appended.Error);
-            OnSpaceFreed();
-        }
-
-        return new(FollowBounds(answer));
-    }
-
-    /// <summary>Takes over the high watermark and the log start offset, as far as this log reaches.</summary>
-    private ErrorCode FollowBounds(in FetchedPartition answer)
-    {
-        _core.OnFollowed(answer.HighWatermark, Log.LogEndOffset);
-        PublishHighWatermark();
-        return answer.LogStartOffset > Log.LogStartOffset && answer.LogStartOffset <= Log.LogEndOffset
-            ? Log.Retention.AdvanceLogStartOffset(answer.LogStartOffset)
-            : ErrorCode.None;
-    }
-
-    /// <summary>
-    /// OFFSET_OUT_OF_RANGE when the log is as it was. The leader would give the same answer again and again, so the follower has to compare
-    /// the bounds of both logs, see <see cref="FollowFromBounds"/>.
-    /// </summary>
-    private FollowOutcome Truncate(in FollowerStep step)
-    {
-        var (end, latest) = (Log.LogEndOffset, Log.LeaderEpochs.Latest);
-        var offset = step.TruncateTo!.Value;
-        // After metadata was lost, the leader may have been elected from an outdated ISR.
-        var isSaved =
-            offset < end
-            && Leadership.Epoch.Value >= LeaderEpoch.RecoveryLeap
-            && Leadership.Epoch.Value - Log.LeaderEpochs.EpochAt(Math.Max(offset, Log.LogStartOffset)).Value > LeaderEpoch.RecoveryLeap / 2;
-        if (isSaved)
-            TruncatedRecords.Save(Log, offset);
-        Log.TruncateTo(offset, _context.NowMs);
-        var lost = _core.OnTruncated(Log.LogEndOffset);
-        PublishHighWatermark();
-        // The log has read its transactions again, and does not know which of their markers are committed.
-        Log.OnHighWatermarkAdvanced(HighWatermark.Current);
-        var isUnchanged = Log.LogEndOffset == end && Log.LeaderEpochs.Latest == latest;
-        return new(isUnchanged ? ErrorCode.OffsetOutOfRange : ErrorCode.None, end, lost, isSaved);
-    }
-
-    /// <summary>Repairs a log whose end is outside of its leader's log, after the leader answered OFFSET_OUT_OF_RANGE.</summary>
-    public FollowOutcome FollowFromBounds(LeaderEpoch epoch, long leaderStartOffset, long leaderEndOffset)
-    {
-        FollowOutcome outcome;
-        lock (_lock)
-        {
-            if (!_core.Follows(epoch))
-                return new(ErrorCode.FencedLeaderEpoch);
-            try
-            {
-                var step = _core.OnOutOfRange(leaderStartOffset, leaderEndOffset, LogState);
-                outcome =
-                    step.RestartAt is { } start ? Restart(start)
-                    : step.TruncateTo is null ? new(ErrorCode.None)
-                    : Truncate(step) with { Error = ErrorCode.None };
-            }
-            catch (Exception e) when (e is IOException or ObjectDisposedException)
-            {
-                return FailToFollow(e);
-            }
-        }
-
-        SignalChange();
-        return outcome;
-    }
-
-    private FollowOutcome Restart(long offset)
-    {
-        var end = Log.LogEndOffset;
-        Log.TruncateFullyAndStartAt(offset, _context.NowMs);
-        _core.OnRestarted(offset);
-        PublishHighWatermark();
-        return new(ErrorCode.None, end);
-    }
-
-    /// <summary>A log that was closed meanwhile is no failure.</summary>
-    private FollowOutcome FailToFollow(Exception reason)
-    {
-        if (reason is IOException failure)
-            ReportFailure(failure);
-        return new(ErrorCode.KafkaStorageError);
-    }
-
     /// <summary>
     /// The log directory has failed (KIP-112). The replica gives up its role and answers KAFKA_STORAGE_ERROR until the node is restarted,
     /// whatever role the metadata gives.
@@ -650,6 +441,3 @@ public sealed class Partition
         SignalChange();
     }
 }
-
-/// <summary>Damage in a log: the offset of the first batch that cannot be served, and the path of its file.</summary>
-public sealed record LogDamage(long Offset, string File);

@@ -113,7 +113,7 @@ public sealed class PartitionReads
     {
         if (read.Error != ErrorCode.CorruptMessage)
             return PartitionRead.Failed(read.Error);
-        _partition.ReportDamage(offset);
+        _partition.Faults.ReportDamage(offset);
         return PartitionRead.Failed(_partition.HasOtherInSync ? ErrorCode.KafkaStorageError : read.Error) with
         {
             OffsetAfterDamage = read.NextOffset,
@@ -123,7 +123,7 @@ public sealed class PartitionReads
     private PartitionRead Fail(IOException fault, long offset)
     {
         if (LostContent.Is(fault))
-            _partition.ReportDamage(offset);
+            _partition.Faults.ReportDamage(offset);
         return PartitionRead.Failed(ErrorCode.KafkaStorageError);
     }
 

@@ -38,7 +38,7 @@ public sealed class PartitionReplicatedLog(Partition partition, LeaderEpoch epoc
         var read = partition.Log.ReadChecked(offset, bytesMax);
         if (read.Error == ErrorCode.CorruptMessage)
         {
-            partition.ReportDamage(offset);
+            partition.Faults.ReportDamage(offset);
             // Another replica takes over, so the state machine must not skip these records.
             throw partition.HasOtherInSync
                 ? new IOException($"{TopicPartition} is damaged at offset {offset}, and another replica takes over.")

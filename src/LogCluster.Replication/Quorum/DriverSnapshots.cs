@@ -1,17 +1,11 @@
 using LogCluster.Core;
 using LogCluster.Replication.Snapshots;
-using LogCluster.Replication.Voters;
 using LogCluster.Storage;
 
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>The snapshots of a <see cref="RaftDriver"/>'s log, as state machines use them.</summary>
-/// <param name="describe">
-/// Returns the epoch of the last record below an offset, and the voters at that offset; null when the log no longer has it.
-/// </param>
-/// <param name="onTaken">Called when a new snapshot is complete and durable.</param>
-internal sealed class DriverSnapshots(SnapshotStore store, Func<long, (LeaderEpoch Epoch, VoterSet? Voters)?> describe, Action onTaken)
-    : ILogSnapshots
+internal sealed class DriverSnapshots(RaftDriver raft, PartitionLog log, SnapshotStore store, SnapshotOptions options) : ILogSnapshots
 {
     public OffsetAndEpoch? Newest => store.Newest is { Id.Offset: > 0 } newest ? newest.Id : null;
 
@@ -34,10 +28,36 @@ internal sealed class DriverSnapshots(SnapshotStore store, Func<long, (LeaderEpo
 
     public SnapshotWriter? TryCreate(long endOffset, long lastLogTimestampMs)
     {
-        if (endOffset <= (Newest?.Offset ?? 0) || describe(endOffset) is not { } end)
+        if (endOffset <= (Newest?.Offset ?? 0) || raft.DescribeEnd(endOffset) is not { } end)
             return null;
-        return store.Create(new OffsetAndEpoch(endOffset, end.Epoch), lastLogTimestampMs, end.Voters, onTaken);
+        return store.Create(new OffsetAndEpoch(endOffset, end.Epoch), lastLogTimestampMs, end.Voters, OnSnapshotTaken);
     }
+
+    /// <summary>
+    /// Deletes old snapshots, and log that a later one covers. Both are kept for a while, for replicas that are only a little behind.
+    /// </summary>
+    private void OnSnapshotTaken() =>
+        raft.Run(node =>
+        {
+            while (options.MustDeleteOldest(store.All, log.SizeBytes, raft.WallClockMs))
+            {
+                var start = store.All[1].Id;
+                if (start.Offset > log.LogStartOffset)
+                {
+                    // Otherwise the records would stay as long as the active segment.
+                    if (start == store.Newest!.Id)
+                        log.Roll(raft.WallClockMs);
+                    var error = log.Retention.AdvanceLogStartOffset(start.Offset);
+                    Invariant.Check(error == ErrorCode.None);
+                    log.Retention.DeleteOldSegments(raft.HighWatermark.Current, raft.WallClockMs);
+                    node.OnLogStartAdvanced(start);
+                }
+
+                store.DeleteBelow(start.Offset);
+            }
+
+            log.Retention.PurgeDeleted(raft.WallClockMs);
+        });
 }
 
 /// <summary>Reconciles the log with its snapshots at start, after any kind of stop.</summary>

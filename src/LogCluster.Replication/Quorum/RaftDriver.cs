@@ -28,7 +28,6 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     private readonly IQuorumRecordFormat _format;
     private readonly TimeProvider _time;
     private readonly SnapshotStore _snapshots;
-    private readonly SnapshotOptions _snapshotOptions;
     private readonly RaftNode _node;
     private readonly ITimer _timer;
     private readonly TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -41,7 +40,6 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     private RaftAnswer? _answer;
     private int _answerBytesMax;
     private long _requestId;
-    private int _installations;
     private (long EndOffset, long HighWatermark, NodeId Leader, LeaderEpoch Epoch) _announced;
     private bool _hasUnflushed;
     private volatile bool _isLeader;
@@ -66,12 +64,19 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     {
         (_log, _snapshots, _transport, _format, _time) = (log, snapshots, transport, format, time);
         (_election, _logEnd) = (new ElectionStateFile(disk, log.Directory), new LogEndFile(disk, log.Directory));
-        _snapshotOptions = snapshotOptions;
+
         _startedAt = time.GetTimestamp();
         _changes = new OffsetMonitor(time);
         HighWatermark = new OffsetMonitor(time);
         LeadershipChanges = new OffsetMonitor(time);
-        Snapshots = new DriverSnapshots(snapshots, DescribeEnd, OnSnapshotTaken);
+        Snapshots = new DriverSnapshots(this, log, snapshots, snapshotOptions);
+        SnapshotTransfers = new SnapshotTransfers(
+            this,
+            log,
+            snapshots,
+            _logEnd,
+            new SnapshotDownload(snapshots, transport, snapshotOptions.FetchBytesMax)
+        );
         // Retention must not delete records that no snapshot covers.
         log.Config = log.Config with { DeletesByRetention = false, FileDeleteDelayMs = 0 };
         var start = SnapshotStart.Reconcile(log, snapshots, WallClockMs);
@@ -123,15 +128,17 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
 
     public ILogSnapshots Snapshots { get; }
 
+    public SnapshotTransfers SnapshotTransfers { get; }
+
     /// <summary>Counts changes of leader, role and epoch.</summary>
     public OffsetMonitor LeadershipChanges { get; }
 
     /// <summary>Fails when the disk failed and this replica left the quorum; never completes otherwise.</summary>
     public Task Failed => _failed.Task;
 
-    private long NowMs => (long)_time.GetElapsedTime(_startedAt).TotalMilliseconds;
+    internal long NowMs => (long)_time.GetElapsedTime(_startedAt).TotalMilliseconds;
 
-    private long WallClockMs => _time.GetUtcNow().ToUnixTimeMilliseconds();
+    internal long WallClockMs => _time.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>Joins the quorum. A single voter leads when this returns.</summary>
     public void Start() =>
@@ -279,7 +286,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     }
 
     /// <summary>Runs a step of the node, with all its outputs. After a failure this replica leaves the quorum.</summary>
-    private void Run(Action<RaftNode> step)
+    internal void Run(Action<RaftNode> step)
     {
         try
         {
@@ -410,7 +417,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
                 OnFlushed(_log.LogEndOffset);
                 break;
             case RaftOutput.InstallSnapshot install:
-                _ = InstallAsync(install, _node.Epoch, ++_installations);
+                SnapshotTransfers.BeginInstall(install, _node.Epoch);
                 break;
             case RaftOutput.LeadershipChanged changed:
                 // A new leader is announced only after its first record is in the log.
@@ -481,92 +488,10 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         }
     }
 
-    /// <summary>
-    /// Reads a part of a snapshot for another replica, or for an observer without an id (FetchSnapshot, KIP-630). Only the leader serves
-    /// snapshots, and only to replicas that know its epoch. Null when this replica has stopped.
-    /// </summary>
-    public SnapshotChunk? ReadSnapshot(ReplicaKey from, LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax)
-    {
-        SnapshotChunk? answer = null;
-        Run(node =>
-        {
-            var error =
-                epoch < node.Epoch ? ErrorCode.FencedLeaderEpoch
-                : epoch > node.Epoch ? ErrorCode.UnknownLeaderEpoch
-                : !node.IsLeader ? ErrorCode.NotLeaderOrFollower
-                : ErrorCode.None;
-            // The snapshot at offset 0, which a new quorum starts with, has no records.
-            var found = snapshot.Offset > 0 ? _snapshots.Find(snapshot) : null;
-            if (error == ErrorCode.None && found is null)
-                error = ErrorCode.SnapshotNotFound;
-            else if (error == ErrorCode.None && (position < 0 || position >= found!.SizeBytes))
-                error = ErrorCode.PositionOutOfRange;
-            if (error != ErrorCode.None)
-            {
-                answer = SnapshotChunk.Refused(error, node.Epoch, node.Leader, snapshot);
-                return;
-            }
-
-            node.OnSnapshotFetch(from, NowMs);
-            var bytes = _snapshots.ReadBytes(found!, position, bytesMax);
-            answer = new SnapshotChunk(error, node.Epoch, node.Leader, snapshot, found!.SizeBytes, position, bytes);
-        });
-        return answer;
-    }
-
-    /// <summary>Fetches the snapshot and replaces the log with it, unless this replica does not need it any more by then.</summary>
-    private async Task InstallAsync(RaftOutput.InstallSnapshot install, LeaderEpoch epoch, int number)
-    {
-        // Leaves the lock that the caller holds.
-        await Task.Yield();
-        try
-        {
-            var download = new SnapshotDownload(_snapshots, _transport, _snapshotOptions.FetchBytesMax);
-            var fetched = await download.RunAsync(install.Leader, epoch, install.Snapshot, () => IsNeeded(install.Snapshot, number));
-            if (fetched is not { } whole)
-                return;
-            using var part = whole.Part;
-            Run(node =>
-            {
-                if (number != _installations || !node.IsInstalling(install.Snapshot))
-                    return;
-                if (node.LostEnd is null)
-                    _logEnd.OnTruncating(install.Snapshot);
-                _snapshots.Adopt(part, whole.Info);
-                _log.TruncateFullyAndStartAt(install.Snapshot.Offset, WallClockMs);
-                node.OnSnapshotInstalled(install.Snapshot, whole.Info.Voters, NowMs);
-                _snapshots.DeleteBelow(install.Snapshot.Offset);
-            });
-        }
-        catch (Exception e) when (e is IOException or InvalidDataException)
-        {
-            Run(node =>
-            {
-                if (number == _installations && node.IsInstalling(install.Snapshot))
-                    node.OnSnapshotFailed(NowMs);
-            });
-        }
-        catch (Exception e)
-        {
-            Fail(e);
-        }
-    }
-
-    private bool IsNeeded(OffsetAndEpoch snapshot, int number)
-    {
-        var isNeeded = false;
-        Run(node =>
-        {
-            isNeeded = number == _installations && node.IsInstalling(snapshot);
-            if (isNeeded)
-                node.OnSnapshotProgress(NowMs);
-        });
-        return isNeeded;
-    }
-
     private VoterSet? VotersOf(OffsetAndEpoch start) => start.Offset == 0 ? null : _snapshots.Find(start)?.Voters;
 
-    private (LeaderEpoch Epoch, VoterSet? Voters)? DescribeEnd(long endOffset)
+    /// <summary>The epoch of the last record below an offset, and the voters there; null when the log no longer has it.</summary>
+    internal (LeaderEpoch Epoch, VoterSet? Voters)? DescribeEnd(long endOffset)
     {
         lock (_sync)
         {
@@ -575,33 +500,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         }
     }
 
-    /// <summary>
-    /// Deletes old snapshots, and log that a later one covers. Both are kept for a while, for replicas that are only a little behind.
-    /// </summary>
-    private void OnSnapshotTaken() =>
-        Run(node =>
-        {
-            while (_snapshotOptions.MustDeleteOldest(_snapshots.All, _log.SizeBytes, WallClockMs))
-            {
-                var start = _snapshots.All[1].Id;
-                if (start.Offset > _log.LogStartOffset)
-                {
-                    // Otherwise the records would stay as long as the active segment.
-                    if (start == _snapshots.Newest!.Id)
-                        _log.Roll(WallClockMs);
-                    var error = _log.Retention.AdvanceLogStartOffset(start.Offset);
-                    Invariant.Check(error == ErrorCode.None);
-                    _log.Retention.DeleteOldSegments(HighWatermark.Current, WallClockMs);
-                    node.OnLogStartAdvanced(start);
-                }
-
-                _snapshots.DeleteBelow(start.Offset);
-            }
-
-            _log.Retention.PurgeDeleted(WallClockMs);
-        });
-
-    private void Fail(Exception reason)
+    internal void Fail(Exception reason)
     {
         _failure ??= reason;
         Stop();

@@ -67,7 +67,7 @@ public sealed class FailOverTests
     {
         using var cluster = new ReplicaCluster();
         cluster[1].Produce(1, "a");
-        var position = cluster[2].Partition.FollowerPosition!.Value;
+        var position = cluster[2].Partition.Following.Position!.Value;
         var response = cluster[2].Ask(cluster[1], position);
         Elect(cluster, 3);
         Assert.Equal(ErrorCode.FencedLeaderEpoch, cluster[2].Take(position, response));
@@ -82,7 +82,7 @@ public sealed class FailOverTests
         cluster.Replicate(1, 2, 3);
         cluster[1].Produce(1, "lost");
         cluster[3].FetchFrom(cluster[1]);
-        var position = cluster[3].Partition.FollowerPosition!.Value;
+        var position = cluster[3].Partition.Following.Position!.Value;
         cluster[1].BeforeRead = () =>
         {
             Elect(cluster, 2, knownBy: [1, 2]);
@@ -101,15 +101,15 @@ public sealed class FailOverTests
         using var cluster = new ReplicaCluster();
         cluster[1].Produce(1, "a");
         cluster.Replicate(1, 2, 3);
-        var position = cluster[2].Partition.FollowerPosition!.Value;
+        var position = cluster[2].Partition.Following.Position!.Value;
         var later = ReplicaNode.Batch("b");
         BinaryPrimitives.WriteInt64BigEndian(later.Span, 1);
         BinaryPrimitives.WriteInt32BigEndian(later.Span[RecordBatchLayout.LeaderEpochAt..], 1);
         var response = new FetchedPartition(1, later, 1, 0, null);
-        cluster[2].Partition.ApplyFetchResponse(position.Epoch, response);
+        cluster[2].Partition.Following.ApplyFetchResponse(position.Epoch, response);
         Assert.Equal(1, cluster[2].End);
         // The leader still leads, so a disk changed the epoch.
-        cluster[2].Partition.ApplyFetchResponse(position.Epoch, response);
+        cluster[2].Partition.Following.ApplyFetchResponse(position.Epoch, response);
         Assert.Equal(2, cluster[2].End);
     }
 
@@ -130,7 +130,7 @@ public sealed class FailOverTests
     {
         using var cluster = new ReplicaCluster();
         cluster[1].Produce(1, "a");
-        var position = cluster[2].Partition.FollowerPosition!.Value;
+        var position = cluster[2].Partition.Following.Position!.Value;
         var (first, second) = (cluster[2].Ask(cluster[1], position), cluster[2].Ask(cluster[1], position));
         Assert.Equal(ErrorCode.None, cluster[2].Take(position, first));
         Assert.Equal(ErrorCode.None, cluster[2].Take(position, second));
@@ -190,7 +190,7 @@ public sealed class FailOverTests
         cluster.Controller.ElectUnclean(new NodeId(1));
         cluster[1].Start(cluster.Controller.State);
         cluster.Publish(2, 3);
-        var position = cluster[2].Partition.FollowerPosition!.Value;
+        var position = cluster[2].Partition.Following.Position!.Value;
         var outcome = Follow(cluster, position);
         Assert.True(outcome.LostBelowHighWatermark > 0);
         Assert.Equal(cluster[2].End, cluster[2].HighWatermark);
@@ -203,7 +203,7 @@ public sealed class FailOverTests
             return cluster[2].TakeBoundsOf(cluster[1]);
         Assert.NotNull(read.Diverging);
         return cluster[2]
-            .Partition.ApplyFetchResponse(
+            .Partition.Following.ApplyFetchResponse(
                 position.Epoch,
                 new FetchedPartition(position.Offset, default, read.HighWatermark, read.LogStartOffset, read.Diverging)
             );

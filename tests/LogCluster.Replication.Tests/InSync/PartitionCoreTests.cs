@@ -29,7 +29,7 @@ public sealed class PartitionCoreTests
     {
         using var cluster = new ReplicaCluster();
         cluster[1].Produce(-1, "a");
-        var (second, third) = (cluster[2].Partition.FollowerPosition!.Value, cluster[3].Partition.FollowerPosition!.Value);
+        var (second, third) = (cluster[2].Partition.Following.Position!.Value, cluster[3].Partition.Following.Position!.Value);
         var response = cluster[2].Ask(cluster[1], second);
         cluster[3].Ask(cluster[1], third).Slice!.Dispose();
         // The response is sent, but the leader does not know yet that it arrived.
@@ -88,7 +88,7 @@ public sealed class PartitionCoreTests
         Assert.Equal(ErrorCode.KafkaStorageError, cluster[2].FetchFrom(cluster[1]));
         cluster.Controller.Elect(new NodeId(2));
         cluster.Publish();
-        Assert.Null(cluster[1].Partition.FollowerPosition);
+        Assert.Null(cluster[1].Partition.Following.Position);
         cluster.Controller.Elect(new NodeId(1));
         cluster.Publish();
         Assert.False(cluster[1].Partition.IsLeader);
@@ -129,7 +129,7 @@ public sealed class PartitionCoreTests
         for (var i = 0; i < 20; i++)
         {
             cluster[1].Produce(-1, $"{i}");
-            var position = cluster[2].Partition.FollowerPosition!.Value;
+            var position = cluster[2].Partition.Following.Position!.Value;
             var response = cluster[2].Ask(cluster[1], position);
             cluster[1].Produce(-1, $"{i}, while the answer was under way");
             cluster[2].Take(position, response);

@@ -126,7 +126,10 @@ public sealed class PartitionTests : IDisposable
         Assert.Equal(3, partition.LastStableOffset);
 
         partition.Apply(Leadership(5, isLeader: false));
-        partition.ApplyFetchResponse(new LeaderEpoch(5), new FetchedPartition(3, default, 2, 0, new OffsetAndEpoch(2, new LeaderEpoch(4))));
+        partition.Following.ApplyFetchResponse(
+            new LeaderEpoch(5),
+            new FetchedPartition(3, default, 2, 0, new OffsetAndEpoch(2, new LeaderEpoch(4)))
+        );
 
         Assert.Equal((2, 2), (partition.HighWatermark.Current, partition.LastStableOffset));
     }
@@ -146,12 +149,12 @@ public sealed class PartitionTests : IDisposable
         var partition = Lead(epoch: 0);
         partition.Producing.Append(Batch("a"), -1, 12);
         partition.Producing.Append(Batch("b"), -1, 12);
-        partition.ReportDamage(0);
-        Assert.Equal(0, partition.Damage?.Offset);
+        partition.Faults.ReportDamage(0);
+        Assert.Equal(0, partition.Faults.Damage?.Offset);
         partition.Log.Retention.AdvanceLogStartOffset(1);
-        Assert.Null(partition.Damage);
-        partition.ReportDamage(1);
-        Assert.Equal(1, partition.Damage?.Offset);
+        Assert.Null(partition.Faults.Damage);
+        partition.Faults.ReportDamage(1);
+        Assert.Equal(1, partition.Faults.Damage?.Offset);
     }
 
     [Fact]

@@ -130,7 +130,7 @@ internal sealed class RandomHistory : IDisposable
             return;
         }
 
-        if (node.Partition.FollowerPosition is not { } position || _cluster[position.Leader.Value] is not { IsUp: true } leader)
+        if (node.Partition.Following.Position is not { } position || _cluster[position.Leader.Value] is not { IsUp: true } leader)
             return;
         var read = node.Ask(leader, position);
         if (OneIn(8))

@@ -124,7 +124,7 @@ internal sealed class ReplicaNode : IDisposable
     /// <summary>Fetches once from another node, and appends the response. Returns the error of the response or of the append.</summary>
     public ErrorCode FetchFrom(ReplicaNode leader)
     {
-        if (Partition.FollowerPosition is not { } position)
+        if (Partition.Following.Position is not { } position)
             return ErrorCode.NotLeaderOrFollower;
         return Take(position, Ask(leader, position));
     }
@@ -145,7 +145,7 @@ internal sealed class ReplicaNode : IDisposable
         var records = new byte[read.LengthBytes];
         slice?.CopyTo(0, records);
         return Partition
-            .ApplyFetchResponse(
+            .Following.ApplyFetchResponse(
                 position.Epoch,
                 new FetchedPartition(position.Offset, records, read.HighWatermark, read.LogStartOffset, read.Diverging)
             )
@@ -154,7 +154,7 @@ internal sealed class ReplicaNode : IDisposable
 
     /// <summary>Handles OFFSET_OUT_OF_RANGE.</summary>
     public FollowOutcome TakeBoundsOf(ReplicaNode leader) =>
-        Partition.FollowFromBounds(KnownEpoch, leader.Partition.Log.LogStartOffset, leader.Partition.Log.LogEndOffset);
+        Partition.Following.FollowFromBounds(KnownEpoch, leader.Partition.Log.LogStartOffset, leader.Partition.Log.LogEndOffset);
 
     /// <summary>The values in the log, as "epoch:value".</summary>
     public string[] Records()

@@ -202,7 +202,7 @@ internal sealed class DriverCluster
             await Delay();
             if (to.Raft is not { } raft)
                 throw new IOException("The peer is down.");
-            var chunk = await to.On(() => Task.FromResult(raft.ReadSnapshot(Key, epoch, snapshot, position, bytesMax)));
+            var chunk = await to.On(() => Task.FromResult(raft.SnapshotTransfers.Read(Key, epoch, snapshot, position, bytesMax)));
             await Delay();
             return chunk ?? throw new IOException("The peer has stopped.");
         }

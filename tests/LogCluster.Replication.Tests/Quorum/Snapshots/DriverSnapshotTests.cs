@@ -177,7 +177,7 @@ public sealed class DriverSnapshotTests
         var raft = leader.Raft!;
         var snapshot = leader.Snapshots!.Newest!;
         SnapshotChunk Ask(RaftDriverOf of, LeaderEpoch epoch, OffsetAndEpoch id, long position, int bytesMax = 100) =>
-            (of == RaftDriverOf.Leader ? raft : follower.Raft!).ReadSnapshot(ReplicaKey.None, epoch, id, position, bytesMax)!;
+            (of == RaftDriverOf.Leader ? raft : follower.Raft!).SnapshotTransfers.Read(ReplicaKey.None, epoch, id, position, bytesMax)!;
 
         var epoch = raft.LeaderEpoch;
         var (older, newer) = (new LeaderEpoch(epoch.Value - 1), new LeaderEpoch(epoch.Value + 1));

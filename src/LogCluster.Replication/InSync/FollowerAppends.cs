@@ -1,0 +1,177 @@
+using LogCluster.Core;
+using LogCluster.Storage;
+
+namespace LogCluster.Replication.InSync;
+
+/// <summary>
+/// How a follower makes its log equal to that of its leader: it appends, truncates or restarts as the core decides. Thread-safe: it holds
+/// the lock of the partition, so a change happens under the epoch in force or not at all.
+/// </summary>
+public sealed class FollowerAppends
+{
+    private readonly Partition _partition;
+    private readonly PartitionCore _core;
+    private readonly Lock _lock;
+    private readonly ReplicationContext _context;
+
+    internal FollowerAppends(Partition partition, PartitionCore core, Lock partitionLock, ReplicationContext context) =>
+        (_partition, _core, _lock, _context) = (partition, core, partitionLock, context);
+
+    private PartitionLog Log => _partition.Log;
+
+    private PartitionLeadership Leadership => _core.Leadership;
+
+    private LogState LogState => new(Log.LogStartOffset, Log.LogEndOffset, Log.LeaderEpochs);
+
+    /// <summary>Where this follower's next fetch begins; null while it does not follow, or its log needs repair first.</summary>
+    public FollowerPosition? Position
+    {
+        get
+        {
+            lock (_lock)
+            {
+                var leadership = Leadership;
+                return _partition.Faults.NeedsRepair || !_core.Follows(leadership.Epoch)
+                    ? null
+                    : new FollowerPosition(
+                        leadership.Leader,
+                        leadership.Epoch,
+                        Log.LogEndOffset,
+                        Log.LeaderEpochs.Latest,
+                        Log.LogStartOffset,
+                        _partition.HighWatermark.Current
+                    );
+            }
+        }
+    }
+
+    /// <summary>
+    /// Appends or truncates as the leader of <paramref name="epoch"/> answered, and takes over its high watermark and log start offset.
+    /// </summary>
+    public FollowOutcome ApplyFetchResponse(LeaderEpoch epoch, in FetchedPartition response)
+    {
+        FollowOutcome outcome;
+        _context.Interleave?.Invoke();
+        lock (_lock)
+        {
+            if (!_core.Follows(epoch))
+                return new(ErrorCode.FencedLeaderEpoch);
+            try
+            {
+                var next = _core.OnFetched(response, LogState);
+                if (next is not { } step)
+                    return new(ErrorCode.None);
+                outcome = step.TruncateTo is null ? Append(step, response) : Truncate(step);
+            }
+            catch (Exception e) when (e is IOException or ObjectDisposedException)
+            {
+                return FailToFollow(e);
+            }
+        }
+
+        if (outcome.Error == ErrorCode.KafkaStorageError)
+            _partition.Faults.ReportFailure();
+        _partition.SignalChange();
+        return outcome;
+    }
+
+    private FollowOutcome Append(in FollowerStep step, in FetchedPartition response)
+    {
+        if (step.RestartAt is { } start)
+            Log.TruncateFullyAndStartAt(start, _context.NowMs);
+        // A full disk may have no room for the new batches until the deleted ones are gone.
+        if (response.LogStartOffset > Log.LogStartOffset)
+        {
+            var refused = FollowBounds(response);
+            if (refused != ErrorCode.None)
+                return new(refused);
+        }
+
+        if (!step.Batches.IsEmpty)
+        {
+            var appended = Log.AppendAsFollower(step.Batches, _context.NowMs);
+            if (appended.Error != ErrorCode.None)
+                return new(appended.Error);
+            _partition.Faults.OnSpaceFreed();
+        }
+
+        return new(FollowBounds(response));
+    }
+
+    /// <summary>Takes over the high watermark and the log start offset, as far as this log reaches.</summary>
+    private ErrorCode FollowBounds(in FetchedPartition response)
+    {
+        _core.OnFollowed(response.HighWatermark, Log.LogEndOffset);
+        _partition.PublishHighWatermark();
+        return response.LogStartOffset > Log.LogStartOffset && response.LogStartOffset <= Log.LogEndOffset
+            ? Log.Retention.AdvanceLogStartOffset(response.LogStartOffset)
+            : ErrorCode.None;
+    }
+
+    /// <summary>
+    /// OFFSET_OUT_OF_RANGE when the log is as it was. The leader would give the same answer again and again, so the follower has to compare
+    /// the bounds of both logs, see <see cref="FollowFromBounds"/>.
+    /// </summary>
+    private FollowOutcome Truncate(in FollowerStep step)
+    {
+        var (end, latest) = (Log.LogEndOffset, Log.LeaderEpochs.Latest);
+        var offset = step.TruncateTo!.Value;
+        // After metadata was lost, the leader may have been elected from an outdated ISR.
+        var isSaved =
+            offset < end
+            && Leadership.Epoch.Value >= LeaderEpoch.RecoveryLeap
+            && Leadership.Epoch.Value - Log.LeaderEpochs.EpochAt(Math.Max(offset, Log.LogStartOffset)).Value > LeaderEpoch.RecoveryLeap / 2;
+        if (isSaved)
+            TruncatedRecords.Save(Log, offset);
+        Log.TruncateTo(offset, _context.NowMs);
+        var lost = _core.OnTruncated(Log.LogEndOffset);
+        _partition.PublishHighWatermark();
+        // The log has read its transactions again, and does not know which of their markers are committed.
+        Log.OnHighWatermarkAdvanced(_partition.HighWatermark.Current);
+        var isUnchanged = Log.LogEndOffset == end && Log.LeaderEpochs.Latest == latest;
+        return new(isUnchanged ? ErrorCode.OffsetOutOfRange : ErrorCode.None, end, lost, isSaved);
+    }
+
+    /// <summary>Repairs a log whose end is outside of its leader's log, after the leader answered OFFSET_OUT_OF_RANGE.</summary>
+    public FollowOutcome FollowFromBounds(LeaderEpoch epoch, long leaderStartOffset, long leaderEndOffset)
+    {
+        FollowOutcome outcome;
+        lock (_lock)
+        {
+            if (!_core.Follows(epoch))
+                return new(ErrorCode.FencedLeaderEpoch);
+            try
+            {
+                var step = _core.OnOutOfRange(leaderStartOffset, leaderEndOffset, LogState);
+                outcome =
+                    step.RestartAt is { } start ? Restart(start)
+                    : step.TruncateTo is null ? new(ErrorCode.None)
+                    : Truncate(step) with { Error = ErrorCode.None };
+            }
+            catch (Exception e) when (e is IOException or ObjectDisposedException)
+            {
+                return FailToFollow(e);
+            }
+        }
+
+        _partition.SignalChange();
+        return outcome;
+    }
+
+    private FollowOutcome Restart(long offset)
+    {
+        var end = Log.LogEndOffset;
+        Log.TruncateFullyAndStartAt(offset, _context.NowMs);
+        _core.OnRestarted(offset);
+        _partition.PublishHighWatermark();
+        return new(ErrorCode.None, end);
+    }
+
+    /// <summary>A log that was closed meanwhile is no failure.</summary>
+    private FollowOutcome FailToFollow(Exception reason)
+    {
+        if (reason is IOException failure)
+            _partition.Faults.ReportFailure(failure);
+        return new(ErrorCode.KafkaStorageError);
+    }
+}
