@@ -314,7 +314,7 @@ public sealed class BrokerNode(
             Groups = replicas.Groups,
             Transactions = replicas.Transactions,
             Markers = replicas.Markers,
-            Confirmations = replicas.Confirmations,
+            Verifier = replicas.Verifier,
             ProducerIds = replicas.ProducerIds,
             Advertised = new AdvertisedListeners(settings),
             SelectsReplicasByRack = RackAwareReplicas.IsConfigured(config),

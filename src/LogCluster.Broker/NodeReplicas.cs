@@ -120,7 +120,7 @@ internal sealed partial class NodeReplicas : IDisposable
             Loaded = transactionLogger.LogTransactionsLoaded,
         };
         _confirmationConnections = new BrokerConnections($"transactions-{self}", Replication.AddressOf, runtime.Network, runtime.Time);
-        Confirmations = new TransactionConfirmations(self, Transactions, _confirmationConnections, () => Replication.Image, runtime.Time);
+        Confirmations = new PartitionVerifier(self, Transactions, _confirmationConnections, () => Replication.Image, runtime.Time);
         _maintenance = new LogMaintenance(Partitions, changed, storage.Directories, config, runtime);
         _cleaner = new LogCleaner(Partitions, Live, runtime);
         metrics?.Observe(_cleaner);
@@ -142,7 +142,7 @@ internal sealed partial class NodeReplicas : IDisposable
 
     public MarkerWriter Markers { get; }
 
-    public TransactionConfirmations Confirmations { get; }
+    public PartitionVerifier Confirmations { get; }
 
     public ProducerIdPool ProducerIds { get; }
 

@@ -55,7 +55,7 @@ public interface IReplicatedLog
     IByteRegion? Read(long offset, int bytesMax);
 
     /// <summary>Which parts of transactions the log accepts; null where there are no transactions.</summary>
-    TransactionChecks? Transactions => null;
+    TransactionVerification? Transactions => null;
 
     /// <summary>Snapshots of the state at earlier offsets; null for a log without any.</summary>
     ILogSnapshots? Snapshots => null;

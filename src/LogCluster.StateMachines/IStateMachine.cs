@@ -17,7 +17,7 @@ public interface IStateMachine
     void Apply(AppliedRecord record);
 
     /// <summary>A transaction ended in this log: its pending records become valid now, or never do.</summary>
-    void ApplyTransactionEnd(TransactionEnd end) { }
+    void ApplyMarker(AppliedMarker end) { }
 
     /// <summary>
     /// The host calls this after each batch, when every record below <paramref name="nextOffset"/> is applied. A good moment to publish a
@@ -57,7 +57,7 @@ public readonly ref struct AppliedRecord(long offset, long timestampMs, ReadOnly
 
     /// <summary>
     /// The transactional producer of the record, -1 outside of transactions. Such a record is pending until
-    /// <see cref="IStateMachine.ApplyTransactionEnd"/> reports how its transaction ended (KIP-98).
+    /// <see cref="IStateMachine.ApplyMarker"/> reports how its transaction ended (KIP-98).
     /// </summary>
     public long TransactionalProducerId { get; init; } = NoProducer;
 
@@ -65,4 +65,4 @@ public readonly ref struct AppliedRecord(long offset, long timestampMs, ReadOnly
 }
 
 /// <summary>A transaction marker in the log: <paramref name="ProducerId"/> committed or aborted its transaction here.</summary>
-public readonly record struct TransactionEnd(long Offset, long ProducerId, bool IsCommit);
+public readonly record struct AppliedMarker(long Offset, long ProducerId, bool IsCommit);

@@ -191,7 +191,7 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
         while (records.MoveNext())
         {
             if (EndTransactionMarker.TryRead(records.Current, out var marker))
-                machine.ApplyTransactionEnd(new TransactionEnd(records.Current.Offset, batch.Header.ProducerId, marker.IsCommit));
+                machine.ApplyMarker(new AppliedMarker(records.Current.Offset, batch.Header.ProducerId, marker.IsCommit));
         }
 
         CheckFault(records.Fault, batch.BaseOffset);

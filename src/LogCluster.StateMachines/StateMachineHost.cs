@@ -424,7 +424,7 @@ public sealed class StateMachineHost<TMachine>
 
         if (decision.Transaction is { Marker: { } marker } ended)
         {
-            _machine.ApplyTransactionEnd(new TransactionEnd(_baseOffset, ended.ProducerId, marker.IsCommit));
+            _machine.ApplyMarker(new AppliedMarker(_baseOffset, ended.ProducerId, marker.IsCommit));
             marker.AppendTo(_batch, ended.ProducerId, ended.ProducerEpoch, _timers.NowMs);
         }
 

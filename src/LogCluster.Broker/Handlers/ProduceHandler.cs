@@ -10,7 +10,7 @@ namespace LogCluster.Broker.Handlers;
 /// <summary>
 /// Produce 3-13: appends one batch for each partition, straight from the request's memory. All appends happen before the first wait, so
 /// several acks=all requests of a connection wait for their replicas side by side. Only the first batch of a transaction waits before: its
-/// coordinator has to confirm the partition, or from version 12 on adds it (KIP-890). From version 10 on errors name the current leader
+/// coordinator has to verify the partition, or from version 12 on adds it (KIP-890). From version 10 on errors name the current leader
 /// (KIP-951). Only coordinators write to the cluster's own topics. With acks=0 there is no response; a failure closes the connection, as in
 /// Kafka, so that the client refreshes its metadata.
 /// </summary>
@@ -30,9 +30,9 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
     protected override async ValueTask<ProduceResponse?> HandleAsync(ProduceRequest request, RequestContext context)
     {
         var transaction = ProducedTransaction.Find(broker, request, context.Version);
-        var (response, pending) = transaction is { MustConfirm: true }
-            ? await ConfirmAndAppendAsync(request, transaction, context)
-            : Append(request, transaction, context.Version);
+        var (response, pending) = transaction is { MustVerify: true }
+            ? await VerifyAndAppendAsync(request, transaction, context)
+            : AppendAll(request, transaction, context.Version);
         context.ReleaseRequest();
         if (request.Acks == 0)
             return EndWithoutResponse(response);
@@ -48,7 +48,7 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
     }
 
     /// <summary>The next request of the connection waits, too: its batches have to come after these.</summary>
-    private async ValueTask<(ProduceResponse Response, List<Pending>? Pending)> ConfirmAndAppendAsync(
+    private async ValueTask<(ProduceResponse Response, List<Pending>? Pending)> VerifyAndAppendAsync(
         ProduceRequest request,
         ProducedTransaction transaction,
         RequestContext context
@@ -58,8 +58,8 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         context.Ordered = appended.Task;
         try
         {
-            await transaction.ConfirmAsync(broker.Confirmations);
-            return Append(request, transaction, context.Version);
+            await transaction.VerifyAsync(broker.Verifier);
+            return AppendAll(request, transaction, context.Version);
         }
         finally
         {
@@ -67,7 +67,7 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         }
     }
 
-    private (ProduceResponse Response, List<Pending>? Pending) Append(
+    private (ProduceResponse Response, List<Pending>? Pending) AppendAll(
         ProduceRequest request,
         ProducedTransaction? transaction,
         short version
@@ -80,7 +80,7 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
             var topicResponse = new ProduceResponse.TopicProduceResponse { Name = topic.Name, TopicId = topic.TopicId };
             foreach (var data in topic.PartitionData)
             {
-                var (partition, outcome) = Append(request, topic, data, transaction, version);
+                var (partition, outcome) = AppendToPartition(request, topic, data, transaction, version);
                 broker.Metrics?.Records.Produced(partition?.TopicPartition.Topic ?? topic.Name, data.Records.Length, outcome.Error);
                 var partitionResponse = Describe(data.Index, outcome);
                 topicResponse.PartitionResponses.Add(partitionResponse);
@@ -123,7 +123,7 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
             );
     }
 
-    private (Partition? Partition, ProduceResult Outcome) Append(
+    private (Partition? Partition, ProduceResult Outcome) AppendToPartition(
         ProduceRequest request,
         ProduceRequest.TopicProduceData topic,
         ProduceRequest.PartitionProduceData data,
@@ -145,25 +145,31 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
             );
         if (data.Records.IsNull)
             return (partition, ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition."));
-        var outcome = Append(partition, data.Records.Memory, request.Acks, version, transaction?.AdmissionOf(partition.TopicPartition));
+        var outcome = AppendBatch(
+            partition,
+            data.Records.Memory,
+            request.Acks,
+            version,
+            transaction?.VerificationOf(partition.TopicPartition)
+        );
         if (outcome.Error != ErrorCode.None)
             transaction?.ExpectRetry(partition);
         return (partition, outcome);
     }
 
-    private static ProduceResult Append(
+    private static ProduceResult AppendBatch(
         Partition partition,
         ReadOnlyMemory<byte> data,
         short acks,
         short version,
-        TransactionAdmission? admission
+        Verification? verification
     )
     {
-        if (admission is { Error: not ErrorCode.None } refused)
+        if (verification is { Error: not ErrorCode.None } refused)
             return ProduceResult.Refused(refused.Error, refused.Message);
         // Only this request uses its memory: the log patches offsets into it and writes it.
         var records = System.Runtime.InteropServices.MemoryMarshal.AsMemory(data);
-        return partition.Producing.Append(records, acks, version, admission?.Guard);
+        return partition.Producing.Append(records, acks, version, verification?.Guard);
     }
 
     internal static Partition? Find(BrokerEnvironment broker, ProduceRequest.TopicProduceData topic, int index, short version) =>

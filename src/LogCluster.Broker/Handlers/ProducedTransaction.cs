@@ -11,7 +11,7 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// The transaction of a Produce request. Its coordinator has to confirm the partitions that do not know it yet; otherwise a batch that
+/// The transaction of a Produce request. Its coordinator has to verify the partitions that do not know it yet; otherwise a batch that
 /// comes late would begin a transaction without an end. Belongs to one request.
 /// </summary>
 internal sealed class ProducedTransaction
@@ -22,7 +22,7 @@ internal sealed class ProducedTransaction
     /// <summary>The first version with TRANSACTION_ABORTABLE.</summary>
     private const short AbortableVersion = 11;
 
-    private readonly Dictionary<TopicPartition, TransactionAdmission> _admissions = [];
+    private readonly Dictionary<TopicPartition, Verification> _verifications = [];
     private readonly List<(Partition Partition, ReadOnlyMemory<byte> Records, int BaseSequence)> _first = [];
     private readonly TransactionalProducer _producer;
     private readonly short _version;
@@ -33,7 +33,7 @@ internal sealed class ProducedTransaction
     public ProduceResult? Refusal { get; private set; }
 
     /// <summary>False when every batch may be appended at once.</summary>
-    public bool MustConfirm { get; private set; }
+    public bool MustVerify { get; private set; }
 
     /// <summary>Null for a request without transactional batches.</summary>
     public static ProducedTransaction? Find(BrokerEnvironment broker, ProduceRequest request, short version)
@@ -67,23 +67,23 @@ internal sealed class ProducedTransaction
         }
 
         if (found is { Refusal: null, _first.Count: > 0 })
-            found.MustConfirm = version >= AddingVersion || broker.VerifiesTransactions;
+            found.MustVerify = version >= AddingVersion || broker.VerifiesTransactions;
         return found;
     }
 
     private void Add(Partition partition, ReadOnlyMemory<byte> records, int baseSequence)
     {
-        if (partition.Producing.GuardUnknownTransaction(records.Span) is not { } guard)
+        if (partition.Producing.StartVerification(records.Span) is not { } guard)
             return;
-        _admissions[partition.TopicPartition] = new TransactionAdmission(guard, ErrorCode.None, null);
+        _verifications[partition.TopicPartition] = new Verification(guard, ErrorCode.None, null);
         _first.Add((partition, records, baseSequence));
     }
 
-    public async Task ConfirmAsync(TransactionConfirmations confirmations)
+    public async Task VerifyAsync(PartitionVerifier verifier)
     {
         var asked = _first.Select(first => first.Partition.TopicPartition).Distinct().Order().ToList();
-        foreach (var (partition, error) in await confirmations.ConfirmAsync(_producer, asked, adds: _version >= AddingVersion, RenewGuards))
-            _admissions[partition] = _admissions[partition].With(error, _version >= AbortableVersion);
+        foreach (var (partition, error) in await verifier.VerifyAsync(_producer, asked, adds: _version >= AddingVersion, RenewGuards))
+            _verifications[partition] = _verifications[partition].With(error, _version >= AbortableVersion);
         if (_version < AddingVersion)
             return;
         // With an epoch of its own, a transaction begins at 0 in each partition. Another sequence follows a batch that was refused and will
@@ -93,10 +93,10 @@ internal sealed class ProducedTransaction
         );
         foreach (
             var (partition, _, _) in ofUnknownProducer.Where(first =>
-                _admissions[first.Partition.TopicPartition] is { Error: ErrorCode.None, Guard: not null }
+                _verifications[first.Partition.TopicPartition] is { Error: ErrorCode.None, Guard: not null }
             )
         )
-            _admissions[partition.TopicPartition] = _admissions[partition.TopicPartition] with
+            _verifications[partition.TopicPartition] = _verifications[partition.TopicPartition] with
             {
                 Error = ErrorCode.OutOfOrderSequenceNumber,
             };
@@ -108,9 +108,9 @@ internal sealed class ProducedTransaction
         var hasChanged = false;
         foreach (var (partition, records, _) in _first)
         {
-            var (former, guard) = (_admissions[partition.TopicPartition], partition.Producing.GuardUnknownTransaction(records.Span));
+            var (former, guard) = (_verifications[partition.TopicPartition], partition.Producing.StartVerification(records.Span));
             hasChanged |= guard is not null && guard != former.Guard;
-            _admissions[partition.TopicPartition] = former with { Guard = guard };
+            _verifications[partition.TopicPartition] = former with { Guard = guard };
         }
 
         return hasChanged;
@@ -127,16 +127,16 @@ internal sealed class ProducedTransaction
     }
 
     /// <summary>Null for a partition that knows the transaction, or a batch outside of it.</summary>
-    public TransactionAdmission? AdmissionOf(TopicPartition partition) =>
-        _admissions.TryGetValue(partition, out var admission) ? admission : null;
+    public Verification? VerificationOf(TopicPartition partition) =>
+        _verifications.TryGetValue(partition, out var verification) ? verification : null;
 }
 
 /// <summary>Whether the first batch of a transaction may be appended to a partition.</summary>
 /// <param name="Guard">Null when the partition knows the transaction by now.</param>
-internal readonly record struct TransactionAdmission(TransactionGuard? Guard, ErrorCode Error, string? Message)
+internal readonly record struct Verification(VerificationGuard? Guard, ErrorCode Error, string? Message)
 {
     /// <summary>Translates the coordinator's error into one that producers know.</summary>
-    public TransactionAdmission With(ErrorCode error, bool knowsAbortable) =>
+    public Verification With(ErrorCode error, bool knowsAbortable) =>
         error switch
         {
             // The coordinator may not know a new topic yet, and then adds none of the partitions.
@@ -149,7 +149,7 @@ internal readonly record struct TransactionAdmission(TransactionGuard? Guard, Er
             {
                 // Producers retry it.
                 Error = ErrorCode.NotEnoughReplicas,
-                Message = $"The coordinator of the transaction did not confirm this partition yet: {error}",
+                Message = $"The coordinator of the transaction did not verify this partition yet: {error}",
             },
             ErrorCode.ProducerFenced => this with { Error = ErrorCode.InvalidProducerEpoch },
             ErrorCode.TransactionAbortable when !knowsAbortable => this with

@@ -71,13 +71,13 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
         // Side by side, because one transaction may have to wait.
         var running = request
             .Transactions.Select(asked =>
-                (Asked: asked, Confirmed: RunAsync(asked.Topics, ofBroker: true, partitions => HandleAsync(asked, partitions)))
+                (Asked: asked, Verified: RunAsync(asked.Topics, ofBroker: true, partitions => HandleAsync(asked, partitions)))
             )
             .ToList();
         var response = new AddPartitionsToTxnResponse();
-        foreach (var (asked, confirmed) in running)
+        foreach (var (asked, verified) in running)
         {
-            var results = await confirmed;
+            var results = await verified;
             response.ResultsByTransaction.Add(
                 new() { TransactionalId = asked.TransactionalId, TopicResults = Describe(asked.Topics, partition => results[partition]) }
             );
@@ -110,7 +110,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
         IReadOnlyCollection<TopicPartition> partitions
     )
     {
-        var (error, added) = await broker.Transactions.FindPartitionsAsync(producer);
+        var (error, added) = await broker.Transactions.VerifyPartitionsAsync(producer);
         return partitions.ToDictionary(
             partition => partition,
             partition =>

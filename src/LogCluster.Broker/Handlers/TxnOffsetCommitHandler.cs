@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// TxnOffsetCommit 0-5: commits offsets of a group as part of a transaction. The coordinator of the transaction first confirms that the
+/// TxnOffsetCommit 0-5: commits offsets of a group as part of a transaction. The coordinator of the transaction first verifies that the
 /// group's partition belongs to it; with version 5 it adds the partition (KIP-890).
 /// </summary>
 internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
@@ -36,10 +36,10 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
         ];
         if (request.Topics.Count == 0)
             return Respond(asked, _ => ErrorCode.UnknownTopicOrPartition);
-        var guard = broker.Groups.GuardUnknownTransaction(request);
+        var guard = broker.Groups.StartVerification(request);
         if (guard is not null)
         {
-            var refusal = await ConfirmAsync(request, context.Version, RenewGuard);
+            var refusal = await VerifyAsync(request, context.Version, RenewGuard);
             if (refusal != ErrorCode.None)
                 return Respond(asked, id => Exists(id) ? refusal : ErrorCode.UnknownTopicOrPartition);
         }
@@ -56,14 +56,14 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
         bool RenewGuard()
         {
             var former = guard;
-            guard = broker.Groups.GuardUnknownTransaction(request);
+            guard = broker.Groups.StartVerification(request);
             return guard is not null && guard != former;
         }
 
         bool Exists(TopicPartition id) => image.FindTopic(id.Topic)?.Partitions.ContainsKey(id.Partition) == true;
     }
 
-    private async ValueTask<ErrorCode> ConfirmAsync(TxnOffsetCommitRequest request, short version, Func<bool> renewGuard)
+    private async ValueTask<ErrorCode> VerifyAsync(TxnOffsetCommitRequest request, short version, Func<bool> renewGuard)
     {
         if (!broker.VerifiesTransactions && version < AddingVersion)
             return ErrorCode.None;
@@ -71,9 +71,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
             return ErrorCode.NotCoordinator;
         var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
-        return (await broker.Confirmations.ConfirmAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[
-            partition
-        ] switch
+        return (await broker.Verifier.VerifyAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[partition] switch
         {
             // Clients retry this without looking for another coordinator.
             ErrorCode.ConcurrentTransactions

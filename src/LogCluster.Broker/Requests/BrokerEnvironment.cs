@@ -66,7 +66,7 @@ internal sealed record BrokerEnvironment
 
     public required MarkerWriter Markers { get; init; }
 
-    public required TransactionConfirmations Confirmations { get; init; }
+    public required PartitionVerifier Verifier { get; init; }
 
     /// <summary>
     /// <c>transaction.partition.verification.enable</c>: old clients cannot begin a transaction that its coordinator does not know.

@@ -38,7 +38,7 @@ internal sealed class MarkerSender(
     private readonly ConcurrentDictionary<(int Shard, int CoordinatorEpoch, long DecisionEndOffset), bool> _sending = new();
 
     /// <summary>Never fails. A new coordinator sends the markers again, so it does not matter if this node ends first.</summary>
-    public async void Send(EndingTransaction ended, TransactionCoordinator coordinator)
+    public async void Send(PendingMarkers ended, TransactionCoordinator coordinator)
     {
         var key = (ended.Shard, ended.CoordinatorEpoch, ended.DecisionEndOffset);
         if (!_sending.TryAdd(key, true))
@@ -57,7 +57,7 @@ internal sealed class MarkerSender(
         }
     }
 
-    private async Task SendAsync(EndingTransaction ended, TransactionCoordinator coordinator)
+    private async Task SendAsync(PendingMarkers ended, TransactionCoordinator coordinator)
     {
         var backoff = new Backoff(runtime.Time, PauseMax);
         var (unmarked, marked) = (ended.Partitions, ended.Partitions.Clear());
@@ -101,7 +101,7 @@ internal sealed class MarkerSender(
     /// <summary>Returns the partitions that need no more marker.</summary>
     private async Task<IReadOnlyList<TopicPartition>> SendToAsync(
         NodeId? leader,
-        EndingTransaction ended,
+        PendingMarkers ended,
         IReadOnlyList<TopicPartition> partitions
     )
     {
@@ -118,7 +118,7 @@ internal sealed class MarkerSender(
     }
 
     private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> WriteHereAsync(
-        EndingTransaction ended,
+        PendingMarkers ended,
         IReadOnlyList<TopicPartition> partitions
     )
     {
@@ -137,7 +137,7 @@ internal sealed class MarkerSender(
 
     private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> WriteThereAsync(
         NodeId leader,
-        EndingTransaction ended,
+        PendingMarkers ended,
         IReadOnlyList<TopicPartition> partitions
     )
     {

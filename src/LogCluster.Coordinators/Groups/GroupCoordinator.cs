@@ -148,16 +148,16 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
 
     /// <summary>
     /// Null when the group's partition knows the transaction already, or is led elsewhere. Otherwise the coordinator of the transaction has
-    /// to confirm it before <see cref="CommitOffsetsAsync(TxnOffsetCommitRequest, TransactionGuard?, Func{string, Uuid})"/>.
+    /// to verify it before <see cref="CommitOffsetsAsync(TxnOffsetCommitRequest, VerificationGuard?, Func{string, Uuid})"/>.
     /// </summary>
-    public TransactionGuard? GuardUnknownTransaction(TxnOffsetCommitRequest request) =>
-        _shards.Find(request.GroupId)?.Log.Transactions?.GuardUnknown(request.ProducerId, request.ProducerEpoch);
+    public VerificationGuard? StartVerification(TxnOffsetCommitRequest request) =>
+        _shards.Find(request.GroupId)?.Log.Transactions?.StartVerification(request.ProducerId, request.ProducerEpoch);
 
     /// <summary>Commits offsets as part of a transaction: they count once the transaction has committed (KIP-98).</summary>
     /// <param name="topicIdOf">The current id of a topic. A later topic of the same name does not get its offsets.</param>
     public Task<TxnOffsetCommitResponse> CommitOffsetsAsync(
         TxnOffsetCommitRequest request,
-        TransactionGuard? confirmed,
+        VerificationGuard? verified,
         Func<string, Uuid> topicIdOf
     )
     {
@@ -166,7 +166,7 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
             (machine, log) =>
                 machine.CommitOffsets(
                     request,
-                    log.Transactions?.Admit(request.ProducerId, request.ProducerEpoch, confirmed) ?? ErrorCode.None,
+                    log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None,
                     topicIdOf
                 ),
             error =>
@@ -182,7 +182,7 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
     public Task<ErrorCode> EndTransactionAsync(int partition, TransactionMarker marker) =>
         _shards.RunAsync(
             partition,
-            (_, log) => GroupStateMachine.EndTransaction(marker, log.Transactions?.Check(marker) ?? ErrorCode.None),
+            (_, log) => GroupStateMachine.EndTransaction(marker, log.Transactions?.VerifyMarker(marker) ?? ErrorCode.None),
             error => error,
             settings.CommitTimeout,
             hasOwnBatch: true

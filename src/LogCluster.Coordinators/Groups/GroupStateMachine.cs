@@ -36,7 +36,7 @@ internal sealed class GroupStateMachine(GroupSettings settings, Action<Exception
         }
     }
 
-    public void ApplyTransactionEnd(TransactionEnd end) => _table.ApplyTransactionEnd(end);
+    public void ApplyMarker(AppliedMarker end) => _table.ApplyMarker(end);
 
     public void OnApplied(long nextOffset) { }
 

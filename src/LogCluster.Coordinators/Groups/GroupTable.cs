@@ -79,7 +79,7 @@ internal sealed class GroupTable
     /// If an offset was committed both inside and outside of the transaction, the later record counts. Compaction may have removed the
     /// other one.
     /// </summary>
-    public void ApplyTransactionEnd(TransactionEnd end)
+    public void ApplyMarker(AppliedMarker end)
     {
         foreach (var (key, offset) in Pending.Remove(end.ProducerId))
         {

@@ -122,7 +122,7 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     }
 
     /// <summary>The partitions of the open transaction of a producer.</summary>
-    public Task<(ErrorCode Error, ImmutableSortedSet<TopicPartition> Added)> FindPartitionsAsync(TransactionalProducer producer)
+    public Task<(ErrorCode Error, ImmutableSortedSet<TopicPartition> Added)> VerifyPartitionsAsync(TransactionalProducer producer)
     {
         return producer.TransactionalId.Length == 0
             ? Task.FromResult(Rejected(ErrorCode.InvalidRequest))
@@ -151,7 +151,7 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
             producer.TransactionalId,
             () =>
                 GrantAsync(producer.TransactionalId, (machine, freshId) =>
-                    machine.End(new TransactionEnding(producer, request.Committed, hasOwnEpoch, freshId))
+                    machine.End(new EndTxnCommand(producer, request.Committed, hasOwnEpoch, freshId))
                 ),
             grant => grant.Error
         );
@@ -167,7 +167,7 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     /// Some partitions of a transaction have their marker, or were deleted. NOT_COORDINATOR when another coordinator takes care of the
     /// transaction; after other errors the caller reports them again.
     /// </summary>
-    public async Task<ErrorCode> OnMarkersWrittenAsync(EndingTransaction ended, IReadOnlyCollection<TopicPartition> partitions)
+    public async Task<ErrorCode> OnMarkersWrittenAsync(PendingMarkers ended, IReadOnlyCollection<TopicPartition> partitions)
     {
         if (_shards.At(ended.Shard)?.Log.LeaderEpoch.Value != ended.CoordinatorEpoch)
             return ErrorCode.NotCoordinator;

@@ -38,7 +38,7 @@ public sealed record TransactionSettings
     /// Sends the markers of a transaction whose outcome is committed, until each partition has one. Called on the thread of the shard, and
     /// again by the next coordinator; it reports to <see cref="TransactionCoordinator.OnMarkersWrittenAsync"/>.
     /// </summary>
-    public required Action<EndingTransaction> SendMarkers { get; init; }
+    public required Action<PendingMarkers> SendMarkers { get; init; }
 
     /// <summary>Reports how each transaction ended, once that is committed. Called on the thread of the shard.</summary>
     public Action<TransactionOutcome>? Ended { get; init; }
@@ -52,7 +52,7 @@ public sealed record TransactionSettings
         NodeConfig config,
         Func<short> version,
         Func<ValueTask<long?>> nextProducerIdAsync,
-        Action<EndingTransaction> sendMarkers
+        Action<PendingMarkers> sendMarkers
     ) =>
         new()
         {
@@ -73,7 +73,7 @@ public readonly record struct TransactionalProducer(string TransactionalId, long
 /// <param name="Shard">The partition of <c>__transaction_state</c> that holds it.</param>
 /// <param name="CoordinatorEpoch">The leader epoch of that partition. Markers of an earlier coordinator are refused.</param>
 /// <param name="HasOwnEpoch">Each transaction has an epoch of its own; <paramref name="Producer"/> has that of the markers.</param>
-public sealed record EndingTransaction(
+public sealed record PendingMarkers(
     int Shard,
     int CoordinatorEpoch,
     TransactionalProducer Producer,

@@ -148,13 +148,13 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     }
 
     /// <summary>Commits or aborts the transaction (EndTxn). The outcome is decided with this record; its markers follow.</summary>
-    public Decision<ProducerGrant> End(TransactionEnding end)
+    public Decision<ProducerGrant> End(EndTxnCommand end)
     {
         var entry = Table.Find(end.Producer.TransactionalId);
         if (entry is null)
             return Reply(entry, ProducerGrant.Rejected(ErrorCode.InvalidProducerIdMapping));
         var current = entry.Transaction;
-        var step = TransactionEnds.Decide(current, end, Rules);
+        var step = end.Decide(current, Rules);
         if (step.Error != ErrorCode.None)
             return Reply(entry, ProducerGrant.Rejected(step.Error));
         if (!step.MustWrite)
@@ -163,13 +163,13 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
             return Reply(entry, ProducerGrant.NeedsProducerId);
         if (end.HasOwnEpoch)
             entry.ReplacedEpoch = current.ProducerEpoch;
-        return Write(TransactionEnds.Next(current, end, Rules, NowMs), ProducerGrant.OfNext);
+        return Write(end.Next(current, Rules, NowMs), ProducerGrant.OfNext);
     }
 
     /// <summary>
     /// Partitions have the marker of the transaction that ends, or no longer exist. After the last one the next transaction may begin.
     /// </summary>
-    public Decision<ErrorCode> OnMarkersWritten(EndingTransaction ended, IReadOnlyCollection<TopicPartition> partitions)
+    public Decision<ErrorCode> OnMarkersWritten(PendingMarkers ended, IReadOnlyCollection<TopicPartition> partitions)
     {
         var entry = Table.Find(ended.Producer.TransactionalId);
         if (entry is not { Transaction: { IsEnding: true } ending } || entry.EndOffset != ended.DecisionEndOffset)
@@ -269,7 +269,7 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
         if (Table.Find(transactionalId) is not { Transaction: { IsEnding: true } ending } entry)
             return;
         settings.SendMarkers(
-            new EndingTransaction(
+            new PendingMarkers(
                 shard,
                 epoch.Value,
                 new TransactionalProducer(ending.Id, ending.ProducerId, ending.ProducerEpoch),

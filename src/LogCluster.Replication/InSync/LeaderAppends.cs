@@ -30,10 +30,10 @@ public sealed class LeaderAppends
     private ErrorCode NoLeader => _partition.IsOffline ? ErrorCode.KafkaStorageError : ErrorCode.NotLeaderOrFollower;
 
     /// <summary>
-    /// Null when the batch may be appended at once. For the first batch of a transaction the coordinator has to confirm that the partition
-    /// belongs to it, and the guard is then passed to <see cref="Append(Memory{byte}, short, short, TransactionGuard?)"/>.
+    /// Null when the batch may be appended at once. For the first batch of a transaction the coordinator has to verify that the partition
+    /// belongs to it, and the guard is then passed to <see cref="Append(Memory{byte}, short, short, VerificationGuard?)"/>.
     /// </summary>
-    public TransactionGuard? GuardUnknownTransaction(ReadOnlySpan<byte> records)
+    public VerificationGuard? StartVerification(ReadOnlySpan<byte> records)
     {
         if (
             RecordBatchHeader.TryRead(records, out var batch) != BatchReadStatus.Complete
@@ -42,7 +42,7 @@ public sealed class LeaderAppends
             || IsDuplicate(batch)
         )
             return null;
-        return _partition.Transactions.GuardUnknown(batch.ProducerId, batch.ProducerEpoch);
+        return _partition.Transactions.StartVerification(batch.ProducerId, batch.ProducerEpoch);
     }
 
     private bool IsDuplicate(in RecordBatchHeader batch) => _partition.Log.FindProducer(batch.ProducerId)?.FindDuplicate(batch) is not null;
@@ -51,8 +51,8 @@ public sealed class LeaderAppends
     /// Appends a producer's batch. Assigns its offsets in place in <paramref name="records"/>, and does not keep them. Never waits: with
     /// acks=all the caller then awaits <see cref="WaitForReplicasAsync"/>.
     /// </summary>
-    /// <param name="confirmed">For the first batch of a transaction, after its coordinator has confirmed the partition.</param>
-    public ProduceResult Append(Memory<byte> records, short acks, short produceVersion, TransactionGuard? confirmed = null)
+    /// <param name="verified">For the first batch of a transaction, after its coordinator has verified the partition.</param>
+    public ProduceResult Append(Memory<byte> records, short acks, short produceVersion, VerificationGuard? verified = null)
     {
         if (_partition.IsClosed)
             return ProduceResult.Refused(ErrorCode.UnknownTopicOrPartition);
@@ -72,7 +72,7 @@ public sealed class LeaderAppends
             return Refuse(batch.Error, batch.Message) with { RecordErrors = batch.RecordErrors };
         try
         {
-            return Append(batch, leader.Epoch, validation, nowMs, confirmed);
+            return AppendValidated(batch, leader.Epoch, validation, nowMs, verified);
         }
         catch (IOException e)
         {
@@ -80,12 +80,12 @@ public sealed class LeaderAppends
         }
     }
 
-    private ProduceResult Append(
+    private ProduceResult AppendValidated(
         in ValidatedBatch batch,
         LeaderEpoch epoch,
         BatchValidationOptions validation,
         long nowMs,
-        TransactionGuard? confirmed
+        VerificationGuard? verified
     )
     {
         // The checksum covers timestamps. The log sets offsets and epoch, which it does not cover.
@@ -95,7 +95,7 @@ public sealed class LeaderAppends
             epoch,
             AppendOrigin.Client,
             nowMs,
-            batch.Header.IsTransactional ? AdmissionOf(batch.Header, confirmed) : null
+            batch.Header.IsTransactional ? VerificationOf(batch.Header, verified) : null
         );
         if (appended.Error == ErrorCode.OutOfOrderSequenceNumber && MayFollowPostponed(batch.Header))
             return ProduceResult.Refused(
@@ -135,15 +135,15 @@ public sealed class LeaderAppends
         && _partition.Log.FindProducer(batch.ProducerId) is not null;
 
     /// <summary>A method of its own, so that other batches allocate no closure.</summary>
-    private Func<ErrorCode> AdmissionOf(RecordBatchHeader batch, TransactionGuard? confirmed) => () => Admit(batch, confirmed);
+    private Func<ErrorCode> VerificationOf(RecordBatchHeader batch, VerificationGuard? verified) => () => Verify(batch, verified);
 
-    private ErrorCode Admit(in RecordBatchHeader batch, TransactionGuard? confirmed)
+    private ErrorCode Verify(in RecordBatchHeader batch, VerificationGuard? verified)
     {
         if (IsDuplicate(batch))
             return ErrorCode.None;
-        var error = _partition.Transactions.Admit(batch.ProducerId, batch.ProducerEpoch, confirmed, batch.BaseSequence);
+        var error = _partition.Transactions.Verify(batch.ProducerId, batch.ProducerEpoch, verified, batch.BaseSequence);
         // The coordinator was not asked, because this node did not lead the partition yet. The producer tries again.
-        return error == ErrorCode.InvalidTxnState && confirmed is null ? ErrorCode.NotLeaderOrFollower : error;
+        return error == ErrorCode.InvalidTxnState && verified is null ? ErrorCode.NotLeaderOrFollower : error;
     }
 
     /// <summary>
@@ -162,7 +162,7 @@ public sealed class LeaderAppends
         try
         {
             var appended = _partition.AppendAsLeader(batch.Build(), leader.Epoch, AppendOrigin.Coordinator, _context.NowMs, () =>
-                _partition.Transactions.Check(marker)
+                _partition.Transactions.VerifyMarker(marker)
             );
             // The log has the marker already, but it may not be replicated yet.
             if (appended.Error == ErrorCode.DuplicateSequenceNumber)

@@ -38,7 +38,7 @@ public sealed class Partition
     {
         TopicId = topicId;
         Log = log;
-        Transactions = new TransactionChecks(log);
+        Transactions = new TransactionVerification(log);
         _settings = settings;
         _context = context;
         HighWatermark = new OffsetMonitor(context.Time, Math.Clamp(highWatermark, log.LogStartOffset, log.LogEndOffset));
@@ -67,7 +67,7 @@ public sealed class Partition
 
     public PartitionLog Log { get; }
 
-    public TransactionChecks Transactions { get; }
+    public TransactionVerification Transactions { get; }
 
     public LeaderAppends Producing { get; }
 

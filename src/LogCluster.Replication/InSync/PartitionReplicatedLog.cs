@@ -29,7 +29,7 @@ public sealed class PartitionReplicatedLog(Partition partition, LeaderEpoch epoc
 
     public OffsetMonitor HighWatermark => partition.HighWatermark;
 
-    public TransactionChecks Transactions => partition.Transactions;
+    public TransactionVerification Transactions => partition.Transactions;
 
     public long? TryAppend(Memory<byte> batch) => partition.Producing.AppendAsCoordinator(batch, epoch);
 

@@ -39,9 +39,9 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
     public bool MarksAtOnce { get; set; } = true;
 
     /// <summary>The transactions whose markers the coordinator has had sent. Like the real sender it takes each outcome once.</summary>
-    public List<EndingTransaction> Sent { get; } = [];
+    public List<PendingMarkers> Sent { get; } = [];
 
-    private void Send(EndingTransaction ended)
+    private void Send(PendingMarkers ended)
     {
         if (Sent.Any(sent => (sent.CoordinatorEpoch, sent.DecisionEndOffset) == (ended.CoordinatorEpoch, ended.DecisionEndOffset)))
             return;
@@ -140,7 +140,7 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
         );
 
     /// <summary>Reports markers as the sender does.</summary>
-    public ErrorCode Mark(EndingTransaction ended, params int[] partitions) =>
+    public ErrorCode Mark(PendingMarkers ended, params int[] partitions) =>
         Call(coordinator => coordinator.OnMarkersWrittenAsync(ended, [.. partitions.Select(Partition)]));
 
     public DescribeTransactionsResponse.DescribedTransaction Describe(string id = Id) =>

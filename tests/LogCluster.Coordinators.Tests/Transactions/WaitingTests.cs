@@ -79,25 +79,25 @@ public sealed class WaitingTests
         _transactions.Add(producer, 0);
         var next = producer with { ProducerEpoch = _transactions.End(producer).ProducerEpoch };
         Assert.Equal(ErrorCode.ConcurrentTransactions, Result(_transactions.BeginAdd(next, waits: false, partitions: 0)));
-        Assert.Equal(ErrorCode.ConcurrentTransactions, _transactions.Call(coordinator => coordinator.FindPartitionsAsync(next)).Error);
+        Assert.Equal(ErrorCode.ConcurrentTransactions, _transactions.Call(coordinator => coordinator.VerifyPartitionsAsync(next)).Error);
     }
 
     [Fact]
     public void Partitions_are_added_once_and_may_be_verified()
     {
         var producer = _transactions.Init();
-        Assert.Empty(_transactions.Call(coordinator => coordinator.FindPartitionsAsync(producer)).Added);
+        Assert.Empty(_transactions.Call(coordinator => coordinator.VerifyPartitionsAsync(producer)).Added);
         Assert.Equal((ErrorCode.None, ErrorCode.None), (_transactions.Add(producer, 2, 0), _transactions.Add(producer, 1)));
         var end = _transactions.Log.LogEndOffset;
         Assert.Equal(ErrorCode.None, _transactions.Add(producer, 0, 1));
         Assert.Equal(end, _transactions.Log.LogEndOffset);
         Assert.Equal(
             (ErrorCode.None, 3),
-            _transactions.Call(coordinator => coordinator.FindPartitionsAsync(producer)) is var (error, added)
+            _transactions.Call(coordinator => coordinator.VerifyPartitionsAsync(producer)) is var (error, added)
                 ? (error, added.Count)
                 : default
         );
-        Assert.Equal(Partitions(0, 1, 2), _transactions.Call(coordinator => coordinator.FindPartitionsAsync(producer)).Added);
+        Assert.Equal(Partitions(0, 1, 2), _transactions.Call(coordinator => coordinator.VerifyPartitionsAsync(producer)).Added);
     }
 
     [Fact]
@@ -117,7 +117,7 @@ public sealed class WaitingTests
         )
         {
             Assert.Equal(expected, _transactions.Add(asked, 0));
-            Assert.Equal(expected, _transactions.Call(coordinator => coordinator.FindPartitionsAsync(asked)).Error);
+            Assert.Equal(expected, _transactions.Call(coordinator => coordinator.VerifyPartitionsAsync(asked)).Error);
         }
 
         Assert.Equal("Empty 1", _transactions.State());

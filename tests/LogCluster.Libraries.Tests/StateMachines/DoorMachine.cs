@@ -33,7 +33,7 @@ internal sealed class DoorMachine : IStateMachine
             _openedAt[door] = record.Offset + 1;
     }
 
-    public void ApplyTransactionEnd(TransactionEnd end) => Ends.Add($"{end.ProducerId} {(end.IsCommit ? "commit" : "abort")} {end.Offset}");
+    public void ApplyMarker(AppliedMarker end) => Ends.Add($"{end.ProducerId} {(end.IsCommit ? "commit" : "abort")} {end.Offset}");
 
     /// <summary>Runs in the middle of a turn, after each batch.</summary>
     public Action<long>? WhenApplied { get; set; }

@@ -117,7 +117,7 @@ public sealed class PartitionTests : IDisposable
     public void The_last_stable_offset_does_not_go_back_to_an_ended_transaction_when_the_log_is_truncated()
     {
         var partition = Lead(epoch: 4);
-        Assert.Equal(ErrorCode.None, partition.Producing.Append(TransactionalBatch(), -1, 12, new TransactionGuard(0)).Error);
+        Assert.Equal(ErrorCode.None, partition.Producing.Append(TransactionalBatch(), -1, 12, new VerificationGuard(0)).Error);
         Assert.Equal(
             ErrorCode.None,
             partition.Producing.Append(new TransactionMarker(7, 1, new EndTransactionMarker(true, 0), HasOwnEpoch: true)).Error
@@ -140,7 +140,7 @@ public sealed class PartitionTests : IDisposable
     {
         var partition = Lead(epoch: 4);
         Assert.Equal(ErrorCode.NotLeaderOrFollower, partition.Producing.Append(TransactionalBatch(), -1, 12).Error);
-        Assert.Equal(new TransactionGuard(0), partition.Producing.GuardUnknownTransaction(TransactionalBatch().Span));
+        Assert.Equal(new VerificationGuard(0), partition.Producing.StartVerification(TransactionalBatch().Span));
     }
 
     [Fact]

@@ -28,13 +28,13 @@ public sealed class TransactionAppendTests : IDisposable
         return batch.Build().ToArray();
     }
 
-    private TransactionGuard? Guard(short epoch = 0, int sequence = 0) => Leader.GuardUnknownTransaction(Batch(epoch, sequence));
+    private VerificationGuard? Guard(short epoch = 0, int sequence = 0) => Leader.StartVerification(Batch(epoch, sequence));
 
-    private ErrorCode Append(short epoch = 0, int sequence = 0, TransactionGuard? confirmed = null) =>
-        Leader.Append(Batch(epoch, sequence), acks: 1, produceVersion: 12, confirmed).Error;
+    private ErrorCode Append(short epoch = 0, int sequence = 0, VerificationGuard? verified = null) =>
+        Leader.Append(Batch(epoch, sequence), acks: 1, produceVersion: 12, verified).Error;
 
-    /// <summary>Appends a batch that its coordinator confirms at once.</summary>
-    private void Begin(short epoch = 0) => Assert.Equal(ErrorCode.None, Append(epoch, confirmed: Guard(epoch)));
+    /// <summary>Appends a batch that its coordinator verifies at once.</summary>
+    private void Begin(short epoch = 0) => Assert.Equal(ErrorCode.None, Append(epoch, verified: Guard(epoch)));
 
     private ProduceResult Mark(short epoch, bool hasOwnEpoch, int coordinatorEpoch = 3) =>
         Leader.Append(new TransactionMarker(Producer, epoch, new EndTransactionMarker(IsCommit: true, coordinatorEpoch), hasOwnEpoch));
@@ -44,12 +44,12 @@ public sealed class TransactionAppendTests : IDisposable
     public void Dispose() => _cluster.Dispose();
 
     [Fact]
-    public void Only_the_first_batch_of_a_transaction_needs_a_confirmation()
+    public void Only_the_first_batch_of_a_transaction_needs_a_verification()
     {
         Assert.Equal(ErrorCode.NotLeaderOrFollower, Append());
         var guard = Guard();
         Assert.NotNull(guard);
-        Assert.Equal(ErrorCode.None, Append(confirmed: guard));
+        Assert.Equal(ErrorCode.None, Append(verified: guard));
         Assert.Null(Guard(sequence: 1));
         Assert.Equal(ErrorCode.None, Append(sequence: 1));
         Assert.Equal((2, 0), (LogEndOffset, OpenSince));
@@ -58,28 +58,28 @@ public sealed class TransactionAppendTests : IDisposable
     [Fact]
     public void Batches_outside_of_transactions_and_unreadable_ones_need_none()
     {
-        Assert.Null(Leader.GuardUnknownTransaction(ReplicaNode.Batch("a").Span));
-        Assert.Null(Leader.GuardUnknownTransaction([1, 2, 3]));
-        Assert.Null(Leader.GuardUnknownTransaction([]));
+        Assert.Null(Leader.StartVerification(ReplicaNode.Batch("a").Span));
+        Assert.Null(Leader.StartVerification([1, 2, 3]));
+        Assert.Null(Leader.StartVerification([]));
     }
 
     /// <summary>
-    /// The coordinator confirms the partition; before the batch is appended, the transaction ends. A later batch would begin it again,
+    /// The coordinator verifies the partition; before the batch is appended, the transaction ends. A later batch would begin it again,
     /// without an end.
     /// </summary>
     [Theory]
     [InlineData(false, ErrorCode.InvalidTxnState)]
     [InlineData(true, ErrorCode.InvalidProducerEpoch)]
-    public void A_batch_that_was_confirmed_before_the_end_is_refused_after_it(bool hasOwnEpoch, ErrorCode expected)
+    public void A_batch_that_was_verified_before_the_end_is_refused_after_it(bool hasOwnEpoch, ErrorCode expected)
     {
         var guard = Guard();
         Assert.Equal(ErrorCode.None, Mark(hasOwnEpoch ? (short)1 : (short)0, hasOwnEpoch).Error);
-        Assert.Equal(expected, Append(confirmed: guard));
+        Assert.Equal(expected, Append(verified: guard));
         Begin(hasOwnEpoch ? (short)1 : (short)0);
         var late = Guard(sequence: 1);
         Assert.Equal(ErrorCode.None, Mark(hasOwnEpoch ? (short)2 : (short)0, hasOwnEpoch).Error);
-        // It needed no confirmation at first. The producer tries again, and then it does.
-        Assert.Equal(hasOwnEpoch ? expected : ErrorCode.NotLeaderOrFollower, Append(sequence: 1, confirmed: late));
+        // It needed no verification at first. The producer tries again, and then it does.
+        Assert.Equal(hasOwnEpoch ? expected : ErrorCode.NotLeaderOrFollower, Append(sequence: 1, verified: late));
         Assert.Null(OpenSince);
     }
 
@@ -89,8 +89,8 @@ public sealed class TransactionAppendTests : IDisposable
     {
         _cluster[1].Partition.Transactions.ExpectRetry(Producer, producerEpoch: 0, baseSequence: 3);
         _cluster[1].Partition.Transactions.ExpectRetry(Producer, producerEpoch: 0, baseSequence: 4);
-        Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, Append(sequence: 4, confirmed: Guard(sequence: 4)));
-        Assert.Equal(ErrorCode.None, Append(sequence: 3, confirmed: Guard(sequence: 3)));
+        Assert.Equal(ErrorCode.OutOfOrderSequenceNumber, Append(sequence: 4, verified: Guard(sequence: 4)));
+        Assert.Equal(ErrorCode.None, Append(sequence: 3, verified: Guard(sequence: 3)));
         Assert.Equal(ErrorCode.None, Append(sequence: 4));
     }
 
@@ -134,16 +134,16 @@ public sealed class TransactionAppendTests : IDisposable
     {
         for (var round = 0; round < 2; round++)
         {
-            Assert.Equal(ErrorCode.None, Append(sequence: round, confirmed: Guard(sequence: round)));
+            Assert.Equal(ErrorCode.None, Append(sequence: round, verified: Guard(sequence: round)));
             Assert.Equal(ErrorCode.None, Mark(0, hasOwnEpoch: false).Error);
             Assert.Null(OpenSince);
         }
 
         // An abort after a timeout has the next epoch.
-        Assert.Equal(ErrorCode.None, Append(sequence: 2, confirmed: Guard(sequence: 2)));
+        Assert.Equal(ErrorCode.None, Append(sequence: 2, verified: Guard(sequence: 2)));
         Assert.Equal(ErrorCode.None, Mark(1, hasOwnEpoch: false).Error);
         Assert.Equal(ErrorCode.InvalidProducerEpoch, Mark(0, hasOwnEpoch: false).Error);
-        Assert.Equal(ErrorCode.InvalidProducerEpoch, Append(sequence: 3, confirmed: Guard(sequence: 3)));
+        Assert.Equal(ErrorCode.InvalidProducerEpoch, Append(sequence: 3, verified: Guard(sequence: 3)));
     }
 
     [Theory]
@@ -166,6 +166,6 @@ public sealed class TransactionAppendTests : IDisposable
             ErrorCode.NotLeaderOrFollower,
             _cluster[2].Partition.Producing.Append(new TransactionMarker(Producer, 0, default, HasOwnEpoch: true)).Error
         );
-        Assert.Null(_cluster[2].Partition.Producing.GuardUnknownTransaction(Batch()));
+        Assert.Null(_cluster[2].Partition.Producing.StartVerification(Batch()));
     }
 }

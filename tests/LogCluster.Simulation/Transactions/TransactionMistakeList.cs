@@ -78,7 +78,7 @@ public static class TransactionMistakeList
 
     private static ClusterMistake OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskMistake(wrap) };
 
-    private static void SendSome(EndingTransaction ending, Action<EndingTransaction> send)
+    private static void SendSome(PendingMarkers ending, Action<PendingMarkers> send)
     {
         if (ending.DecisionEndOffset % 8 != 0)
             send(ending);

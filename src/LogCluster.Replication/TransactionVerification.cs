@@ -9,10 +9,10 @@ namespace LogCluster.Replication;
 
 /// <summary>
 /// Decides which parts of transactions a log accepts (KIP-890). Where the log does not know a transaction yet, its coordinator has to
-/// confirm it first: a transaction that the coordinator does not know would never end, and read_committed consumers would wait behind it.
+/// verify it first: a transaction that the coordinator does not know would never end, and read_committed consumers would wait behind it.
 /// Thread-safe, but an answer only holds as long as the caller keeps others from appending.
 /// </summary>
-public sealed class TransactionChecks(PartitionLog log)
+public sealed class TransactionVerification(PartitionLog log)
 {
     /// <summary>More first batches than can be on their way. A producer that never returns leaves an entry.</summary>
     private const int AwaitedMax = 1_000;
@@ -22,9 +22,9 @@ public sealed class TransactionChecks(PartitionLog log)
 
     /// <summary>
     /// Null when this transaction is open in the log already. Otherwise the caller asks the coordinator, and then passes the guard to
-    /// <see cref="Admit"/>.
+    /// <see cref="Verify"/>.
     /// </summary>
-    public TransactionGuard? GuardUnknown(long producerId, short producerEpoch)
+    public VerificationGuard? StartVerification(long producerId, short producerEpoch)
     {
         var known = log.FindProducer(producerId);
         return IsOpen(known, producerEpoch) ? null : GuardOf(known);
@@ -45,18 +45,18 @@ public sealed class TransactionChecks(PartitionLog log)
 
     /// <summary>
     /// Whether the log accepts a part of this transaction. INVALID_PRODUCER_EPOCH after a newer transaction of the producer,
-    /// INVALID_TXN_STATE when the transaction is neither open nor confirmed, or ended after it was confirmed. OUT_OF_ORDER_SEQUENCE_NUMBER
+    /// INVALID_TXN_STATE when the transaction is neither open nor verified, or ended after it was verified. OUT_OF_ORDER_SEQUENCE_NUMBER
     /// while it has to begin with an earlier batch.
     /// </summary>
     /// <param name="baseSequence">0 for a part without sequences.</param>
-    public ErrorCode Admit(long producerId, short producerEpoch, TransactionGuard? confirmed, int baseSequence = 0)
+    public ErrorCode Verify(long producerId, short producerEpoch, VerificationGuard? verified, int baseSequence = 0)
     {
         var known = log.FindProducer(producerId);
         if (known is not null && producerEpoch < known.Epoch)
             return ErrorCode.InvalidProducerEpoch;
         if (IsOpen(known, producerEpoch))
             return ErrorCode.None;
-        if (confirmed != GuardOf(known))
+        if (verified != GuardOf(known))
             return ErrorCode.InvalidTxnState;
         if (
             known is null
@@ -73,7 +73,7 @@ public sealed class TransactionChecks(PartitionLog log)
     /// Whether the log accepts the marker. Where each transaction has an epoch of its own, a late marker cannot end the next transaction,
     /// and the log recognises a marker that it has already: DUPLICATE_SEQUENCE_NUMBER.
     /// </summary>
-    public ErrorCode Check(TransactionMarker marker)
+    public ErrorCode VerifyMarker(TransactionMarker marker)
     {
         var known = log.FindProducer(marker.ProducerId);
         if (marker.ProducerEpoch < (known?.Epoch ?? -1))
@@ -85,7 +85,7 @@ public sealed class TransactionChecks(PartitionLog log)
         return known.TransactionFirstOffset is null ? ErrorCode.DuplicateSequenceNumber : ErrorCode.InvalidProducerEpoch;
     }
 
-    private static TransactionGuard GuardOf(ProducerState? known) => new(known?.EndedTransactionCount ?? 0);
+    private static VerificationGuard GuardOf(ProducerState? known) => new(known?.EndedTransactionCount ?? 0);
 
     private static bool IsOpen(ProducerState? known, short producerEpoch) =>
         known?.TransactionFirstOffset is not null && known.Epoch == producerEpoch;
@@ -95,7 +95,7 @@ public sealed class TransactionChecks(PartitionLog log)
 /// Notices if a transaction of the producer ended in a log while its coordinator was asked. Without it a late batch would begin the
 /// transaction again, after its end.
 /// </summary>
-public readonly record struct TransactionGuard(int EndedTransactionCount);
+public readonly record struct VerificationGuard(int EndedTransactionCount);
 
 /// <summary>The end of a transaction in one partition, as the coordinator sends it (WriteTxnMarkers).</summary>
 /// <param name="HasOwnEpoch">Each transaction has an epoch of its own, and the marker has the next one (KIP-890).</param>

@@ -8,11 +8,11 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Transactions;
 
 /// <summary>
-/// Has the coordinator of a transaction confirm that partitions belong to it, before their leader appends the first batch (KIP-890).
+/// Has the coordinator of a transaction verify that partitions belong to it, before their leader appends the first batch (KIP-890).
 /// Thread-safe.
 /// </summary>
 /// <param name="metadata">The newest image.</param>
-internal sealed class TransactionConfirmations(
+internal sealed class PartitionVerifier(
     NodeId self,
     TransactionCoordinator coordinator,
     BrokerConnections brokers,
@@ -41,7 +41,7 @@ internal sealed class TransactionConfirmations(
     /// Takes new guards, and says whether one of them changed. While the last transaction of the producer ends, its markers arrive, and
     /// earlier guards would refuse the new one.
     /// </param>
-    public async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> ConfirmAsync(
+    public async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> VerifyAsync(
         TransactionalProducer producer,
         IReadOnlyCollection<TopicPartition> partitions,
         bool adds,
@@ -74,7 +74,7 @@ internal sealed class TransactionConfirmations(
             return await AskAsync(node, producer, partitions, adds);
         if (adds)
             return All(partitions, await coordinator.AddPartitionsAsync(producer, partitions, hasOwnEpoch: true, waits: true));
-        var (error, added) = await coordinator.FindPartitionsAsync(producer);
+        var (error, added) = await coordinator.VerifyPartitionsAsync(producer);
         return error != ErrorCode.None
             ? All(partitions, error)
             : partitions.ToDictionary(

@@ -1,0 +1,66 @@
+using LogCluster.Core;
+
+namespace LogCluster.Coordinators.Transactions;
+
+/// <summary>
+/// An EndTxn request, and what it does to a transaction. With version 5 each transaction has an epoch of its own (KIP-890). So the
+/// coordinator recognises a request that was sent again, and a late one cannot end the next transaction. Such producers may also abort
+/// before they have added a partition.
+/// </summary>
+/// <param name="HasOwnEpoch">The producer gets another epoch for its next transaction.</param>
+/// <param name="FreshProducerId">Set after the command has said that it needs one.</param>
+internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsCommit, bool HasOwnEpoch, long? FreshProducerId)
+{
+    /// <summary>Without an error, <c>MustWrite</c> is false for a request whose outcome is decided already.</summary>
+    public (ErrorCode Error, bool MustWrite) Decide(Transaction current, TransactionRules rules)
+    {
+        // The producer has begun its next transaction, before each partition has the marker of the last one.
+        if (HasOwnEpoch && current.IsEnding && current.NextProducer == (Producer.ProducerId, Producer.ProducerEpoch))
+            return (ErrorCode.ConcurrentTransactions, false);
+        var isRetry = HasOwnEpoch && IsRetry(current, Producer);
+        if (current.ProducerId != Producer.ProducerId && !isRetry)
+            return (ErrorCode.InvalidProducerIdMapping, false);
+        if (!isRetry && !rules.IsCurrent(Producer.ProducerEpoch, current.ProducerEpoch))
+            return (ErrorCode.ProducerFenced, false);
+        if (current.State == TransactionState.Ongoing)
+            return (ErrorCode.None, true);
+        if (HasOwnEpoch && !isRetry)
+            return IsCommit ? (ErrorCode.InvalidTxnState, false) : (ErrorCode.None, true);
+        return current.State != TransactionState.Empty && rules.IsSameOutcome(IsCommit, current.IsCommitting)
+            ? (ErrorCode.None, false)
+            : (ErrorCode.InvalidTxnState, false);
+    }
+
+    /// <summary>True when this producer has ended its transaction, and did not get the response with its next epoch.</summary>
+    private static bool IsRetry(Transaction current, TransactionalProducer producer)
+    {
+        // A transaction without an epoch of its own has that of its producer, and may be the first one of the successor of this producer.
+        if (current.ClientVersion < Transaction.OwnEpochVersion)
+            return false;
+        if (
+            current.State is TransactionState.Ongoing or TransactionState.Empty
+            || current.NextProducer.ProducerEpoch > Transaction.EpochMax
+        )
+            return false;
+        return current.ProducerId == producer.ProducerId
+            ? current.ProducerEpoch == producer.ProducerEpoch + 1
+            : current.PreviousProducerId == producer.ProducerId
+                && producer.ProducerEpoch == Transaction.EpochMax
+                && current.ProducerEpoch == 0;
+    }
+
+    /// <summary>The decided outcome. It is complete at once when no partition needs a marker.</summary>
+    public Transaction Next(Transaction current, TransactionRules rules, long nowMs)
+    {
+        Invariant.Check(!HasOwnEpoch || !rules.IsExhausted(current.ProducerEpoch) || FreshProducerId is not null);
+        var isOngoing = current.State == TransactionState.Ongoing;
+        var next = current.To(IsCommit ? TransactionState.PrepareCommit : TransactionState.PrepareAbort, nowMs) with
+        {
+            ProducerEpoch = HasOwnEpoch ? rules.EpochAfter(current.ProducerEpoch) : current.ProducerEpoch,
+            NextProducerId = HasOwnEpoch && rules.IsExhausted(current.ProducerEpoch) ? FreshProducerId!.Value : Transaction.NoProducerId,
+            StartedMs = isOngoing ? current.StartedMs : nowMs,
+            ClientVersion = HasOwnEpoch ? Transaction.OwnEpochVersion : (short)0,
+        };
+        return next.Partitions.IsEmpty ? next.Completed(nowMs) : next;
+    }
+}
