@@ -223,7 +223,7 @@ public sealed class BrokerNode(
             time,
             _logging.Of(LogArea.Storage)
         );
-        _ = runtime.Loops.RunAsync("stalled disks", () => stalls.RunAsync(OnDisksWatched));
+        _ = runtime.Loops.RunAsync("stalled disks", () => stalls.RunAsync(isStalled => OnDisksWatched(isStalled, stalls, quorum)));
         _stopCheck = new StopCheck(Self, metadata, replicas.Live, quorum, time, Log);
         if (discovered is not null && settings.MayCreateCluster)
             await quorum.WaitForVotersAsync(stop);
@@ -240,14 +240,14 @@ public sealed class BrokerNode(
     /// <summary>
     /// The whole node gives way: its fetchers, its maintenance and its metadata all come to wait for the one stalled disk.
     /// </summary>
-    private void OnDisksWatched(bool isStalled)
+    private void OnDisksWatched(bool isStalled, DirectoryStalls stalls, MetadataQuorum quorum)
     {
         _service?.GiveWay(isStalled);
         if (!isStalled)
             return;
         if (_isStopping)
-            _stuck.TrySetException(new IOException(string.Join(' ', _stalls!.Reasons)));
-        _quorum!.ResignInBackground();
+            _stuck.TrySetException(new IOException(string.Join(' ', stalls.Reasons)));
+        quorum.ResignInBackground();
     }
 
     private NodeRuntime CreateRuntime()
@@ -311,11 +311,11 @@ public sealed class BrokerNode(
             Moves = replicas.Replication.Moves,
             InterBrokerBudget = runtime.Budgets.InterBroker,
             WaitingBudget = runtime.Budgets.Waiting,
-            Groups = replicas.Groups,
-            Transactions = replicas.Transactions,
-            Markers = replicas.Markers,
-            Verifier = replicas.Verifier,
-            ProducerIds = replicas.ProducerIds,
+            Groups = replicas.Groups.Coordinator,
+            Transactions = replicas.Transactions.Coordinator,
+            Markers = replicas.Transactions.Markers,
+            Verifier = replicas.Transactions.Verifier,
+            ProducerIds = replicas.Transactions.ProducerIds,
             Advertised = new AdvertisedListeners(settings),
             SelectsReplicasByRack = RackAwareReplicas.IsConfigured(config),
             Metrics = _metrics,

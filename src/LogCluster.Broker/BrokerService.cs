@@ -27,7 +27,7 @@ internal sealed class BrokerService : IDisposable
     private readonly MetadataQuorum _quorum;
     private readonly BrokerLifecycle _lifecycle;
     private readonly ConnectionServer _server;
-    private readonly BrokerConnections _lagConnections;
+    private readonly LeaderRouter _lagRouter;
 
     public BrokerService(
         NodeRuntime runtime,
@@ -54,14 +54,9 @@ internal sealed class BrokerService : IDisposable
             Gate = _lifecycle.Gate,
         };
         _server = runtime.Serve(table, runtime.Budgets.ClientLimits(environment.Config));
-        _lagConnections = new BrokerConnections(
-            $"group-lag-{identity.Self}",
-            replicas.Replication.AddressOf,
-            runtime.Network,
-            runtime.Time
-        );
-        var ends = new EndOffsets(identity.Self, replicas.Partitions, environment.Metadata, _lagConnections);
-        Groups = new GroupReports(replicas.Groups, replicas.Partitions, ends, runtime.Time);
+        _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
+        var ends = new EndOffsets(replicas.Partitions, _lagRouter);
+        Groups = new GroupReports(replicas.Groups.Coordinator, replicas.Partitions, ends, runtime.Time);
     }
 
     public GroupReports Groups { get; }
@@ -101,7 +96,7 @@ internal sealed class BrokerService : IDisposable
         _replicas.Live.Changed += _ => _lifecycle.SendSoon();
         _environment.Metrics?.ObserveThrottling(() => _environment.Quotas.Leader.IsExceeded, () => _environment.Quotas.Follower.IsExceeded);
         _environment.Metrics?.Observe(Groups, config.Int("logcluster.metrics.groups.max"));
-        _environment.Metrics?.Observe(_replicas.Transactions);
+        _environment.Metrics?.Observe(_replicas.Transactions.Coordinator);
         _environment.Metrics?.Observe(_replicas.Partitions, _server, _runtime.Budgets.All);
         // Before the listeners open: the first fetch of a follower may change an ISR.
         var timeout = config.Milliseconds("controller.socket.timeout.ms");
@@ -167,7 +162,7 @@ internal sealed class BrokerService : IDisposable
     public void Dispose()
     {
         _lifecycle.Dispose();
-        _lagConnections.Dispose();
+        _lagRouter.Dispose();
     }
 
     private void SetConnectionsMax(NodeConfig current, ProcessLimits limits)

@@ -13,7 +13,8 @@ internal sealed class SnapshotTaker(
     LogApplier applier,
     SnapshotPolicy policy,
     TimeProvider time,
-    Action wake
+    Action wake,
+    Action<IOException> report
 ) : IDisposable
 {
     /// <summary>The most that one turn writes, so that a large state does not block other work on the same thread.</summary>
@@ -45,7 +46,7 @@ internal sealed class SnapshotTaker(
             Abandon();
             _retryAfterMs = NowMs + SnapshotPolicy.RetryMs;
             SetAlarm(SnapshotPolicy.RetryMs);
-            policy.OnFailed?.Invoke(e);
+            report(e);
             return false;
         }
     }
@@ -152,7 +153,4 @@ public sealed record SnapshotPolicy(long LogBytes, long IntervalMs)
 {
     /// <summary>How long the host waits before it tries again after the disk failed.</summary>
     public const int RetryMs = 60_000;
-
-    /// <summary>Receives the reason why a snapshot could not be written. The host continues without it.</summary>
-    public Action<IOException>? OnFailed { get; init; }
 }

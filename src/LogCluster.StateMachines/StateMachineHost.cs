@@ -107,9 +107,12 @@ public sealed class StateMachineHost<TMachine>
         init =>
             _snapshots =
                 value is not null && _log.Snapshots is { } snapshots
-                    ? new SnapshotTaker(snapshots, _machine, _applier, value, _time, Wake)
+                    ? new SnapshotTaker(snapshots, _machine, _applier, value, _time, Wake, fault => SnapshotFailureReport?.Invoke(fault))
                     : null;
     }
+
+    /// <summary>Receives the reason why a snapshot could not be written. The host continues without it.</summary>
+    public Action<IOException>? SnapshotFailureReport { get; init; }
 
     /// <summary>True while this node leads and has applied the whole log. Until then commands wait.</summary>
     public bool IsReady => _isReady;

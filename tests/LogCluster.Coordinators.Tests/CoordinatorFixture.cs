@@ -32,7 +32,12 @@ internal abstract class CoordinatorFixture<TCoordinator>
     /// <summary>A coordinator for one partition.</summary>
     protected abstract TCoordinator Create();
 
-    protected abstract Task StopAsync(TCoordinator coordinator);
+    /// <summary>The metadata names this node as the leader of the partition.</summary>
+    public bool IsNamedLeader { get; set; }
+
+    public bool IsAssigned(int partition) => IsNamedLeader;
+
+    public void OnFailure(int partition, Exception reason) => Failures.Add(reason);
 
     protected void Begin()
     {
@@ -49,7 +54,7 @@ internal abstract class CoordinatorFixture<TCoordinator>
     /// <summary>Another node takes over the log.</summary>
     public void FailOver()
     {
-        var stopped = Node.Run(() => StopAsync(Coordinator));
+        var stopped = Node.Run(Coordinator.StopAsync);
         Pass(0);
         Assert.True(stopped.IsCompletedSuccessfully);
         Log.LeaderEpoch = new(Log.LeaderEpoch.Value + 1);

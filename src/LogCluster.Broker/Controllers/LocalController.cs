@@ -48,7 +48,7 @@ internal sealed class LocalController(
                 FeatureUpdates = request.FeatureUpdates,
                 ValidateOnly = true,
             };
-            var allowed = await RunAsync((machine, _) => machine.UpdateFeatures(check));
+            var allowed = await RunAsync((machine, _) => machine.UpdateFeatures(check, voters.Level));
             if (allowed.ErrorCode != ErrorCode.None)
                 return allowed;
             if (await voters.UpgradeAsync() is { } fault)
@@ -59,7 +59,7 @@ internal sealed class LocalController(
                 };
         }
 
-        return await RunAsync((machine, _) => machine.UpdateFeatures(request));
+        return await RunAsync((machine, _) => machine.UpdateFeatures(request, voters.Level));
     }
 
     public Task<AddRaftVoterResponse> AddVoterAsync(AddRaftVoterRequest request) => voters.AddAsync(request);

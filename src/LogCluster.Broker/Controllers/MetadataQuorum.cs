@@ -83,7 +83,8 @@ internal sealed partial class MetadataQuorum : IDisposable
         _events = new QuorumEvents(Raft, _transport.IsSilent, settings.Quorum.Timers, runtime.Time, _logger);
         _metadataLoader = new StateMachineHost<MetadataCache>(new CommittedView(Raft), cache, runtime.Time)
         {
-            SnapshotPolicy = MetadataLogSettings.SnapshotPolicy(config, fault => LogSnapshotFailed(fault.Message)),
+            SnapshotPolicy = MetadataLogSettings.SnapshotPolicy(config),
+            SnapshotFailureReport = fault => LogSnapshotFailed(fault.Message),
             FailureReport = OnLoaderFailure,
         };
         if (!settings.IsController)
@@ -95,8 +96,6 @@ internal sealed partial class MetadataQuorum : IDisposable
                 Raft.LogEndOffset == 0
                     ? BootstrapFile.Read(runtime.Disk, settings.DataDirectory, records)
                     : BootstrapFile.TryRead(runtime.Disk, settings.DataDirectory, records),
-            KRaftVersion = () => Raft.Voters.KRaftVersion,
-            KRaftUpgradeFault = voters.UpgradeFault,
         };
         _controllerHost = new StateMachineHost<ClusterController>(Raft, new ClusterController(defaults, runtime.OwnRandom()), runtime.Time)
         {
@@ -270,7 +269,7 @@ internal sealed partial class MetadataQuorum : IDisposable
 
     /// <summary>Completes when the controllers of a new cluster are voters, so that it can lose any of them.</summary>
     public Task WaitForVotersAsync(CancellationToken stop) =>
-        _membership!.WaitForVotersAsync(_settings.Quorum.BootstrapServers.Count, stop);
+        _membership?.WaitForVotersAsync(_settings.Quorum.BootstrapServers.Count, stop) ?? Task.CompletedTask;
 
     /// <summary>Registers a controller that other nodes can reach, and keeps its place among the voters.</summary>
     private void StartAmongOthers(FeatureGuard guard)
@@ -397,11 +396,8 @@ internal static class MetadataLogSettings
     public static SnapshotOptions Snapshots(NodeConfig config) =>
         new() { RetentionBytes = config.Long("metadata.max.retention.bytes"), RetentionMs = config.Long("metadata.max.retention.ms") };
 
-    public static SnapshotPolicy SnapshotPolicy(NodeConfig config, Action<IOException> onFailed) =>
-        new(config.Long("metadata.log.max.record.bytes.between.snapshots"), config.Long("metadata.log.max.snapshot.interval.ms"))
-        {
-            OnFailed = onFailed,
-        };
+    public static SnapshotPolicy SnapshotPolicy(NodeConfig config) =>
+        new(config.Long("metadata.log.max.record.bytes.between.snapshots"), config.Long("metadata.log.max.snapshot.interval.ms"));
 }
 
 /// <summary>The metadata log for a reader that never leads.</summary>

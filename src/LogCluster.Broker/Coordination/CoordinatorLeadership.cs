@@ -14,9 +14,8 @@ namespace LogCluster.Broker.Coordination;
 /// </summary>
 /// <param name="open">Wraps the log that the coordinator writes to.</param>
 internal sealed class CoordinatorLeadership(
-    string topicName,
     ICoordinator coordinator,
-    NodeId self,
+    CoordinatorContext context,
     PartitionTable partitions,
     Func<IReplicatedLog, IReplicatedLog> open,
     TimeProvider time
@@ -26,27 +25,21 @@ internal sealed class CoordinatorLeadership(
     private readonly SortedDictionary<int, (Partition Partition, LeaderEpoch Epoch)> _led = [];
     private MetadataImage _previous = MetadataImage.Empty;
 
-    /// <summary>Called when other nodes have taken over partitions.</summary>
-    public required Action<PartitionList> Moved { get; init; }
-
-    /// <summary>Called when partitions are loaded, with the number of objects in them.</summary>
-    public required Action<PartitionList, int, Duration> Loaded { get; init; }
-
     /// <summary>Call it after a log was created that could not be created before: this node may lead its partition.</summary>
     public void Refresh()
     {
         lock (_lock)
-            FollowMetadata(_previous.FindTopic(topicName));
+            FollowMetadata(_previous.FindTopic(context.TopicName));
     }
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         lock (_lock)
         {
-            var topic = image.FindTopic(topicName);
+            var topic = image.FindTopic(context.TopicName);
             if (
                 (topic is not null && touched.Contains(topic.Id))
-                || (_previous.FindTopic(topicName) is { } former && topic?.Id != former.Id)
+                || (_previous.FindTopic(context.TopicName) is { } former && topic?.Id != former.Id)
             )
                 FollowMetadata(topic);
             _previous = image;
@@ -78,7 +71,7 @@ internal sealed class CoordinatorLeadership(
         }
 
         if (former.Except(_led.Keys).ToList() is { Count: > 0 } moved)
-            Moved(PartitionList.Of(moved.ConvertAll(NameOf)));
+            context.OnMoved(PartitionList.Of(moved.ConvertAll(NameOf)));
         if (begun.Count > 0)
             ReportLoaded(begun);
     }
@@ -95,13 +88,15 @@ internal sealed class CoordinatorLeadership(
         }
 
         if (loaded.Count > 0)
-            Loaded(PartitionList.Of(loaded), objects, new Duration(time.GetElapsedTime(startedAt)));
+            context.OnLoaded(PartitionList.Of(loaded), objects, new Duration(time.GetElapsedTime(startedAt)));
     }
 
-    private string NameOf(int index) => new TopicPartition(topicName, index).ToString();
+    private string NameOf(int index) => new TopicPartition(context.TopicName, index).ToString();
 
     private (Partition Partition, LeaderEpoch Epoch)? FindLed(TopicImage topic, int index) =>
-        topic.Partitions.TryGetValue(index, out var placed) && placed.Leader == self && partitions.Find(topic.Id, index) is { } partition
+        topic.Partitions.TryGetValue(index, out var placed)
+        && placed.Leader == context.Self
+        && partitions.Find(topic.Id, index) is { } partition
             ? (partition, placed.LeaderEpoch)
             : null;
 }

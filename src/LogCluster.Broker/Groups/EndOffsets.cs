@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Partitions;
 using LogCluster.Core;
@@ -12,45 +11,35 @@ namespace LogCluster.Broker.Groups;
 /// The log start offsets and high watermarks of any partitions: from this node where it leads, otherwise from their leaders, with two
 /// requests to each. Thread-safe.
 /// </summary>
-internal sealed class EndOffsets(NodeId self, PartitionTable partitions, MetadataCache metadata, BrokerConnections brokers)
+internal sealed class EndOffsets(PartitionTable partitions, LeaderRouter router)
 {
     private const short ListOffsetsVersion = 9;
 
     /// <summary>A report is read by a dashboard, which does not wait long.</summary>
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
+    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
     /// <summary>Partitions without a leader that responds are missing from the result.</summary>
     public async Task<IReadOnlyDictionary<TopicPartition, ReadableOffsets>> FindAsync(IEnumerable<TopicPartition> asked)
     {
-        var found = new Dictionary<TopicPartition, ReadableOffsets>();
-        var elsewhere = new SortedDictionary<NodeId, List<TopicPartition>>();
-        var image = metadata.Current;
-        foreach (var id in asked.Distinct())
-        {
-            if (partitions.Find(id.Topic, id.Partition) is { IsLeader: true } led)
-                found[id] = new ReadableOffsets(led.Log.LogStartOffset, led.HighWatermark.Current);
-            else if (
-                image.FindTopic(id.Topic)?.Partitions.GetValueOrDefault(id.Partition)?.Leader is { } leader
-                && leader != NodeId.None
-                && leader != self
-            )
-                (elsewhere.TryGetValue(leader, out var known) ? known : elsewhere[leader] = []).Add(id);
-        }
-
-        foreach (var answer in await Task.WhenAll(elsewhere.Select(one => AskAsync(one.Key, one.Value))))
-        {
-            foreach (var (id, offsets) in answer)
-                found[id] = offsets;
-        }
-
-        return found;
+        var found = await router.CallAsync(asked.Distinct(), led => Task.FromResult(FindHere(led)), AskAsync);
+        return found.DistinctBy(one => one.Id).ToDictionary();
     }
 
-    private async Task<IEnumerable<(TopicPartition Id, ReadableOffsets Offsets)>> AskAsync(NodeId leader, List<TopicPartition> asked)
+    private List<(TopicPartition Id, ReadableOffsets Offsets)> FindHere(List<TopicPartition> asked) =>
+        [
+            .. asked
+                .Select(id => partitions.Find(id.Topic, id.Partition))
+                .OfType<Partition>()
+                .Where(partition => partition.IsLeader)
+                .Select(led => (led.TopicPartition, new ReadableOffsets(led.Log.LogStartOffset, led.HighWatermark.Current))),
+        ];
+
+    private async Task<List<(TopicPartition Id, ReadableOffsets Offsets)>> AskAsync(NodeId leader, List<TopicPartition> asked)
     {
         var both = await Task.WhenAll(AskAsync(leader, asked, OffsetQuery.Earliest), AskAsync(leader, asked, OffsetQuery.Latest));
         return both[0]
-            .Join(both[1], start => start.Id, end => end.Id, (start, end) => (start.Id, new ReadableOffsets(start.Offset, end.Offset)));
+            .Join(both[1], start => start.Id, end => end.Id, (start, end) => (start.Id, new ReadableOffsets(start.Offset, end.Offset)))
+            .ToList();
     }
 
     private async Task<IEnumerable<(TopicPartition Id, long Offset)>> AskAsync(NodeId leader, List<TopicPartition> asked, long query)
@@ -77,22 +66,15 @@ internal sealed class EndOffsets(NodeId self, PartitionTable partitions, Metadat
                     }),
             ],
         };
-        try
-        {
-            using var response = await brokers.SendAsync(leader, request, ListOffsetsVersion, Timeout);
-            return
-            [
-                .. response.Body.Topics.SelectMany(topic =>
-                    topic
-                        .Partitions.Where(partition => partition.ErrorCode == ErrorCode.None)
-                        .Select(partition => (new TopicPartition(topic.Name, partition.PartitionIndex), partition.Offset))
-                ),
-            ];
-        }
-        catch (IOException)
-        {
-            return [];
-        }
+        using var response = await router.SendAsync(leader, request, ListOffsetsVersion);
+        return
+        [
+            .. response.Body.Topics.SelectMany(topic =>
+                topic
+                    .Partitions.Where(partition => partition.ErrorCode == ErrorCode.None)
+                    .Select(partition => (new TopicPartition(topic.Name, partition.PartitionIndex), partition.Offset))
+            ),
+        ];
     }
 }
 

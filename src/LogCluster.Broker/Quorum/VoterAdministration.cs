@@ -104,8 +104,11 @@ internal sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter 
             )
             : null;
 
-    /// <summary>Why <see cref="UpgradeAsync"/> would fail now; null if it could succeed.</summary>
-    public string? UpgradeFault() => raft.TryUpgradeVoters(self, isDryRun: true) == ErrorCode.InvalidUpdateVersion ? DescribeUpgrade : null;
+    public QuorumLevel Level =>
+        new(
+            raft.Voters.KRaftVersion,
+            raft.TryUpgradeVoters(self, isDryRun: true) == ErrorCode.InvalidUpdateVersion ? DescribeUpgrade : null
+        );
 
     /// <summary>Raises kraft.version to 1, which moves the voters into the log. Completes when that is committed.</summary>
     public Task<Fault?> UpgradeAsync() =>

@@ -125,11 +125,11 @@ internal sealed class NodeReplication : IDisposable
 
     private void StartLoops()
     {
-        if (!_mayStart || !_leadsOthers)
+        if (!_mayStart || !_leadsOthers || _changes is not { } changes || _upkeep is not { } upkeep)
             return;
         _mayStart = false;
-        _running.Add(_loops.RunAsync("in-sync changes", _changes!.RunAsync));
-        _running.Add(_loops.RunAsync("in-sync upkeep", _upkeep!.RunAsync));
+        _running.Add(_loops.RunAsync("in-sync changes", changes.RunAsync));
+        _running.Add(_loops.RunAsync("in-sync upkeep", upkeep.RunAsync));
     }
 
     /// <summary>Begins to replicate. This broker must be registered: each fetch carries its epoch.</summary>

@@ -206,12 +206,7 @@ internal sealed partial class ReplicaFetcher(
         }
     }
 
-    private Fetch Send()
-    {
-        var fetch = new Fetch(_session.IsFull);
-        fetch.Answer = RequestAsync(fetch);
-        return fetch;
-    }
+    private Fetch Send() => new(this);
 
     private async Task<BrokerResponse<FetchResponse>> RequestAsync(Fetch fetch)
     {
@@ -409,11 +404,17 @@ internal sealed partial class ReplicaFetcher(
     }
 
     /// <summary>A request in progress. A full one starts a session.</summary>
-    private sealed class Fetch(bool isFull)
+    private sealed class Fetch
     {
         private volatile bool _isAnswered;
 
-        public bool IsFull => isFull;
+        public Fetch(ReplicaFetcher fetcher)
+        {
+            IsFull = fetcher._session.IsFull;
+            Answer = fetcher.RequestAsync(this);
+        }
+
+        public bool IsFull { get; }
 
         /// <summary>The response has arrived, or the request has failed.</summary>
         public bool IsAnswered
@@ -422,7 +423,7 @@ internal sealed partial class ReplicaFetcher(
             set => _isAnswered = value;
         }
 
-        public Task<BrokerResponse<FetchResponse>> Answer { get; set; } = null!;
+        public Task<BrokerResponse<FetchResponse>> Answer { get; }
     }
 
     [LoggerMessage(EventId = EventIds.LeaderUnreachable, Level = LogLevel.Warning, Message = "Cannot fetch from leader {Leader}: {Reason}")]

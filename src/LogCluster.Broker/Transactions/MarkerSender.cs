@@ -3,7 +3,6 @@ using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Runtime;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
-using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication;
@@ -14,22 +13,13 @@ namespace LogCluster.Broker.Transactions;
 /// Sends the markers of ended transactions to the leaders of their partitions, until each partition has one, and reports that to the
 /// coordinator. Thread-safe.
 /// </summary>
-/// <param name="metadata">The newest image.</param>
-internal sealed class MarkerSender(
-    NodeId self,
-    MarkerWriter writer,
-    BrokerConnections brokers,
-    Func<MetadataImage> metadata,
-    NodeRuntime runtime
-) : IDisposable
+internal sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeFailures failures) : IMarkerSender
 {
     private const short WriteTxnMarkersVersion = 2;
 
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
 
     private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(1);
-
-    private readonly CancellationTokenSource _stop = new();
 
     /// <summary>
     /// The transactions whose markers are on their way. A coordinator that has read its log again asks for the same markers, but they must
@@ -38,16 +28,16 @@ internal sealed class MarkerSender(
     private readonly ConcurrentDictionary<(int Shard, int CoordinatorEpoch, long DecisionEndOffset), bool> _sending = new();
 
     /// <summary>Never fails. A new coordinator sends the markers again, so it does not matter if this node ends first.</summary>
-    public async void Send(PendingMarkers ended, TransactionCoordinator coordinator)
+    public async void Send(PendingMarkers pending, TransactionCoordinator coordinator)
     {
-        var key = (ended.Shard, ended.CoordinatorEpoch, ended.DecisionEndOffset);
+        var key = (pending.Shard, pending.CoordinatorEpoch, pending.DecisionEndOffset);
         if (!_sending.TryAdd(key, true))
             return;
         try
         {
-            await SendAsync(ended, coordinator);
+            await SendAsync(pending, coordinator);
         }
-        catch (Exception) when (_stop.IsCancellationRequested)
+        catch (Exception) when (router.IsStopped)
         {
             // The node is stopping.
         }
@@ -57,76 +47,58 @@ internal sealed class MarkerSender(
         }
     }
 
-    private async Task SendAsync(PendingMarkers ended, TransactionCoordinator coordinator)
+    private Task SendAsync(PendingMarkers pending, TransactionCoordinator coordinator)
     {
-        var backoff = new Backoff(runtime.Time, PauseMax);
-        var (unmarked, marked) = (ended.Partitions, ended.Partitions.Clear());
-        while (true)
+        var marked = pending.Partitions.Clear();
+        return router.RetryAsync(FirstPause, PauseMax, async () =>
+        {
+            marked = marked.Union(await WriteAsync(pending, pending.Partitions.Except(marked)));
+            // Reports all of them each time: the coordinator may have read its state again. It may also have committed a report that
+            // failed, so no partition gets a second marker.
+            var error = await coordinator.OnMarkersWrittenAsync(pending, marked);
+            // Another coordinator sends the markers again.
+            return error == ErrorCode.NotCoordinator || (error == ErrorCode.None && marked.IsSupersetOf(pending.Partitions));
+        });
+    }
+
+    /// <summary>Returns the partitions that need no more marker.</summary>
+    private async Task<List<TopicPartition>> WriteAsync(PendingMarkers pending, IReadOnlyList<TopicPartition> partitions)
+    {
+        var deleted = partitions.Where(partition => router.LeaderOf(partition) is null).ToList();
+        var results = await router.CallAsync(
+            partitions,
+            led => ReportingAsync(WriteHereAsync(pending, led)),
+            (leader, led) => ReportingAsync(WriteThereAsync(leader, pending, led))
+        );
+        // With a newer epoch in its log, a partition has nothing left of this transaction.
+        var written = results.Where(result => result.Error is ErrorCode.None or ErrorCode.InvalidProducerEpoch);
+        return [.. deleted, .. written.Select(result => result.Partition)];
+
+        // An unexpected failure at one leader must not hide the markers that the others have written.
+        async Task<List<TResult>> ReportingAsync<TResult>(Task<List<TResult>> writing)
         {
             try
             {
-                var sending = unmarked
-                    .GroupBy(LeaderOf)
-                    .OrderBy(led => led.Key)
-                    .Select(led => SendToAsync(led.Key, ended, [.. led]))
-                    .ToList();
-                foreach (var task in sending)
-                    marked = marked.Union(await task);
+                return await writing;
             }
-            catch (Exception e) when (!_stop.IsCancellationRequested)
+            catch (Exception e) when (e is not IOException && !router.IsStopped)
             {
-                runtime.Failures.Report(
-                    FailureDomain.Coordinator,
-                    $"markers of transaction {Excerpt.Of(ended.Producer.TransactionalId)}",
-                    e
-                );
+                failures.Report(FailureDomain.Coordinator, $"markers of transaction {Excerpt.Of(pending.Producer.TransactionalId)}", e);
+                return [];
             }
-
-            unmarked = unmarked.Except(marked);
-            // Reports all of them each time: the coordinator may have read its state again. It may also have committed a report that
-            // failed, so no partition gets a second marker.
-            var answer = await coordinator.OnMarkersWrittenAsync(ended, marked);
-            // Another coordinator sends the markers again.
-            if (answer == ErrorCode.NotCoordinator || (answer == ErrorCode.None && unmarked.IsEmpty))
-                return;
-            backoff.OnFailure();
-            await Task.Delay(backoff.Left, runtime.Time, _stop.Token);
         }
     }
 
-    /// <summary>Null for a partition that was deleted with its topic.</summary>
-    private NodeId? LeaderOf(TopicPartition partition) =>
-        metadata().FindTopic(partition.Topic)?.Partitions.GetValueOrDefault(partition.Partition)?.Leader;
-
-    /// <summary>Returns the partitions that need no more marker.</summary>
-    private async Task<IReadOnlyList<TopicPartition>> SendToAsync(
-        NodeId? leader,
-        PendingMarkers ended,
-        IReadOnlyList<TopicPartition> partitions
-    )
-    {
-        if (leader is null)
-            return partitions;
-        if (leader == NodeId.None)
-            return [];
-        var results = leader == self ? await WriteHereAsync(ended, partitions) : await WriteThereAsync(leader.Value, ended, partitions);
-        // With a newer epoch in its log, a partition has nothing left of this transaction.
-        return
-        [
-            .. results.Where(result => result.Error is ErrorCode.None or ErrorCode.InvalidProducerEpoch).Select(result => result.Partition),
-        ];
-    }
-
-    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> WriteHereAsync(
-        PendingMarkers ended,
-        IReadOnlyList<TopicPartition> partitions
+    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> WriteHereAsync(
+        PendingMarkers pending,
+        List<TopicPartition> partitions
     )
     {
         var marker = new TransactionMarker(
-            ended.Producer.ProducerId,
-            ended.Producer.ProducerEpoch,
-            new EndTransactionMarker(ended.IsCommit, ended.CoordinatorEpoch),
-            ended.HasOwnEpoch
+            pending.Producer.ProducerId,
+            pending.Producer.ProducerEpoch,
+            new EndTransactionMarker(pending.IsCommit, pending.CoordinatorEpoch),
+            pending.HasOwnEpoch
         );
         var writing = partitions.Select(partition => (Partition: partition, Error: writer.WriteAsync(marker, partition))).ToList();
         var results = new List<(TopicPartition Partition, ErrorCode Error)>();
@@ -135,10 +107,10 @@ internal sealed class MarkerSender(
         return results;
     }
 
-    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> WriteThereAsync(
+    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> WriteThereAsync(
         NodeId leader,
-        PendingMarkers ended,
-        IReadOnlyList<TopicPartition> partitions
+        PendingMarkers pending,
+        List<TopicPartition> partitions
     )
     {
         var request = new WriteTxnMarkersRequest
@@ -147,11 +119,11 @@ internal sealed class MarkerSender(
             [
                 new()
                 {
-                    ProducerId = ended.Producer.ProducerId,
-                    ProducerEpoch = ended.Producer.ProducerEpoch,
-                    TransactionResult = ended.IsCommit,
-                    CoordinatorEpoch = ended.CoordinatorEpoch,
-                    TransactionVersion = ended.HasOwnEpoch ? (sbyte)2 : (sbyte)0,
+                    ProducerId = pending.Producer.ProducerId,
+                    ProducerEpoch = pending.Producer.ProducerEpoch,
+                    TransactionResult = pending.IsCommit,
+                    CoordinatorEpoch = pending.CoordinatorEpoch,
+                    TransactionVersion = pending.HasOwnEpoch ? (sbyte)2 : (sbyte)0,
                     Topics =
                     [
                         .. partitions
@@ -165,22 +137,13 @@ internal sealed class MarkerSender(
                 },
             ],
         };
-        try
-        {
-            using var response = await brokers.SendAsync(leader, request, WriteTxnMarkersVersion, Timeout);
-            return
-            [
-                .. from marker in response.Body.Markers
-                from topic in marker.Topics
-                from partition in topic.Partitions
-                select (new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode),
-            ];
-        }
-        catch (IOException)
-        {
-            return [];
-        }
+        using var response = await router.SendAsync(leader, request, WriteTxnMarkersVersion);
+        return
+        [
+            .. from marker in response.Body.Markers
+            from topic in marker.Topics
+            from partition in topic.Partitions
+            select (new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode),
+        ];
     }
-
-    public void Dispose() => _stop.Cancel();
 }

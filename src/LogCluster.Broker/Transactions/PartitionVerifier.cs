@@ -2,7 +2,6 @@ using LogCluster.Broker.Coordination;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Transactions;
@@ -11,19 +10,9 @@ namespace LogCluster.Broker.Transactions;
 /// Has the coordinator of a transaction verify that partitions belong to it, before their leader appends the first batch (KIP-890).
 /// Thread-safe.
 /// </summary>
-/// <param name="metadata">The newest image.</param>
-internal sealed class PartitionVerifier(
-    NodeId self,
-    TransactionCoordinator coordinator,
-    BrokerConnections brokers,
-    Func<MetadataImage> metadata,
-    TimeProvider time
-)
+internal sealed class PartitionVerifier(TransactionCoordinator coordinator, LeaderRouter router, TimeProvider time)
 {
     private const short AddPartitionsVersion = 5;
-
-    /// <summary>Longer than the coordinator waits for its replicas, so that its response says what happened.</summary>
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(10);
 
     /// <summary>How long a request waits for the end of the producer's last transaction.</summary>
     private static readonly TimeSpan EndTimeout = TimeSpan.FromSeconds(1);
@@ -49,52 +38,56 @@ internal sealed class PartitionVerifier(
     )
     {
         var startedAt = time.GetTimestamp();
-        for (var pause = FirstPause; ; pause = pause * 2 < PauseMax ? pause * 2 : PauseMax)
+        var results = All(partitions, ErrorCode.CoordinatorNotAvailable);
+        if (router.ShardOf(InternalTopic.Transactions, producer.TransactionalId) is not { } shard)
+            return results;
+        await router.RetryAsync(FirstPause, PauseMax, async () =>
         {
             renewGuards();
-            var results = await AskAsync(producer, partitions, adds);
-            // A marker arrived after the question. It ended the last transaction, or this one.
-            if (renewGuards())
+            var verified = await router.CallAsync(
+                [shard],
+                _ => VerifyHereAsync(producer, partitions, adds),
+                (leader, _) => VerifyThereAsync(leader, producer, partitions, adds)
+            );
+            // Without a response the result is unknown, so the producer retries.
+            results = All(partitions, ErrorCode.CoordinatorNotAvailable);
+            foreach (var (partition, error) in verified)
+                results[partition] = error;
+            // A marker that arrived after the request ended the last transaction, or this one.
+            var hasMarkerArrived = renewGuards();
+            if (hasMarkerArrived)
                 results = All(partitions, ErrorCode.ConcurrentTransactions);
-            if (!results.Values.Contains(ErrorCode.ConcurrentTransactions) || time.GetElapsedTime(startedAt) > EndTimeout)
-                return results;
-            await Task.Delay(pause, time);
-        }
+            return !results.ContainsValue(ErrorCode.ConcurrentTransactions) || time.GetElapsedTime(startedAt) > EndTimeout;
+        });
+        return results;
     }
 
-    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AskAsync(
+    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> VerifyHereAsync(
         TransactionalProducer producer,
         IReadOnlyCollection<TopicPartition> partitions,
         bool adds
     )
     {
-        if (FindCoordinator(producer.TransactionalId) is not { } node)
-            return All(partitions, ErrorCode.CoordinatorNotAvailable);
-        if (node != self)
-            return await AskAsync(node, producer, partitions, adds);
         if (adds)
-            return All(partitions, await coordinator.AddPartitionsAsync(producer, partitions, hasOwnEpoch: true, waits: true));
+        {
+            var result = await coordinator.AddPartitionsAsync(producer, partitions, hasOwnEpoch: true, waits: true);
+            return [.. partitions.Select(partition => (partition, result))];
+        }
+
         var (error, added) = await coordinator.VerifyPartitionsAsync(producer);
-        return error != ErrorCode.None
-            ? All(partitions, error)
-            : partitions.ToDictionary(
-                partition => partition,
-                partition => added.Contains(partition) ? ErrorCode.None : ErrorCode.TransactionAbortable
-            );
+        return
+        [
+            .. partitions.Select(partition =>
+                (partition, error != ErrorCode.None || added.Contains(partition) ? error : ErrorCode.TransactionAbortable)
+            ),
+        ];
     }
 
     private static Dictionary<TopicPartition, ErrorCode> All(IReadOnlyCollection<TopicPartition> partitions, ErrorCode result) =>
         partitions.ToDictionary(partition => partition, _ => result);
 
-    private NodeId? FindCoordinator(string transactionalId) =>
-        metadata().FindTopic(InternalTopic.Transactions.Name) is { } topic
-        && topic.Partitions[KeyPartitioner.PartitionOf(transactionalId, topic.Partitions.Count)].Leader is var leader
-        && leader != NodeId.None
-            ? leader
-            : null;
-
-    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AskAsync(
-        NodeId node,
+    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> VerifyThereAsync(
+        NodeId leader,
         TransactionalProducer producer,
         IReadOnlyCollection<TopicPartition> partitions,
         bool adds
@@ -123,21 +116,13 @@ internal sealed class PartitionVerifier(
                 },
             ],
         };
-        var results = All(partitions, ErrorCode.CoordinatorNotAvailable);
-        try
-        {
-            using var response = await brokers.SendAsync(node, request, AddPartitionsVersion, Timeout);
-            foreach (var topic in response.Body.ResultsByTransaction.SelectMany(transaction => transaction.TopicResults))
-            {
-                foreach (var partition in topic.ResultsByPartition)
-                    results[new TopicPartition(topic.Name, partition.PartitionIndex)] = partition.PartitionErrorCode;
-            }
-        }
-        catch (IOException)
-        {
-            // The result is unknown, so the producer retries.
-        }
-
-        return results;
+        using var response = await router.SendAsync(leader, request, AddPartitionsVersion);
+        return
+        [
+            .. from transaction in response.Body.ResultsByTransaction
+            from topic in transaction.TopicResults
+            from partition in topic.ResultsByPartition
+            select (new TopicPartition(topic.Name, partition.PartitionIndex), partition.PartitionErrorCode),
+        ];
     }
 }

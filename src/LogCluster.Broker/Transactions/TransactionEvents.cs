@@ -1,5 +1,4 @@
 using LogCluster.Broker.Logging;
-using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using Microsoft.Extensions.Logging;
 
@@ -8,19 +7,13 @@ namespace LogCluster.Broker.Transactions;
 /// <summary>What a transaction coordinator logs.</summary>
 internal static partial class TransactionEvents
 {
-    public static void Report(this ILogger logger, TransactionOutcome ended)
-    {
-        if (ended.Result == TransactionResult.TimedOut && logger.IsEnabled(LogLevel.Warning))
-            LogTransactionTimedOut(logger, Excerpt.Of(ended.TransactionalId), new Duration(ended.Duration), ended.PartitionCount);
-    }
-
     [LoggerMessage(
         EventId = EventIds.TransactionTimedOut,
         Level = LogLevel.Warning,
         Message = "Aborted transaction {Transaction}, because its producer did not end it within its timeout. "
             + "It was open for {Duration} in {Count} partitions"
     )]
-    private static partial void LogTransactionTimedOut(ILogger logger, string transaction, Duration duration, int count);
+    public static partial void LogTransactionTimedOut(this ILogger logger, string transaction, Duration duration, int count);
 
     [LoggerMessage(
         EventId = EventIds.TransactionsLoaded,

@@ -11,28 +11,17 @@ namespace LogCluster.Coordinators.Groups;
 /// The group coordinator of a node: the groups of the partitions of <c>__consumer_offsets</c> that it leads. Thread-safe. It copies what it
 /// needs from a request, so pending commands hold no request memory.
 /// </summary>
-/// <param name="report">Receives every unexpected failure, with the partition of the shard. Only that shard is affected, and it recovers by
-/// itself.</param>
-public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, Random random, Action<TopicPartition, Exception> report)
-    : ICoordinator
+public sealed class GroupCoordinator(GroupSettings settings, IGroupContext context, TimeProvider time, Random random) : ICoordinator
 {
     /// <summary>Kafka's group coordinators write this base sequence, although their batches have no producer id.</summary>
     private const int BaseSequence = 0;
 
-    private readonly CoordinatorShards<GroupStateMachine> _shards = new(log =>
-        Open(log, settings, time, reason => report(log.TopicPartition, reason))
-    );
+    private readonly CoordinatorShards<GroupStateMachine> _shards = new(context, log => Open(log, settings, context, time));
 
     public int PartitionCount
     {
         get => _shards.PartitionCount;
         set => _shards.PartitionCount = value;
-    }
-
-    public Func<int, bool> IsAssigned
-    {
-        get => _shards.IsAssigned;
-        set => _shards.IsAssigned = value;
     }
 
     /// <summary>For the simulator.</summary>
@@ -41,12 +30,12 @@ public sealed class GroupCoordinator(GroupSettings settings, TimeProvider time, 
     private static StateMachineHost<GroupStateMachine> Open(
         IReplicatedLog log,
         GroupSettings settings,
-        TimeProvider time,
-        Action<Exception> report
+        IGroupContext context,
+        TimeProvider time
     ) =>
-        new(log, new GroupStateMachine(settings, report), time)
+        new(log, new GroupStateMachine(log.TopicPartition.Partition, settings, context), time)
         {
-            FailureReport = report,
+            FailureReport = reason => context.OnFailure(log.TopicPartition.Partition, reason),
             SkipsDamage = true,
             BaseSequence = BaseSequence,
             Rules = settings.HostRules,

@@ -4,7 +4,7 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>Collects what one command or timer decides: records to write, and replies to waiting members.</summary>
-internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings settings, long dependsOn)
+internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings settings, IGroupContext context, long dependsOn)
 {
     /// <summary>
     /// The most that one command may write. A few bytes of a request become a record with the names of its group and topic, so a single
@@ -21,6 +21,8 @@ internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings sett
     public HostTimers Timers { get; } = timers;
 
     public GroupSettings Settings { get; } = settings;
+
+    public IGroupContext Context { get; } = context;
 
     public GroupRules Rules => Settings.Rules;
 
@@ -50,9 +52,10 @@ internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings sett
     public HostTimer Schedule(long afterMs, Func<long> dependsOnLater, Action<GroupDecisionBuilder> onDue)
     {
         var (timers, settings) = (Timers, Settings);
+        var context = Context;
         return timers.Schedule(afterMs, () =>
         {
-            var decision = new GroupDecisionBuilder(timers, settings, dependsOnLater());
+            var decision = new GroupDecisionBuilder(timers, settings, context, dependsOnLater());
             onDue(decision);
             return decision.Reply(default(NoReply));
         });

@@ -31,12 +31,6 @@ public sealed record GroupSettings
     /// <summary>How long a response waits for its records to be committed.</summary>
     public TimeSpan CommitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    /// <summary>Called when a rebalance ends, on the thread of the shard.</summary>
-    public Action<GroupRebalance>? Rebalanced { get; init; }
-
-    /// <summary>Called in the same way once during a rebalance that waits long for some members.</summary>
-    public Action<GroupWait>? Waiting { get; init; }
-
     internal GroupRules Rules { get; init; } = GroupRules.Right;
 
     /// <summary>The rules of the hosts that run the shards.</summary>
@@ -54,49 +48,4 @@ public sealed record GroupSettings
             RetentionCheckIntervalMs = config.Long("offsets.retention.check.interval.ms"),
             CommitTimeout = config.Milliseconds("offsets.commit.timeout.ms"),
         };
-}
-
-/// <summary>A rebalance that has ended: the members know their assignments, or the last one has left.</summary>
-/// <param name="Missing">The members that did not join again, and are removed.</param>
-public readonly record struct GroupRebalance(
-    string GroupId,
-    int Generation,
-    int MemberCount,
-    RebalanceReason Reason,
-    TimeSpan Duration,
-    IReadOnlyList<string> Missing
-);
-
-/// <summary>A rebalance that waits for members to join again.</summary>
-/// <param name="Missing">Each with its client and address.</param>
-public readonly record struct GroupWait(string GroupId, IReadOnlyList<string> Missing, TimeSpan Duration);
-
-/// <summary>The start of a rebalance that has not ended.</summary>
-/// <param name="AtMs">On the clock of <see cref="StateMachines.HostTimers.ElapsedMs"/>.</param>
-internal sealed record RebalanceStart(RebalanceReason Reason, long AtMs)
-{
-    /// <summary>Members that were removed because they did not join again.</summary>
-    public List<string> Missing { get; } = [];
-}
-
-/// <summary>Why a rebalance began.</summary>
-/// <param name="Text">Names the member, for the log.</param>
-public readonly record struct RebalanceReason(RebalanceCause Cause, string Text);
-
-/// <summary>The kinds of reasons, for metrics.</summary>
-public enum RebalanceCause
-{
-    MemberJoined,
-
-    /// <summary>Usually with other topics, or after it found that its topics have more partitions.</summary>
-    MemberJoinedAgain,
-
-    StaticMemberReturned,
-    MemberLeft,
-    SessionExpired,
-
-    /// <summary>A member joined, but did not ask for its assignment in time.</summary>
-    AssignmentNotFetched,
-
-    GroupTooLarge,
 }

@@ -10,8 +10,8 @@ namespace LogCluster.Coordinators.Groups;
 /// decision is a command. Committed offsets and generations come from the log alone (<see cref="GroupTable"/>). Sessions, waiting members
 /// and rebalances in progress are derived state of the leader.
 /// </summary>
-/// <param name="report">Receives an error for each unreadable record, which is then skipped.</param>
-internal sealed class GroupStateMachine(GroupSettings settings, Action<Exception> report) : IStateMachine
+/// <param name="shard">The partition.</param>
+internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGroupContext context) : IStateMachine
 {
     private readonly GroupTable _table = new();
     private HostTimers? _timers;
@@ -32,7 +32,10 @@ internal sealed class GroupStateMachine(GroupSettings settings, Action<Exception
         }
         catch (Exception e) when (_timers is null)
         {
-            report(new InvalidDataException($"The record at offset {record.Offset} cannot be read and was skipped: {e.Message}", e));
+            context.OnFailure(
+                shard,
+                new InvalidDataException($"The record at offset {record.Offset} cannot be read and was skipped: {e.Message}", e)
+            );
         }
     }
 
@@ -223,6 +226,6 @@ internal sealed class GroupStateMachine(GroupSettings settings, Action<Exception
     private GroupDecisionBuilder NewDecision(long dependsOn)
     {
         Invariant.Check(_timers is not null);
-        return new GroupDecisionBuilder(_timers, settings, dependsOn);
+        return new GroupDecisionBuilder(_timers, settings, context, dependsOn);
     }
 }

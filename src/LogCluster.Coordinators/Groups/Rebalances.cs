@@ -59,7 +59,7 @@ internal static class Rebalances
                     .Select(member => $"{member.Id} ({member.ClientId} at {member.ClientHost.TrimStart('/')})")
                     .ToList();
                 if (missing.Count > 0)
-                    later.Settings.Waiting?.Invoke(
+                    later.Context.OnWaiting(
                         new GroupWait(group.Id, missing, TimeSpan.FromMilliseconds(later.Timers.ElapsedMs - rebalance.AtMs))
                     );
             }
@@ -158,7 +158,7 @@ internal static class Rebalances
         if (group.RebalanceStart is { } start)
         {
             var duration = TimeSpan.FromMilliseconds(decision.Timers.ElapsedMs - start.AtMs);
-            decision.Settings.Rebalanced?.Invoke(
+            decision.Context.OnRebalanced(
                 new GroupRebalance(group.Id, group.Generation, group.Members.Count, start.Reason, duration, start.Missing)
             );
         }

@@ -6,41 +6,11 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Shards;
 
 /// <summary>
-/// A coordinator that keeps its state in an internal topic. The metadata decides which partitions of the topic this node leads.
-/// </summary>
-public interface ICoordinator
-{
-    /// <summary>The number of partitions of the topic; 0 while it does not exist.</summary>
-    int PartitionCount { get; set; }
-
-    /// <summary>
-    /// Whether the metadata names this node as the leader of a partition. Its clients then never get NOT_COORDINATOR, even while its shard
-    /// is replaced or its log is repaired: librdkafka would stop and wait for another coordinator.
-    /// </summary>
-    Func<int, bool> IsAssigned { get; set; }
-
-    /// <summary>
-    /// This node leads the partition in a new epoch. The shard serves requests as soon as it has loaded its state from the log.
-    /// </summary>
-    void Lead(int partition, IReplicatedLog log);
-
-    /// <summary>
-    /// This node no longer leads the partition. It drops the state, and waiting clients have to find the new coordinator.
-    /// </summary>
-    void Resign(int partition);
-
-    /// <summary>
-    /// Completes when a partition is loaded, with the number of its objects; null if this node does not lead it any more.
-    /// </summary>
-    Task<int?> CountLoadedAsync(int partition);
-}
-
-/// <summary>
 /// The shards of a coordinator on this node, one for each partition that it leads. Finds the shard of a key, runs a command there, and
 /// returns Kafka's error code if that fails. Thread-safe.
 /// </summary>
 /// <param name="open">Creates the state machine of a partition and its host.</param>
-internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMachineHost<TMachine>> open)
+internal sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, Func<IReplicatedLog, StateMachineHost<TMachine>> open)
     where TMachine : class, IStateMachine
 {
     private readonly Lock _lock = new();
@@ -55,12 +25,11 @@ internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMach
         set => _partitionCount = value;
     }
 
-    public Func<int, bool> IsAssigned { get; set; } = _ => false;
-
     public IEnumerable<Shard<TMachine>> All => _shards.Values;
 
     /// <summary>The partitions that have a shard, or are about to get one.</summary>
-    public IEnumerable<int> Partitions => Enumerable.Range(0, _partitionCount).Where(index => At(index) is not null || IsAssigned(index));
+    public IEnumerable<int> Partitions =>
+        Enumerable.Range(0, _partitionCount).Where(index => At(index) is not null || context.IsAssigned(index));
 
     public void Lead(int partition, IReplicatedLog log)
     {
@@ -158,7 +127,8 @@ internal sealed class CoordinatorShards<TMachine>(Func<IReplicatedLog, StateMach
         }
     }
 
-    private ErrorCode NotLeading(int partition) => IsAssigned(partition) ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.NotCoordinator;
+    private ErrorCode NotLeading(int partition) =>
+        context.IsAssigned(partition) ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.NotCoordinator;
 
     public async Task StopAsync()
     {

@@ -11,16 +11,20 @@ namespace LogCluster.Coordinators.Transactions;
 /// <summary>
 /// The transaction coordinator of a node: the transactional ids of the partitions of <c>__transaction_state</c> that it leads. Thread-safe.
 /// </summary>
-/// <param name="report">
-/// Receives every unexpected failure, with the partition of the shard. Only that shard is affected, and it recovers by itself.
-/// </param>
-public sealed class TransactionCoordinator(TransactionSettings settings, TimeProvider time, Action<TopicPartition, Exception> report)
-    : ICoordinator
+public sealed class TransactionCoordinator : ICoordinator
 {
-    private readonly CoordinatorShards<TransactionStateMachine> _shards = new(log =>
-        Open(log, settings, time, reason => report(log.TopicPartition, reason))
-    );
+    private readonly TransactionSettings _settings;
+    private readonly ITransactionContext _context;
+    private readonly IMarkerSender _markers;
+    private readonly TimeProvider _time;
+    private readonly CoordinatorShards<TransactionStateMachine> _shards;
     private readonly AsyncLock _patternLock = new();
+
+    public TransactionCoordinator(TransactionSettings settings, ITransactionContext context, IMarkerSender markers, TimeProvider time)
+    {
+        (_settings, _context, _markers, _time) = (settings, context, markers, time);
+        _shards = new CoordinatorShards<TransactionStateMachine>(context, Open);
+    }
 
     public int PartitionCount
     {
@@ -28,27 +32,20 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
         set => _shards.PartitionCount = value;
     }
 
-    public Func<int, bool> IsAssigned
-    {
-        get => _shards.IsAssigned;
-        set => _shards.IsAssigned = value;
-    }
-
     /// <summary>For the simulator.</summary>
     internal IEnumerable<Shard<TransactionStateMachine>> Shards => _shards.All;
 
-    private static StateMachineHost<TransactionStateMachine> Open(
-        IReplicatedLog log,
-        TransactionSettings settings,
-        TimeProvider time,
-        Action<Exception> report
-    ) =>
-        new(log, new TransactionStateMachine(log.TopicPartition.Partition, log.LeaderEpoch, settings, report), time)
+    private StateMachineHost<TransactionStateMachine> Open(IReplicatedLog log)
+    {
+        var shard = log.TopicPartition.Partition;
+        var machine = new TransactionStateMachine(shard, log.LeaderEpoch, _settings, _context, pending => _markers.Send(pending, this));
+        return new(log, machine, _time)
         {
-            FailureReport = report,
+            FailureReport = reason => _context.OnFailure(shard, reason),
             SkipsDamage = true,
-            Rules = settings.HostRules,
+            Rules = _settings.HostRules,
         };
+    }
 
     public void Lead(int partition, IReplicatedLog log) => _shards.Lead(partition, log);
 
@@ -70,7 +67,7 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
             || (request.ProducerId == Transaction.NoProducerId) != (request.ProducerEpoch == Transaction.NoEpoch)
         )
             return Response(ProducerGrant.Rejected(ErrorCode.InvalidRequest));
-        if (request.TransactionTimeoutMs <= 0 || request.TransactionTimeoutMs > settings.TimeoutMsMax)
+        if (request.TransactionTimeoutMs <= 0 || request.TransactionTimeoutMs > _settings.TimeoutMsMax)
             return Response(ProducerGrant.Rejected(ErrorCode.InvalidTransactionTimeout));
         var init = new ProducerInit(
             request.TransactionalId,
@@ -117,7 +114,7 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
                 producer.TransactionalId,
                 machine => machine.AddPartitions(producer, partitions, hasOwnEpoch ? Transaction.OwnEpochVersion : (short)0),
                 error => error,
-                settings.CommitTimeout
+                _settings.CommitTimeout
             );
     }
 
@@ -130,7 +127,7 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
                 producer.TransactionalId,
                 machine => machine.VerifyPartitions(producer),
                 Rejected,
-                settings.CommitTimeout,
+                _settings.CommitTimeout,
                 mayWrite: false
             );
 
@@ -167,15 +164,15 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     /// Some partitions of a transaction have their marker, or were deleted. NOT_COORDINATOR when another coordinator takes care of the
     /// transaction; after other errors the caller reports them again.
     /// </summary>
-    public async Task<ErrorCode> OnMarkersWrittenAsync(PendingMarkers ended, IReadOnlyCollection<TopicPartition> partitions)
+    public async Task<ErrorCode> OnMarkersWrittenAsync(PendingMarkers pending, IReadOnlyCollection<TopicPartition> partitions)
     {
-        if (_shards.At(ended.Shard)?.Log.LeaderEpoch.Value != ended.CoordinatorEpoch)
+        if (_shards.At(pending.Shard)?.Log.LeaderEpoch.Value != pending.CoordinatorEpoch)
             return ErrorCode.NotCoordinator;
         var error = await _shards.RunAsync(
-            ended.Shard,
-            (machine, _) => machine.OnMarkersWritten(ended, partitions),
+            pending.Shard,
+            (machine, _) => machine.OnMarkersWritten(pending, partitions),
             error => error,
-            settings.CommitTimeout
+            _settings.CommitTimeout
         );
         // While this node has the shard, no other coordinator takes care of the transaction.
         return error == ErrorCode.NotCoordinator ? ErrorCode.CoordinatorNotAvailable : error;
@@ -193,7 +190,7 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
                         id,
                         machine => machine.Describe(id),
                         error => TransactionDescriptions.Rejected(id, error),
-                        settings.CommitTimeout,
+                        _settings.CommitTimeout,
                         mayWrite: false
                     )
             )
@@ -225,7 +222,7 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
                     index,
                     (machine, _) => machine.List(filter),
                     error => (error, []),
-                    settings.CommitTimeout,
+                    _settings.CommitTimeout,
                     mayWrite: false
                 )
             )
@@ -256,7 +253,7 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
                     index,
                     (machine, _) => machine.Count(),
                     error => error == ErrorCode.NotCoordinator ? none : null,
-                    settings.CommitTimeout,
+                    _settings.CommitTimeout,
                     mayWrite: false
                 )
             )
@@ -276,12 +273,12 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
         var grant = await RunAsync(null);
         if (grant != ProducerGrant.NeedsProducerId)
             return grant;
-        return await settings.NextProducerIdAsync() is { } freshId
+        return await _context.NextProducerIdAsync() is { } freshId
             ? await RunAsync(freshId)
             : ProducerGrant.Rejected(ErrorCode.CoordinatorNotAvailable);
 
         Task<ProducerGrant> RunAsync(long? freshId) =>
-            _shards.RunAsync(transactionalId, machine => command(machine, freshId), ProducerGrant.Rejected, settings.CommitTimeout);
+            _shards.RunAsync(transactionalId, machine => command(machine, freshId), ProducerGrant.Rejected, _settings.CommitTimeout);
     }
 
     /// <summary>
@@ -290,11 +287,11 @@ public sealed class TransactionCoordinator(TransactionSettings settings, TimePro
     /// </summary>
     private async Task<TReply> AfterEndAsync<TReply>(string transactionalId, Func<Task<TReply>> attempt, Func<TReply, ErrorCode> errorOf)
     {
-        var startedAt = time.GetTimestamp();
+        var startedAt = _time.GetTimestamp();
         while (true)
         {
             var reply = await attempt();
-            var left = settings.EndTimeout - time.GetElapsedTime(startedAt);
+            var left = _settings.EndTimeout - _time.GetElapsedTime(startedAt);
             if (errorOf(reply) != ErrorCode.ConcurrentTransactions || left <= TimeSpan.Zero)
                 return reply;
             if (!await _shards.RunAsync(transactionalId, machine => machine.WaitForEnd(transactionalId), _ => false, left))

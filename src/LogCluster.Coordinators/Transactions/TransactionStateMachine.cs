@@ -11,9 +11,14 @@ namespace LogCluster.Coordinators.Transactions;
 /// sends them again.
 /// </summary>
 /// <param name="shard">The partition, and <paramref name="epoch"/> its leader epoch.</param>
-/// <param name="report">Receives an error for each unreadable record, which is then skipped.</param>
-internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, TransactionSettings settings, Action<Exception> report)
-    : IStateMachine
+/// <param name="sendMarkers">Calls <see cref="IMarkerSender.Send"/>.</param>
+internal sealed class TransactionStateMachine(
+    int shard,
+    LeaderEpoch epoch,
+    TransactionSettings settings,
+    ITransactionContext context,
+    Action<PendingMarkers> sendMarkers
+) : IStateMachine
 {
     private static int ChangesPerTurnMax => Knob.Of(200);
 
@@ -28,7 +33,9 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
 
     private TransactionRules Rules => settings.Rules;
 
-    private long NowMs => _timers!.NowMs;
+    private HostTimers Timers => _timers ?? throw new InvariantViolationException("Only a leader runs commands.");
+
+    private long NowMs => Timers.NowMs;
 
     /// <summary>Skips unreadable records of the log. A record that a command of this leader has just written must be readable.</summary>
     public void Apply(AppliedRecord record)
@@ -39,7 +46,10 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
         }
         catch (InvalidDataException e) when (_timers is null)
         {
-            report(new InvalidDataException($"The record at offset {record.Offset} cannot be read and was skipped: {e.Message}", e));
+            context.OnFailure(
+                shard,
+                new InvalidDataException($"The record at offset {record.Offset} cannot be read and was skipped: {e.Message}", e)
+            );
         }
     }
 
@@ -169,10 +179,10 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     /// <summary>
     /// Partitions have the marker of the transaction that ends, or no longer exist. After the last one the next transaction may begin.
     /// </summary>
-    public Decision<ErrorCode> OnMarkersWritten(PendingMarkers ended, IReadOnlyCollection<TopicPartition> partitions)
+    public Decision<ErrorCode> OnMarkersWritten(PendingMarkers pending, IReadOnlyCollection<TopicPartition> partitions)
     {
-        var entry = Table.Find(ended.Producer.TransactionalId);
-        if (entry is not { Transaction: { IsEnding: true } ending } || entry.EndOffset != ended.DecisionEndOffset)
+        var entry = Table.Find(pending.Producer.TransactionalId);
+        if (entry is not { Transaction: { IsEnding: true } ending } || entry.EndOffset != pending.DecisionEndOffset)
             return Reply(entry, ErrorCode.None);
         entry.Unmarked.ExceptWith(partitions);
         if (!Rules.IsComplete(entry.Unmarked.Count))
@@ -213,7 +223,7 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
         var (due, hasMore) = SelectForTurn(transaction =>
             transaction.State == TransactionState.Ongoing && Rules.HasTimedOut(transaction, NowMs)
         );
-        _timers!.Schedule(hasMore ? 1 : settings.TimeoutCheckIntervalMs, AbortTimedOut);
+        Timers.Schedule(hasMore ? 1 : settings.TimeoutCheckIntervalMs, AbortTimedOut);
         var aborted = due.ConvertAll(Fence);
         return new Decision<NoReply>(aborted.ConvertAll(RecordOf), default)
         {
@@ -227,7 +237,7 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
             transaction is { IsEnding: false, State: not TransactionState.Ongoing }
             && NowMs - transaction.UpdatedMs >= settings.IdExpirationMs
         );
-        _timers!.Schedule(hasMore ? 1 : settings.ExpiryCheckIntervalMs, RemoveExpired);
+        Timers.Schedule(hasMore ? 1 : settings.ExpiryCheckIntervalMs, RemoveExpired);
         return new Decision<NoReply>(expired.ConvertAll(entry => TransactionRecords.Tombstone(entry.Transaction.Id)), default);
     }
 
@@ -253,11 +263,12 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     private Transaction Fence(TransactionEntry entry)
     {
         var ongoing = entry.Transaction;
+        Invariant.Check(ongoing.State == TransactionState.Ongoing);
         entry.ReplacedEpoch = ongoing.ProducerEpoch;
         return ongoing.To(TransactionState.PrepareAbort, NowMs) with
         {
             ProducerEpoch = Rules.EpochAfter(ongoing.ProducerEpoch),
-            ClientVersion = settings.Version(),
+            ClientVersion = context.TransactionVersion,
         };
     }
 
@@ -268,7 +279,7 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     {
         if (Table.Find(transactionalId) is not { Transaction: { IsEnding: true } ending } entry)
             return;
-        settings.SendMarkers(
+        sendMarkers(
             new PendingMarkers(
                 shard,
                 epoch.Value,
@@ -289,7 +300,7 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     private StateRecord RecordOf(Transaction transaction) =>
         TransactionRecords.Of(
             transaction,
-            hasTags: settings.Version() > 0
+            hasTags: context.TransactionVersion > 0
                 || (transaction.ClientVersion >= Transaction.OwnEpochVersion && transaction.State != TransactionState.Empty)
         );
 
@@ -304,9 +315,8 @@ internal sealed class TransactionStateMachine(int shard, LeaderEpoch epoch, Tran
     /// <summary>The outcome of a transaction is committed.</summary>
     private void OnEnding(Transaction ended, TransactionResult result)
     {
-        settings.Ended?.Invoke(
-            new TransactionOutcome(ended.Id, result, TimeSpan.FromMilliseconds(ended.UpdatedMs - ended.StartedMs), ended.Partitions.Count)
-        );
+        Invariant.Check(ended.IsEnding);
+        context.OnEnded(ended.Id, result, TimeSpan.FromMilliseconds(ended.UpdatedMs - ended.StartedMs), ended.Partitions.Count);
         SendMarkers(ended.Id);
     }
 

@@ -36,13 +36,13 @@ internal sealed class TransactionTable
         }
 
         if (!_entries.TryGetValue(id, out var entry))
-            _entries.Add(id, entry = new TransactionEntry());
+            _entries.Add(id, entry = new TransactionEntry(transaction));
         entry.Apply(transaction, record.Offset + 1);
     }
 }
 
 /// <summary>A transactional id, and what its coordinator remembers beside the log.</summary>
-internal sealed class TransactionEntry
+internal sealed class TransactionEntry(Transaction first)
 {
     /// <summary>
     /// A producer has one or two requests that wait. The oldest of more have timed out, or belong to producers that ended.
@@ -51,7 +51,7 @@ internal sealed class TransactionEntry
 
     private readonly Queue<DeferredReply<bool>> _waiting = [];
 
-    public Transaction Transaction { get; private set; } = null!;
+    public Transaction Transaction { get; private set; } = first;
 
     /// <summary>The offset after its newest record. Every reply about it depends on that.</summary>
     public long EndOffset { get; private set; }
@@ -68,6 +68,7 @@ internal sealed class TransactionEntry
 
     public void Apply(Transaction transaction, long endOffset)
     {
+        Invariant.Check(transaction.Id == Transaction.Id);
         (Transaction, EndOffset) = (transaction, endOffset);
         Unmarked = transaction.IsEnding ? [.. transaction.Partitions] : [];
     }

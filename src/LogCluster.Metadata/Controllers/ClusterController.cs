@@ -128,8 +128,8 @@ public sealed class ClusterController : IStateMachine
     public Decision<ListPartitionReassignmentsResponse> ListPartitionReassignments(ListPartitionReassignmentsRequest request) =>
         new Reassignment(_state).List(request);
 
-    public Decision<UpdateFeaturesResponse> UpdateFeatures(UpdateFeaturesRequest request) =>
-        new FeatureUpdate(Image, _state.Defaults).Decide(request);
+    public Decision<UpdateFeaturesResponse> UpdateFeatures(UpdateFeaturesRequest request, QuorumLevel quorum = default) =>
+        new FeatureUpdate(Image, _state.Defaults, quorum).Decide(request);
 
     /// <summary>Gives a broker the next block of producer ids (KIP-730). Errors: STALE_BROKER_EPOCH.</summary>
     public Decision<AllocateProducerIdsResponse> AllocateProducerIds(AllocateProducerIdsRequest request) =>

@@ -101,12 +101,6 @@ public sealed record ControllerDefaults(NodeConfig Config, string ClusterId)
     /// <summary>The first records of a new cluster, from its formatted directory; null when the directory has none.</summary>
     public IReadOnlyList<IMetadataRecord>? BootstrapRecords { get; init; }
 
-    /// <summary>The level that the voters of the quorum use; see <see cref="FeatureLevels.KRaftVersionName"/>.</summary>
-    public Func<short> KRaftVersion { get; init; } = () => 0;
-
-    /// <summary>The reason why the quorum cannot raise that level now; null when it can.</summary>
-    public Func<string?> KRaftUpgradeFault { get; init; } = () => null;
-
     public NodeId Self => Config.NodeId;
 
     public int PartitionCount => Config.Int("num.partitions");

@@ -9,7 +9,7 @@ namespace LogCluster.Metadata.Controllers;
 /// Decides UpdateFeatures (KIP-584): it applies all changes of a request or none. This node writes one metadata.version only, so clients
 /// can confirm its level but not change it. kraft.version belongs to the voters: the quorum raises it after this check has passed.
 /// </summary>
-internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defaults)
+internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defaults, QuorumLevel quorum)
 {
     private const sbyte Upgrade = 1;
     private const sbyte SafeDowngrade = 2;
@@ -36,7 +36,7 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
     private NodeId Controller => defaults.Self;
 
     private short LevelOf(string feature) =>
-        feature == FeatureLevels.KRaftVersionName ? defaults.KRaftVersion() : image.Features.GetValueOrDefault(feature);
+        feature == FeatureLevels.KRaftVersionName ? quorum.KRaftVersion : image.Features.GetValueOrDefault(feature);
 
     private string? FaultOf(string feature, short level, sbyte type)
     {
@@ -63,7 +63,7 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
         {
             FeatureLevels.MetadataVersionName => FaultOfMetadataVersion(feature, level, type),
             FeatureLevels.KRaftVersionName when level < LevelOf(feature) => invalid + "Can't downgrade the version of this feature.",
-            FeatureLevels.KRaftVersionName => defaults.KRaftUpgradeFault(),
+            FeatureLevels.KRaftVersionName => quorum.UpgradeFault,
             _ => null,
         };
     }
@@ -111,3 +111,7 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
             ErrorMessage = $"The update failed for all features since the following feature had an error: {fault}",
         };
 }
+
+/// <summary>The level of <see cref="FeatureLevels.KRaftVersionName"/> that the voters use. The metadata does not have it.</summary>
+/// <param name="UpgradeFault">Why the quorum cannot raise that level now; null when it can.</param>
+public readonly record struct QuorumLevel(short KRaftVersion, string? UpgradeFault);

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Runtime;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;

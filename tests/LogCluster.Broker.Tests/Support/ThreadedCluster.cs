@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using LogCluster.Broker.Runtime;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Simulation.Clusters;

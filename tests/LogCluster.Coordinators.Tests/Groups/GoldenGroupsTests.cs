@@ -6,6 +6,7 @@ using LogCluster.Golden;
 using LogCluster.Golden.Batches;
 using LogCluster.Golden.DataDirectories;
 using LogCluster.Protocol;
+using LogCluster.Simulation.Reloads;
 
 namespace LogCluster.Coordinators.Tests.Groups;
 
@@ -21,7 +22,7 @@ public sealed class GoldenGroupsTests
         var folder = Path.Combine(GoldenFiles.Root, "datadirs");
         using var opened = new OpenedArchive(Path.Combine(folder, $"{archive}.tar.gz"), Path.Combine(folder, expected));
         var shards = GoldenShards.Load(opened, "__consumer_offsets", () =>
-            new GroupStateMachine(new GroupSettings(), failure => throw failure)
+            new GroupStateMachine(0, new GroupSettings(), new ReplayContext(failure => throw failure))
         );
         Assert.All(shards.Index(), shard =>
             Assert.All(shard.Item.Table.All, entry => Assert.Equal(shard.Index, KeyPartitioner.PartitionOf(entry.Id, shards.Count)))

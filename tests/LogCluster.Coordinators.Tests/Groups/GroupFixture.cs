@@ -8,7 +8,7 @@ using static LogCluster.Coordinators.Tests.Replies;
 namespace LogCluster.Coordinators.Tests.Groups;
 
 /// <summary>A group coordinator over an in-memory log.</summary>
-internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>
+internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGroupContext
 {
     public const string Group = "g";
     public const int SessionMs = 10_000;
@@ -23,9 +23,7 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>
         Begin();
     }
 
-    protected override GroupCoordinator Create() => new(_settings, Node.Time, Node.Random, (_, reason) => Failures.Add(reason));
-
-    protected override Task StopAsync(GroupCoordinator coordinator) => coordinator.StopAsync();
+    protected override GroupCoordinator Create() => new(_settings, this, Node.Time, Node.Random);
 
     public static byte[] Subscription(string topic)
     {

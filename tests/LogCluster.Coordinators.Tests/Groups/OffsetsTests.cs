@@ -113,7 +113,7 @@ public sealed class OffsetsTests
     [Fact]
     public void A_node_that_the_metadata_names_as_coordinator_asks_clients_to_retry_while_it_has_no_shard()
     {
-        _groups.Coordinator.IsAssigned = _ => true;
+        _groups.IsNamedLeader = true;
         _groups.JoinAlone();
         var waiting = _groups.BeginJoinNew();
         _groups.Coordinator.Resign(0);
@@ -122,14 +122,14 @@ public sealed class OffsetsTests
         Assert.All([Result(waiting).ErrorCode, _groups.Commit(1), listed.ErrorCode], error =>
             Assert.Equal(ErrorCode.CoordinatorLoadInProgress, error)
         );
-        _groups.Coordinator.IsAssigned = _ => false;
+        _groups.IsNamedLeader = false;
         Assert.Equal(ErrorCode.NotCoordinator, _groups.Commit(1));
     }
 
     [Fact]
     public void A_member_that_syncs_while_its_coordinator_loads_is_asked_to_join_again()
     {
-        _groups.Coordinator.IsAssigned = _ => true;
+        _groups.IsNamedLeader = true;
         _groups.Coordinator.Resign(0);
         _groups.Pass(0);
         var synced = _groups.Call(coordinator => coordinator.SyncAsync(new SyncGroupRequest { GroupId = Group }));

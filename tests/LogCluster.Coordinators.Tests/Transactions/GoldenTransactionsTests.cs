@@ -7,6 +7,7 @@ using LogCluster.Golden.Batches;
 using LogCluster.Golden.DataDirectories;
 using LogCluster.Protocol;
 using LogCluster.Records;
+using LogCluster.Simulation.Reloads;
 using LogCluster.StateMachines;
 using LogCluster.Storage;
 
@@ -31,7 +32,8 @@ public sealed class GoldenTransactionsTests
     {
         using var opened = Open(archive, expected);
         var shards = GoldenShards.Load(opened, Topic, () =>
-            new TransactionStateMachine(0, LeaderEpoch.None, TransactionFixture.Settings, failure => throw failure)
+            new TransactionStateMachine(0, LeaderEpoch.None, new TransactionSettings(), new ReplayContext(failure => throw failure), _ =>
+            { })
         );
         Assert.All(shards.Index(), shard =>
             Assert.All(shard.Item.Table.All, entry =>
@@ -110,7 +112,7 @@ public sealed class GoldenTransactionsTests
     /// <summary>Sends the request that led to the next state.</summary>
     private static Transaction Next(Transaction current, GoldenRecord next)
     {
-        var transactions = new TransactionFixture(TransactionFixture.Settings with { TimeoutMsMax = int.MaxValue })
+        var transactions = new TransactionFixture(new TransactionSettings { TimeoutMsMax = int.MaxValue })
         {
             MarksAtOnce = false,
             Version = next.HasTags ? (short)2 : (short)0,

@@ -8,7 +8,7 @@ using static LogCluster.Coordinators.Tests.Replies;
 namespace LogCluster.Coordinators.Tests.Transactions;
 
 /// <summary>A transaction coordinator over an in-memory log. Partitions get their markers at once, or when the test says so.</summary>
-internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordinator>
+internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordinator>, ITransactionContext, IMarkerSender
 {
     public const string Id = "tx";
     public const int TimeoutMs = 60_000;
@@ -19,17 +19,11 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
     public TransactionFixture(TransactionSettings? settings = null)
         : base(seed: 13)
     {
-        _settings = (settings ?? Settings) with
-        {
-            NextProducerIdAsync = () => new ValueTask<long?>(HasProducerIds ? _nextProducerId++ : null),
-            SendMarkers = Send,
-            Version = () => Version,
-        };
+        _settings = settings ?? new TransactionSettings();
         Begin();
     }
 
-    /// <summary>The fixture replaces its functions.</summary>
-    public static TransactionSettings Settings { get; } = new() { NextProducerIdAsync = () => default, SendMarkers = _ => { } };
+    short ITransactionContext.TransactionVersion => Version;
 
     /// <summary>The level of transaction.version.</summary>
     public short Version { get; set; } = 2;
@@ -41,18 +35,18 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
     /// <summary>The transactions whose markers the coordinator has had sent. Like the real sender it takes each outcome once.</summary>
     public List<PendingMarkers> Sent { get; } = [];
 
-    private void Send(PendingMarkers ended)
+    public ValueTask<long?> NextProducerIdAsync() => new(HasProducerIds ? _nextProducerId++ : null);
+
+    public void Send(PendingMarkers pending, TransactionCoordinator coordinator)
     {
-        if (Sent.Any(sent => (sent.CoordinatorEpoch, sent.DecisionEndOffset) == (ended.CoordinatorEpoch, ended.DecisionEndOffset)))
+        if (Sent.Any(sent => (sent.CoordinatorEpoch, sent.DecisionEndOffset) == (pending.CoordinatorEpoch, pending.DecisionEndOffset)))
             return;
-        Sent.Add(ended);
+        Sent.Add(pending);
         if (MarksAtOnce)
-            _ = Coordinator.OnMarkersWrittenAsync(ended, ended.Partitions);
+            _ = Coordinator.OnMarkersWrittenAsync(pending, pending.Partitions);
     }
 
-    protected override TransactionCoordinator Create() => new(_settings, Node.Time, (_, reason) => Failures.Add(reason));
-
-    protected override Task StopAsync(TransactionCoordinator coordinator) => coordinator.StopAsync();
+    protected override TransactionCoordinator Create() => new(_settings, this, this, Node.Time);
 
     /// <summary>Another node takes over a log that ends with this record.</summary>
     public void Load(Transaction transaction)
@@ -140,8 +134,8 @@ internal sealed class TransactionFixture : CoordinatorFixture<TransactionCoordin
         );
 
     /// <summary>Reports markers as the sender does.</summary>
-    public ErrorCode Mark(PendingMarkers ended, params int[] partitions) =>
-        Call(coordinator => coordinator.OnMarkersWrittenAsync(ended, [.. partitions.Select(Partition)]));
+    public ErrorCode Mark(PendingMarkers pending, params int[] partitions) =>
+        Call(coordinator => coordinator.OnMarkersWrittenAsync(pending, [.. partitions.Select(Partition)]));
 
     public DescribeTransactionsResponse.DescribedTransaction Describe(string id = Id) =>
         Assert.Single(

@@ -14,7 +14,8 @@ internal sealed class HostFixture<TMachine>
         SnapshotPolicy? snapshotPolicy = null,
         ILogSnapshots? snapshots = null,
         Func<TimeProvider, TimeProvider>? time = null,
-        Action<Exception>? failureReport = null
+        Action<Exception>? failureReport = null,
+        Action<IOException>? snapshotFailureReport = null
     )
     {
         Log.Snapshots = snapshots;
@@ -24,6 +25,7 @@ internal sealed class HostFixture<TMachine>
         {
             SnapshotPolicy = snapshotPolicy,
             FailureReport = failureReport,
+            SnapshotFailureReport = snapshotFailureReport,
         };
     }
 

@@ -25,12 +25,10 @@ public sealed class SnapshotTakerTests
     {
         var fixture = new HostFixture<TextMachine>(
             new TextMachine(),
-            policy with
-            {
-                OnFailed = fault => _failures.Add(fault.Message),
-            },
+            policy,
             new StoredSnapshots(_store),
-            time
+            time,
+            snapshotFailureReport: fault => _failures.Add(fault.Message)
         );
         fixture.Log.IsLeader = false;
         fixture.Start();

@@ -20,7 +20,13 @@ public sealed class FeatureTests
 
     private static FeatureLevelRecord Level(string name, short level) => new() { Name = name, FeatureLevel = level };
 
-    private static UpdateFeaturesResponse Update(ControllerFixture fixture, string feature, short level, sbyte type = 1) =>
+    private static UpdateFeaturesResponse Update(
+        ControllerFixture fixture,
+        string feature,
+        short level,
+        sbyte type = 1,
+        QuorumLevel quorum = default
+    ) =>
         fixture.Run(
             fixture.Controller.UpdateFeatures(
                 new UpdateFeaturesRequest
@@ -34,7 +40,8 @@ public sealed class FeatureTests
                             UpgradeType = type,
                         },
                     ],
-                }
+                },
+                quorum
             )
         );
 
@@ -169,16 +176,16 @@ public sealed class FeatureTests
     [InlineData(0, 1, 1, "not all of the voters")]
     public void The_voters_define_the_level_of_kraft_version(short voters, short level, sbyte type, string? fault)
     {
-        var fixture = new ControllerFixture(
-            Defaults() with
-            {
-                KRaftVersion = () => voters,
-                KRaftUpgradeFault = () => "not all of the voters support it",
-            }
-        );
+        var fixture = new ControllerFixture(Defaults());
         fixture.Run(fixture.Controller.Bootstrap());
         var before = fixture.Offset;
-        var response = Update(fixture, FeatureLevels.KRaftVersionName, level, type);
+        var response = Update(
+            fixture,
+            FeatureLevels.KRaftVersionName,
+            level,
+            type,
+            quorum: new(voters, "not all of the voters support it")
+        );
         Assert.Equal((fault is null ? ErrorCode.None : ErrorCode.InvalidUpdateVersion, before), (response.ErrorCode, fixture.Offset));
         Assert.Contains(fault ?? "", response.ErrorMessage ?? "", StringComparison.Ordinal);
     }
@@ -186,7 +193,7 @@ public sealed class FeatureTests
     [Fact]
     public void Raising_kraft_version_writes_no_metadata_record()
     {
-        var fixture = new ControllerFixture(Defaults() with { KRaftVersion = () => 0 });
+        var fixture = new ControllerFixture(Defaults());
         fixture.Run(fixture.Controller.Bootstrap());
         var before = fixture.Offset;
         Assert.Equal((ErrorCode.None, before), (Update(fixture, FeatureLevels.KRaftVersionName, 1, 1).ErrorCode, fixture.Offset));

@@ -1,4 +1,5 @@
 using LogCluster.Broker;
+using LogCluster.Broker.Runtime;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;

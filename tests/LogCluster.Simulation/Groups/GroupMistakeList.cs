@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using LogCluster.Broker;
+using LogCluster.Broker.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Simulation.Mistakes;
 using LogCluster.StateMachines;

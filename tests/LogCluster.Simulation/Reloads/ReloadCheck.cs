@@ -88,10 +88,16 @@ internal sealed class ReloadCheck : ILogDirectoryObserver
             CheckSnapshots(disk, loaded);
         }
 
-        foreach (var (live, loaded) in Load(replicas.Groups.Shards, logs, () => new GroupStateMachine(new GroupSettings(), OnUnreadable)))
+        foreach (
+            var (live, loaded) in Load(replicas.Groups.Coordinator.Shards, logs, () =>
+                new GroupStateMachine(0, new GroupSettings(), new ReplayContext(OnUnreadable))
+            )
+        )
             Compare("groups", LoggedState.OfGroups(live.Table, live.Table), LoggedState.OfGroups(loaded.Table, live.Table));
         // Settings matter only for commands.
-        var transactions = Load(replicas.Transactions.Shards, logs, () => new TransactionStateMachine(0, default, null!, OnUnreadable));
+        var transactions = Load(replicas.Transactions.Coordinator.Shards, logs, () =>
+            new TransactionStateMachine(0, default, new TransactionSettings(), new ReplayContext(OnUnreadable), _ => { })
+        );
         foreach (var (live, loaded) in transactions)
             Compare("transactions", LoggedState.OfTransactions(live.Table), LoggedState.OfTransactions(loaded.Table));
     }

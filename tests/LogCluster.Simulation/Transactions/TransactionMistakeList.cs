@@ -1,4 +1,5 @@
 using LogCluster.Broker;
+using LogCluster.Broker.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Replication;
@@ -19,11 +20,7 @@ public static class TransactionMistakeList
     {
         ["epoch-not-checked"] = OfRules(new AcceptsAnyEpoch()),
         ["next-transaction-begins-while-the-last-one-ends"] = OfRules(new BeginsAtOnce()),
-        ["complete-before-every-partition-has-its-marker"] = OfSettings(settings =>
-            settings with
-            {
-                Rules = new CompletesWithOneMarker(),
-                SendMarkers = ending => settings.SendMarkers(ending with { Partitions = [ending.Partitions[0]] }),
+        ["complete-before-every-partition-has-its-marker"] = new() { Probe = _ => new NodeProbe { Transactions = settings => settings with { Rules = new CompletesWithOneMarker() }, Markers = sender => new SendsFirstMarker(sender) } },
             }
         ),
         ["outcome-of-a-repeated-end-not-compared"] = OfRules(new AcceptsAnyOutcome()),
@@ -42,12 +39,7 @@ public static class TransactionMistakeList
             }
         ),
         ["coordinator-leads-before-it-knows-the-log"] = OfSettings(settings => settings with { HostRules = new SkipsReplay() }),
-        ["some-markers-are-never-sent"] = OfSettings(settings =>
-            settings with
-            {
-                SendMarkers = ending => SendSome(ending, settings.SendMarkers),
-            }
-        ),
+        ["some-markers-are-never-sent"] = new() { Probe = _ => new NodeProbe { Markers = sender => new SendsSome(sender) } },
         ["late-batches-begin-a-transaction"] = new() { Settings = [("transaction.partition.verification.enable", "false")] },
         ["late-offsets-begin-a-transaction"] = new() { Probe = _ => new NodeProbe { CoordinatorLog = log => new UncheckedLog(log) } },
         ["open-transactions-forgotten-at-a-clean-stop"] = OnDisk(disk => new SnapshotsWithoutTransactions(disk)),
@@ -78,11 +70,9 @@ public static class TransactionMistakeList
 
     private static ClusterMistake OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskMistake(wrap) };
 
-    private static void SendSome(PendingMarkers ending, Action<PendingMarkers> send)
-    {
-        if (ending.DecisionEndOffset % 8 != 0)
-            send(ending);
-    }
+    private sealed class SendsFirstMarker(IMarkerSender sender) : IMarkerSender { public void Send(PendingMarkers pending, TransactionCoordinator coordinator) => sender.Send(pending with { Partitions = [pending.Partitions[0]] }, coordinator); }
+
+private sealed class SendsSome(IMarkerSender sender) : IMarkerSender { public void Send(PendingMarkers pending, TransactionCoordinator coordinator) { if (pending.DecisionEndOffset % 8 != 0) sender.Send(pending, coordinator); } }
 
     /// <summary>A log that does not say which parts of transactions it accepts.</summary>
     private sealed class UncheckedLog(IReplicatedLog log) : ForwardingLog(log);

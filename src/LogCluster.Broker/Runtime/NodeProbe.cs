@@ -1,4 +1,3 @@
-using LogCluster.Broker.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Metadata.Images;
@@ -6,7 +5,7 @@ using LogCluster.Replication;
 using LogCluster.Replication.InSync;
 using LogCluster.StateMachines;
 
-namespace LogCluster.Broker;
+namespace LogCluster.Broker.Runtime;
 
 /// <summary>
 /// Lets the simulator observe a node, and plant defects to prove that its checkers notice them. Production uses none of it. Each callback
@@ -34,6 +33,9 @@ internal sealed record NodeProbe
 
     /// <summary>Replaces the settings of the transaction coordinator, with its rules.</summary>
     public Func<TransactionSettings, TransactionSettings> Transactions { get; init; } = settings => settings;
+
+    /// <summary>Replaces the sender of transaction markers.</summary>
+    public Func<IMarkerSender, IMarkerSender> Markers { get; init; } = sender => sender;
 
     /// <summary>Replaces the rules of the host of this node's controller.</summary>
     public HostRules ControllerHost { get; init; } = HostRules.Right;

@@ -1,0 +1,45 @@
+using LogCluster.Broker.Controllers;
+using LogCluster.Broker.Metrics;
+using LogCluster.Broker.Partitions;
+using LogCluster.Broker.Replication;
+using LogCluster.Broker.Runtime;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>
+/// Something that works on the partitions of a node, such as a coordinator. <see cref="NodeReplicas"/> has the list of all parts, and calls
+/// these methods in the order in which they stand here.
+/// </summary>
+internal interface INodePart
+{
+    /// <summary>The partitions have applied a new image. Called by the metadata loader, also before the start.</summary>
+    /// <param name="touched">The topics that changed since the last image.</param>
+    void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) { }
+
+    /// <summary>The broker is registered.</summary>
+    void Start(ControllerClient controller) { }
+
+    /// <summary>A log was created that could not be created before.</summary>
+    void OnLogRecovered() { }
+
+    /// <summary>Ends everything that a request may wait for.</summary>
+    Task AbortWaitsAsync() => Task.CompletedTask;
+
+    /// <summary>No request is under way. Afterwards the part writes to no log.</summary>
+    Task StopAsync() => Task.CompletedTask;
+}
+
+/// <summary>The things of a node that exist before its parts.</summary>
+/// <param name="Metrics">Null on a node that measures nothing.</param>
+internal sealed record PartEnvironment(
+    NodeId Self,
+    NodeConfig Config,
+    NodeRuntime Runtime,
+    PartitionTable Partitions,
+    NodeReplication Replication,
+    NodeProbe Probe,
+    BrokerMetrics? Metrics
+);

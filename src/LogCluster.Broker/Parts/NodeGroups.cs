@@ -1,0 +1,60 @@
+using LogCluster.Broker.Coordination;
+using LogCluster.Broker.Groups;
+using LogCluster.Broker.Logging;
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>The group coordinator of a node, wired to its metadata, log and metrics.</summary>
+internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
+{
+    private readonly PartEnvironment _node;
+    private readonly ILogger _logger;
+    private readonly CoordinatorLeadership _leadership;
+    private MetadataImage _applied = MetadataImage.Empty;
+
+    public NodeGroups(PartEnvironment node)
+        : base(InternalTopic.Offsets, node.Self, node.Replication, node.Runtime.Failures)
+    {
+        (_node, _logger) = (node, node.Runtime.Logging.Of(LogArea.Groups));
+        var settings = node.Probe.Groups(GroupSettings.From(node.Config));
+        Coordinator = new GroupCoordinator(settings, this, node.Runtime.Time, node.Runtime.OwnRandom());
+        _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.Probe.CoordinatorLog, node.Runtime.Time);
+    }
+
+    public GroupCoordinator Coordinator { get; }
+
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        var deleted = touched
+            .Where(id => image.FindTopic(id) is null)
+            .Select(_applied.FindTopic)
+            .OfType<TopicImage>()
+            .ToDictionary(topic => topic.Id, topic => topic.Name);
+        if (deleted.Count > 0)
+            Coordinator.OnTopicsDeleted(new DeletedTopics(deleted));
+        _applied = image;
+        _leadership.Apply(image, touched);
+    }
+
+    public void OnLogRecovered() => _leadership.Refresh();
+
+    public Task AbortWaitsAsync() => Coordinator.StopAsync();
+
+    public void OnRebalanced(GroupRebalance rebalance)
+    {
+        _logger.Report(rebalance);
+        _node.Metrics?.Rebalanced(rebalance);
+    }
+
+    public void OnWaiting(GroupWait wait) => _logger.Report(wait);
+
+    public override void OnMoved(PartitionList partitions) => _logger.LogGroupsMoved(partitions);
+
+    public override void OnLoaded(PartitionList partitions, int count, Duration duration) =>
+        _logger.LogGroupsLoaded(partitions, count, duration);
+}

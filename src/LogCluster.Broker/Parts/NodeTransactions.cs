@@ -1,0 +1,83 @@
+using LogCluster.Broker.Controllers;
+using LogCluster.Broker.Coordination;
+using LogCluster.Broker.Logging;
+using LogCluster.Broker.Transactions;
+using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>Transactions on a node: their coordinator, their markers, the verification of partitions, and producer ids.</summary>
+internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext, INodePart, IDisposable
+{
+    /// <summary>Longer than another broker waits for its replicas, so that its response says what happened.</summary>
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
+
+    private readonly PartEnvironment _node;
+    private readonly ILogger _logger;
+    private readonly LeaderRouter _markerRouter;
+    private readonly LeaderRouter _verificationRouter;
+    private readonly CoordinatorLeadership _leadership;
+
+    public NodeTransactions(PartEnvironment node, GroupCoordinator groups)
+        : base(InternalTopic.Transactions, node.Self, node.Replication, node.Runtime.Failures)
+    {
+        var runtime = node.Runtime;
+        (_node, _logger) = (node, runtime.Logging.Of(LogArea.Transactions));
+        _markerRouter = new LeaderRouter(node.Self, "markers", RequestTimeout, node.Replication, runtime);
+        _verificationRouter = new LeaderRouter(node.Self, "transactions", RequestTimeout, node.Replication, runtime);
+        ProducerIds = new ProducerIdPool(node.Self, () => node.Replication.OwnEpoch);
+        Markers = new MarkerWriter(node.Partitions, groups);
+        var sender = node.Probe.Markers(new MarkerSender(Markers, _markerRouter, runtime.Failures));
+        var settings = node.Probe.Transactions(TransactionSettings.From(node.Config));
+        Coordinator = new TransactionCoordinator(settings, this, sender, runtime.Time);
+        Verifier = new PartitionVerifier(Coordinator, _verificationRouter, runtime.Time);
+        _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
+    }
+
+    public TransactionCoordinator Coordinator { get; }
+
+    public MarkerWriter Markers { get; }
+
+    public PartitionVerifier Verifier { get; }
+
+    public ProducerIdPool ProducerIds { get; }
+
+    public short TransactionVersion => Image.Features.GetValueOrDefault(FeatureLevels.TransactionVersionName);
+
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) => _leadership.Apply(image, touched);
+
+    public void Start(ControllerClient controller) => ProducerIds.Controller = controller;
+
+    public void OnLogRecovered() => _leadership.Refresh();
+
+    public Task AbortWaitsAsync()
+    {
+        Dispose();
+        return Coordinator.StopAsync();
+    }
+
+    public ValueTask<long?> NextProducerIdAsync() => ProducerIds.TryNextAsync();
+
+    public void OnEnded(string transactionalId, TransactionResult result, TimeSpan duration, int partitionCount)
+    {
+        if (result == TransactionResult.TimedOut)
+            _logger.LogTransactionTimedOut(Excerpt.Of(transactionalId), new Duration(duration), partitionCount);
+        _node.Metrics?.Ended(result, duration);
+    }
+
+    public override void OnMoved(PartitionList partitions) => _logger.LogTransactionsMoved(partitions);
+
+    public override void OnLoaded(PartitionList partitions, int count, Duration duration) =>
+        _logger.LogTransactionsLoaded(partitions, count, duration);
+
+    public void Dispose()
+    {
+        _verificationRouter.Dispose();
+        _markerRouter.Dispose();
+    }
+}

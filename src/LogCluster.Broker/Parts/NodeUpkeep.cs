@@ -1,0 +1,45 @@
+using LogCluster.Broker.Controllers;
+using LogCluster.Broker.Partitions;
+using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Settings;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>The background work on the logs of a node: retention and checkpoints, compaction, and the search for damage.</summary>
+internal sealed class NodeUpkeep : INodePart, IDisposable
+{
+    private readonly BackgroundLoops _loops;
+    private readonly LogMaintenance _maintenance;
+    private readonly LogCleaner _cleaner;
+    private readonly LogScrubber _scrubber;
+
+    public NodeUpkeep(PartEnvironment node, ChangedPartitions changed, LiveConfig live)
+    {
+        _loops = node.Runtime.Loops;
+        _maintenance = new LogMaintenance(node.Partitions, changed, node.Partitions.Directories, node.Config, node.Runtime);
+        _cleaner = new LogCleaner(node.Partitions, live, node.Runtime);
+        _scrubber = new LogScrubber(node.Partitions, live, node.Runtime);
+        node.Metrics?.Observe(_cleaner);
+    }
+
+    public void Start(ControllerClient controller)
+    {
+        _maintenance.Start(_loops);
+        _cleaner.Start();
+        _scrubber.Start();
+    }
+
+    public async Task StopAsync()
+    {
+        await _maintenance.StopAsync();
+        await _cleaner.StopAsync();
+        await _scrubber.StopAsync();
+    }
+
+    public void Dispose()
+    {
+        _maintenance.Dispose();
+        _cleaner.Dispose();
+        _scrubber.Dispose();
+    }
+}

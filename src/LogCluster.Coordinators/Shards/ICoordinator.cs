@@ -1,0 +1,45 @@
+using LogCluster.Replication;
+
+namespace LogCluster.Coordinators.Shards;
+
+/// <summary>
+/// A coordinator that keeps its state in an internal topic. The metadata decides which partitions of the topic this node leads.
+/// </summary>
+public interface ICoordinator
+{
+    /// <summary>The number of partitions of the topic; 0 while it does not exist.</summary>
+    int PartitionCount { get; set; }
+
+    /// <summary>
+    /// This node leads the partition in a new epoch. The shard serves requests as soon as it has loaded its state from the log.
+    /// </summary>
+    void Lead(int partition, IReplicatedLog log);
+
+    /// <summary>
+    /// This node no longer leads the partition. It drops the state, and waiting clients have to find the new coordinator.
+    /// </summary>
+    void Resign(int partition);
+
+    /// <summary>
+    /// Completes when a partition is loaded, with the number of its objects; null if this node does not lead it any more.
+    /// </summary>
+    Task<int?> CountLoadedAsync(int partition);
+
+    /// <summary>Resigns all partitions for good. Completes when their loops have ended.</summary>
+    Task StopAsync();
+}
+
+/// <summary>The node, as every coordinator sees it. Thread-safe.</summary>
+public interface ICoordinatorContext
+{
+    /// <summary>
+    /// Whether the metadata names this node as the leader of a partition. Its clients then never get NOT_COORDINATOR, even while its shard
+    /// is replaced or its log is repaired: librdkafka would stop and wait for another coordinator.
+    /// </summary>
+    bool IsAssigned(int partition);
+
+    /// <summary>
+    /// A shard failed unexpectedly, or skipped an unreadable record. Only that shard is affected, and it recovers by itself.
+    /// </summary>
+    void OnFailure(int partition, Exception reason);
+}
