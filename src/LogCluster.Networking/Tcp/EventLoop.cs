@@ -113,7 +113,6 @@ internal sealed class EventLoop : SynchronizationContext
     {
         _current = this;
         SetSynchronizationContext(this);
-        TimeSlice.ShortenForCurrentThread();
         _threads.AddCurrent();
         do
         {

@@ -22,10 +22,6 @@ internal static unsafe partial class LinuxCalls
     [LibraryImport("libc", EntryPoint = "gettid")]
     public static partial int ThreadId();
 
-    /// <summary>Makes a system call by its number, where the C library has no function for it.</summary>
-    [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true)]
-    public static partial nint Call(nint number, nint first, void* second, nint third, nint fourth);
-
     [LibraryImport("libc", EntryPoint = "epoll_create1", SetLastError = true)]
     public static partial int EpollCreate(int flags);
 

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net.Sockets;
 using LogCluster.Core.Wire;
 using LogCluster.Networking.Tcp;
@@ -220,19 +219,6 @@ public sealed class EventLoopTests
         Assert.Equal(5, await client.ReceiveAsync(new byte[10]).WaitAsync(Patience));
     }
 
-    [TimeSliceFact]
-    public Task A_thread_of_the_loop_has_a_short_time_slice_and_does_not_pass_it_on() =>
-        _network.RunOnLoopAsync(() =>
-        {
-            Assert.Equal("100000", SchedulerValue("se.slice"));
-            string? inherited = null;
-            var child = new Thread(() => inherited = SchedulerValue("se.slice"));
-            child.Start();
-            child.Join();
-            Assert.NotEqual("100000", inherited);
-            return Task.CompletedTask;
-        });
-
     [Fact]
     public async Task A_refused_connection_says_so()
     {
@@ -241,30 +227,5 @@ public sealed class EventLoopTests
         var address = new PeerAddress("127.0.0.1", ((System.Net.IPEndPoint)bound.LocalEndPoint!).Port);
         var failure = await Assert.ThrowsAsync<IOException>(async () => await _network.ConnectAsync(address, CancellationToken.None));
         Assert.Equal($"Cannot connect to {address}: Connection refused.", failure.Message);
-    }
-
-    /// <summary>What the kernel says of the current thread; null if it does not.</summary>
-    private static string? SchedulerValue(string name)
-    {
-        const string Path = "/proc/thread-self/sched";
-        return File.Exists(Path)
-            ? File.ReadLines(Path).FirstOrDefault(line => line.StartsWith($"{name} ", StringComparison.Ordinal))?.Split(' ')[^1]
-            : null;
-    }
-
-    private sealed class TimeSliceFactAttribute : FactAttribute
-    {
-        private const int PriorityOfNiceZero = 120;
-
-        public TimeSliceFactAttribute()
-        {
-            if (Environment.OSVersion.Version < new Version(6, 12) || SchedulerValue("se.slice") is null)
-                Skip = "this kernel does not let a thread choose its time slice, or does not show it";
-            else if (
-                SchedulerValue("policy") != "0"
-                || int.Parse(SchedulerValue("prio")!, CultureInfo.InvariantCulture) < PriorityOfNiceZero
-            )
-                Skip = "the tests run with another scheduling policy, or with a negative nice value";
-        }
     }
 }
