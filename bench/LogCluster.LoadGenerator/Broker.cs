@@ -43,7 +43,7 @@ internal abstract class Broker : IAsyncDisposable
     public void Kill()
     {
         var id = ProcessId;
-        Process.Start("kill", Text($"-KILL {id}")).WaitForExit();
+        Process.Start("kill", $"-KILL {id}").WaitForExit();
         while (!HasEnded(id))
             Thread.Sleep(1);
     }
@@ -61,8 +61,6 @@ internal abstract class Broker : IAsyncDisposable
             return true;
         }
     }
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 
     public ValueTask DisposeAsync()
     {

@@ -32,16 +32,12 @@ internal static class CrashSuite
         await FirstProduce.TimeAsync(() => { }, broker.Port);
         var payload = Payload.Of(RecordBytes);
         for (var topic = 0; topic < Topics; topic++)
-            StockClient.Produce(broker.Bootstrap, Text($"crash-{topic}"), payload, (long)(gigabytes * 1e9 / RecordBytes / Topics), "none");
+            StockClient.Produce(broker.Bootstrap, $"crash-{topic}", payload, (long)(gigabytes * 1e9 / RecordBytes / Topics), "none");
         broker.Kill();
         var start = await FirstProduce.TimeAsync(broker.Launch, broker.Port);
         Console.WriteLine(
-            Text(
-                $"{broker.Name}: killed with {gigabytes:F0} GB in {Topics} partitions, first acknowledged produce "
-                    + $"{start.TotalSeconds:F1} s after the start, {broker.Figures.CpuSeconds:F1} s of CPU by then"
-            )
+            $"{broker.Name}: killed with {gigabytes:F0} GB in {Topics} partitions, first acknowledged produce "
+                + $"{start.TotalSeconds:F1} s after the start, {broker.Figures.CpuSeconds:F1} s of CPU by then"
         );
     }
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -34,7 +34,7 @@ internal static class LargeImage
     {
         await using var broker = new LogClusterBroker(server, port);
         var (bytes, took) = Write(broker.DataDirectory, partitions);
-        Console.WriteLine(Text($"{partitions:N0} partitions: a snapshot of {bytes / 1e6:F1} MB, made in {took.TotalMilliseconds:F0} ms"));
+        Console.WriteLine($"{partitions:N0} partitions: a snapshot of {bytes / 1e6:F1} MB, made in {took.TotalMilliseconds:F0} ms");
         var starts = new List<double>();
         for (var i = 0; i < Starts; i++)
         {
@@ -46,13 +46,11 @@ internal static class LargeImage
         await Task.Delay(SettleTime);
         var figures = broker.Figures;
         Console.WriteLine(
-            Text(
-                "start to the first acknowledged produce: "
-                    + $"{string.Join(", ", starts.Select(start => start.ToString("F0", CultureInfo.InvariantCulture)))} ms"
-            )
+            "start to the first acknowledged produce: "
+                + $"{string.Join(", ", starts.Select(start => start.ToString("F0", CultureInfo.InvariantCulture)))} ms"
         );
         Console.WriteLine(
-            Text($"{figures.ResidentMegabytes:F0} MB resident (peak {figures.PeakMegabytes:F0}), {figures.CpuSeconds:F2} s of CPU")
+            $"{figures.ResidentMegabytes:F0} MB resident (peak {figures.PeakMegabytes:F0}), {figures.CpuSeconds:F2} s of CPU"
         );
     }
 
@@ -108,11 +106,11 @@ internal static class LargeImage
         for (var topic = 0; topic * PartitionsPerTopic < partitions; topic++)
         {
             var id = new Uuid((ulong)(topic + 1_000));
-            yield return new TopicRecord { Name = Text($"topic-{topic}"), TopicId = id };
+            yield return new TopicRecord { Name = $"topic-{topic}", TopicId = id };
             yield return new ConfigRecord
             {
                 ResourceType = ConfigResource.TopicType,
-                ResourceName = Text($"topic-{topic}"),
+                ResourceName = $"topic-{topic}",
                 Name = "retention.ms",
                 Value = "1000000",
             };
@@ -136,6 +134,4 @@ internal static class LargeImage
             Directories = [.. replicas.Select(replica => new Uuid((ulong)(replica + 500)))],
         };
     }
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -1,4 +1,3 @@
-using System.Globalization;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
@@ -36,9 +35,9 @@ internal static class ManyPartitions
         Print("created", broker.Figures);
         await EachTopicAsync(port, partitions, ProduceAsync);
         Print("a record in each", broker.Figures);
-        Console.WriteLine(Text($"clean stop right after the creation: {broker.Terminate().TotalMilliseconds:F0} ms"));
+        Console.WriteLine($"clean stop right after the creation: {broker.Terminate().TotalMilliseconds:F0} ms");
         var start = await FirstProduce.TimeAsync(broker.Start, port);
-        Console.WriteLine(Text($"start after it, to the first acknowledged produce: {start.TotalMilliseconds:F0} ms"));
+        Console.WriteLine($"start after it, to the first acknowledged produce: {start.TotalMilliseconds:F0} ms");
         Print("started", broker.Figures);
         await Task.Delay(SettleTime);
         var before = broker.Figures;
@@ -46,27 +45,23 @@ internal static class ManyPartitions
         var after = broker.Figures;
         Print("idle", after);
         Console.WriteLine(
-            Text(
-                $"CPU while idle: {(after.CpuSeconds - before.CpuSeconds) / IdleTime.TotalSeconds:P2} of a core over "
-                    + $"{IdleTime.TotalSeconds:F0} s"
-            )
+            $"CPU while idle: {(after.CpuSeconds - before.CpuSeconds) / IdleTime.TotalSeconds:P2} of a core over "
+                + $"{IdleTime.TotalSeconds:F0} s"
         );
         await EachTopicAsync(port, partitions, FetchAsync);
         Print("every partition read", broker.Figures);
         for (var round = 0; round < Stops; round++)
         {
             await EachTopicAsync(port, partitions, ProduceAsync);
-            Console.WriteLine(Text($"clean stop after another record in each: {broker.Terminate().TotalMilliseconds:F0} ms"));
+            Console.WriteLine($"clean stop after another record in each: {broker.Terminate().TotalMilliseconds:F0} ms");
             await FirstProduce.TimeAsync(broker.Start, port);
         }
     }
 
     private static void Print(string moment, ProcessFigures figures) =>
         Console.WriteLine(
-            Text(
-                $"{moment}: {figures.ResidentMegabytes:F0} MB resident (peak {figures.PeakMegabytes:F0}), "
-                    + $"{figures.OpenFiles} open files, {figures.CpuSeconds:F2} s of CPU so far"
-            )
+            $"{moment}: {figures.ResidentMegabytes:F0} MB resident (peak {figures.PeakMegabytes:F0}), "
+                + $"{figures.OpenFiles} open files, {figures.CpuSeconds:F2} s of CPU so far"
         );
 
     private static async Task EachTopicAsync(int port, int partitions, Func<BrokerClient, string, int, Task> action)
@@ -79,7 +74,7 @@ internal static class ManyPartitions
             Timeout
         );
         for (var topic = 0; topic * PartitionsPerTopic < partitions; topic++)
-            await action(client, Text($"many-{topic}"), Math.Min(PartitionsPerTopic, partitions - (topic * PartitionsPerTopic)));
+            await action(client, $"many-{topic}", Math.Min(PartitionsPerTopic, partitions - (topic * PartitionsPerTopic)));
     }
 
     private static async Task CreateAsync(BrokerClient client, string topic, int partitions)
@@ -146,6 +141,4 @@ internal static class ManyPartitions
         if (error != Core.ErrorCode.None)
             throw new InvalidOperationException($"the broker returned {error}");
     }
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -8,10 +8,10 @@ internal static class Payload
 {
     private const int Variants = 4_096;
 
-    private static readonly string[] Words =
-        "GET POST /api/v1/orders /static/app.js 200 404 INFO WARN user session timeout connected from request id duration_ms cache hit miss".Split(
-            ' '
-        );
+    private static readonly string[] Words = (
+        "GET POST /api/v1/orders /static/app.js 200 404 INFO WARN "
+        + "user session timeout connected from request id duration_ms cache hit miss"
+    ).Split(' ');
 
     private static readonly ConcurrentDictionary<int, byte[][]> Created = new();
 

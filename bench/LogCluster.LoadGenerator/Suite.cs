@@ -92,9 +92,7 @@ internal static class Suite
     private static void PrintStart(string name, List<double> ms)
     {
         ms.Sort();
-        Console.WriteLine(
-            Text($"start to first acknowledged produce, {name}: median {ms[ms.Count / 2]:F0} ms ({ms[0]:F0} to {ms[^1]:F0})")
-        );
+        Console.WriteLine($"start to first acknowledged produce, {name}: median {ms[ms.Count / 2]:F0} ms ({ms[0]:F0} to {ms[^1]:F0})");
     }
 
     /// <summary>Runs a mixed load for about 10 s, until JIT and JVM have compiled the code.</summary>
@@ -146,10 +144,8 @@ internal static class Suite
         StockClient.Consume(broker.Bootstrap, "through", (long)(gigabytes * perTopic));
         var after = broker.Figures;
         Console.WriteLine(
-            Text(
-                $"resident memory, {broker.Name}: idle {idle.ResidentMegabytes:F0} MB, "
-                    + $"after {gigabytes:F0} GB in and out {after.ResidentMegabytes:F0} MB, peak {after.PeakMegabytes:F0} MB"
-            )
+            $"resident memory, {broker.Name}: idle {idle.ResidentMegabytes:F0} MB, "
+                + $"after {gigabytes:F0} GB in and out {after.ResidentMegabytes:F0} MB, peak {after.PeakMegabytes:F0} MB"
         );
     }
 
@@ -161,13 +157,11 @@ internal static class Suite
         foreach (var group in rows.GroupBy(row => (row.RecordBytes, row.Codec)))
         {
             foreach (var row in group)
-                Console.WriteLine(Text($"| {row.RecordBytes} B | {row.Codec} | {row.Broker} | {row.In} | {row.Out} |"));
+                Console.WriteLine($"| {row.RecordBytes} B | {row.Codec} | {row.Broker} | {row.In} | {row.Out} |");
             if (group.Count() == 2)
                 Console.WriteLine($"| | | ratio | {group.First().In.Over(group.Last().In)} | {group.First().Out.Over(group.Last().Out)} |");
         }
     }
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 
     private sealed record Row(string Broker, int RecordBytes, string Codec, Cost In, Cost Out);
 
@@ -175,12 +169,10 @@ internal static class Suite
     private sealed record Cost(double MegabytesPerSecond, double CpuPerGigabyte, double UserPerGigabyte)
     {
         public string Over(Cost other) =>
-            Text(
-                $"{MegabytesPerSecond / other.MegabytesPerSecond:F2} | **{CpuPerGigabyte / other.CpuPerGigabyte:F2}** | "
-                    + $"{UserPerGigabyte / other.UserPerGigabyte:F2}"
-            );
+            $"{MegabytesPerSecond / other.MegabytesPerSecond:F2} | **{CpuPerGigabyte / other.CpuPerGigabyte:F2}** | "
+            + $"{UserPerGigabyte / other.UserPerGigabyte:F2}";
 
-        public override string ToString() => Text($"{MegabytesPerSecond:F0} | {CpuPerGigabyte:F2} | {UserPerGigabyte:F2}");
+        public override string ToString() => $"{MegabytesPerSecond:F0} | {CpuPerGigabyte:F2} | {UserPerGigabyte:F2}";
     }
 }
 

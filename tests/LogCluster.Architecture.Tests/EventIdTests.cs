@@ -98,12 +98,12 @@ public sealed partial class EventIdTests
     private static partial Regex Constant();
 
     [GeneratedRegex(
-        @"\[LoggerMessage\((EventId = EventIds\.(?<event>\w+))?.*?partial void Log(?<method>\w+)\(",
+        @"\[LoggerMessage\(\s*(EventId = EventIds\.(?<event>\w+))?.*?partial void Log(?<method>\w+)\(",
         RegexOptions.ExplicitCapture | RegexOptions.Singleline
     )]
     private static partial Regex LogMethod();
 
-    [GeneratedRegex(@"(?<=\[LoggerMessage\([^""]*Message = "")([^""\\]|\\.)*", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(@"(?<=\[LoggerMessage\([^""]*Message =\s+"")([^""\\]|\\.|""\s*\+\s*"")*", RegexOptions.ExplicitCapture)]
     private static partial Regex Message();
 
     [GeneratedRegex(@"\{(?<name>\w+)\}", RegexOptions.ExplicitCapture)]

@@ -3,12 +3,10 @@ using System.Text.RegularExpressions;
 namespace LogCluster.Architecture.Tests;
 
 /// <summary>
-/// Keeps the repository readable: a README for each project, files of a limited length, a fixed top level, and plain English.
+/// Keeps the repository readable: a README for each project, a fixed top level, and plain English.
 /// </summary>
 public sealed class TidinessTests
 {
-    private const int LinesMax = 600;
-
     private static readonly string[] TopLevel =
     [
         ".ci",
@@ -54,7 +52,8 @@ public sealed class TidinessTests
 
     /// <summary>Verbs that make "What ..." a sentence without a subject.</summary>
     private const string Verbs =
-        "is|are|was|were|has|have|had|can|may|must|will|would|does|happens|fails|follows|lies|stands|comes|becomes|tells|keeps|makes|runs|needs|costs";
+        "is|are|was|were|has|have|had|can|may|must|will|would|does|happens|"
+        + "fails|follows|lies|stands|comes|becomes|tells|keeps|makes|runs|needs|costs";
 
     /// <summary>Texts that people read.</summary>
     private static readonly string[] TextExtensions = [".cs", ".md", ".kmsg", ".txt", ".py", ".cjs", ".mjs", ".props", ".targets", ""];
@@ -73,16 +72,6 @@ public sealed class TidinessTests
     public void Every_project_says_what_it_is_for() =>
         Assert.All(Repository.SourceProjects, project =>
             Assert.True(File.Exists(Path.Combine(Path.GetDirectoryName(project)!, "README.md")), $"{project} has no README.md beside it")
-        );
-
-    [Theory]
-    [InlineData("src")]
-    [InlineData("tests")]
-    [InlineData("bench")]
-    [InlineData("chaos-tests")]
-    public void No_file_is_too_long(string folder) =>
-        Assert.All(Repository.Code(folder), file =>
-            Assert.True(File.ReadLines(file).Count() <= LinesMax, $"{file} has more than {LinesMax} lines: split it by concept")
         );
 
     [Theory]

@@ -40,7 +40,8 @@ public sealed class ElectionStateFileTests
     public void Both_data_versions_of_Kafka_are_read()
     {
         Put(
-            """{"clusterId":"","leaderId":2,"leaderEpoch":15,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}"""
+            """{"clusterId":"","leaderId":2,"leaderEpoch":15,"votedId":-1,"appliedOffset":0,"""
+                + """ "currentVoters":[{"voterId":1}],"data_version":0}"""
         );
         Assert.Equal(new ElectionState(new NodeId(2), new LeaderEpoch(15), NodeId.None, Uuid.Zero), _file.Read());
         Put("""{"leaderId":1,"leaderEpoch":2,"votedId":1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAABQ","data_version":1}""");

@@ -40,9 +40,9 @@ public sealed class LargeNumbersTests
     {
         var (test, disk, log) = ManySegments(TestLog.Small);
         Assert.Null(log.FindByTimestamp(test.NowMs + 1_000_000));
-        var before = disk.ReadBytes;
+        var before = disk.BytesRead;
         Assert.Null(log.FindByTimestamp(test.NowMs + 1_000_000));
-        Assert.Equal(before, disk.ReadBytes);
+        Assert.Equal(before, disk.BytesRead);
     }
 
     [Fact]

@@ -33,10 +33,8 @@ internal static class ClusterSuite
     {
         var gigabytes = args.Length > 0 ? double.Parse(args[0], CultureInfo.InvariantCulture) : options.Gigabytes;
         Console.WriteLine(
-            Text(
-                $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
-                    + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
-            )
+            $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
+                + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
         );
         await using (var own = new NodeCluster(options.Server, Port, Nodes))
             await MeasureAsync(own, gigabytes);
@@ -174,8 +172,8 @@ internal static class ClusterSuite
         await Task.Delay(IdleTime);
         var before = cluster.Ids.ToDictionary(id => id, id => cluster.FiguresOf(id).CpuSeconds);
         await Task.Delay(IdleTime);
-        var shares = cluster.Ids.Select(id => Text($"{(cluster.FiguresOf(id).CpuSeconds - before[id]) / IdleTime.TotalSeconds:P1}"));
-        var resident = cluster.Ids.Select(id => Text($"{cluster.FiguresOf(id).ResidentMegabytes:F0}"));
+        var shares = cluster.Ids.Select(id => $"{(cluster.FiguresOf(id).CpuSeconds - before[id]) / IdleTime.TotalSeconds:P1}");
+        var resident = cluster.Ids.Select(id => $"{cluster.FiguresOf(id).ResidentMegabytes:F0}");
         Say(
             cluster,
             $"idle with {IdlePartitions * Nodes:N0} replicas: "
@@ -224,11 +222,7 @@ internal static class ClusterSuite
         }
     }
 
-    private static string Times(List<double> ms) => Text($"{string.Join(", ", ms.Select(gap => Text($"{gap:F0}")))} ms");
-
-    private static void Say(MeasuredCluster cluster, FormattableString what) => Say(cluster, Text(what));
+    private static string Times(List<double> ms) => $"{string.Join(", ", ms.Select(gap => $"{gap:F0}"))} ms";
 
     private static void Say(MeasuredCluster cluster, string what) => Console.WriteLine($"{cluster.Name}: {what}");
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

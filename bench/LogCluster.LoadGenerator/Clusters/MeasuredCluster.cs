@@ -153,7 +153,11 @@ internal sealed class NodeCluster : MeasuredCluster
             "--set",
             string.Create(CultureInfo.InvariantCulture, $"min.insync.replicas={(_processes.Length + 1) / 2}"),
             "--set",
-            $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(other => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{ControllerPortOf(other)}")))}",
+            "controller.quorum.bootstrap.servers="
+                + string.Join(
+                    ',',
+                    Ids.Select(other => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{ControllerPortOf(other)}"))
+                ),
             .. _settings.SelectMany(setting => new[] { "--set", setting }),
         ];
 

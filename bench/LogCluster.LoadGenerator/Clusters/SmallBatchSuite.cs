@@ -52,7 +52,7 @@ internal static partial class SmallBatchSuite
         }
 
         var rounds = await clusters.MeasureAsync(Rounds, (cluster, _) => MeasureAsync(tools, cluster, rate, ToolWarmUpSeconds));
-        Console.WriteLine(string.Join('\n', [.. Table.Head, .. Table.Rows(Text($"nodes: {nodes}"), rounds)]));
+        Console.WriteLine(string.Join('\n', [.. Table.Head, .. Table.Rows($"nodes: {nodes}", rounds)]));
         return 0;
     }
 
@@ -79,7 +79,7 @@ internal static partial class SmallBatchSuite
         return new(cores, Number(produced, "rate"), Number(trips, "mean"), Number(trips, "tail"));
     }
 
-    private static async Task<string> RunToolAsync(string tools, FormattableString arguments)
+    private static async Task<string> RunToolAsync(string tools, string arguments)
     {
         using var process = Process.Start(
             new ProcessStartInfo(tools, Text(arguments)) { UseShellExecute = false, RedirectStandardOutput = true }
@@ -96,8 +96,6 @@ internal static partial class SmallBatchSuite
     private static partial Regex Trips { get; }
 
     private static double Number(Match match, string name) => double.Parse(match.Groups[name].Value, CultureInfo.InvariantCulture);
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 
     private sealed record Figures(double Cores, double RecordsPerSecond, double MeanMs, double TailMs);
 }

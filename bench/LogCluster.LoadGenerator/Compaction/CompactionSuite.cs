@@ -42,7 +42,7 @@ internal static class CompactionSuite
     public static async Task<int> RunAsync(SuiteOptions options, string[] args)
     {
         var keys = args.Length > 0 ? int.Parse(args[0], CultureInfo.InvariantCulture) : DefaultKeys;
-        Console.WriteLine(Text($"{keys:N0} keys, each written {Rounds} times, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"));
+        Console.WriteLine($"{keys:N0} keys, each written {Rounds} times, load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}");
         Console.WriteLine("| broker | before | after | time | CPU | peak memory | produce 99 % before | meanwhile |");
         Console.WriteLine("|---|---|---|---|---|---|---|---|");
         await using (var own = new LogClusterBroker(options.Server, Port))
@@ -75,7 +75,7 @@ internal static class CompactionSuite
                 Name = Topic,
                 NumPartitions = 1,
                 ReplicationFactor = 1,
-                Configs = new(StringComparer.Ordinal) { ["segment.bytes"] = Text($"{16 << 20}"), ["min.cleanable.dirty.ratio"] = "0.01" },
+                Configs = new(StringComparer.Ordinal) { ["segment.bytes"] = $"{16 << 20}", ["min.cleanable.dirty.ratio"] = "0.01" },
             },
         ]);
         var producer = new SteadyProducer(broker.Bootstrap, new(RecordsPerSecond, Acks.All), _ => new(Steady, 0));
@@ -104,10 +104,8 @@ internal static class CompactionSuite
         var (took, meanwhile, figures) = await UntilCompactedAsync(broker, producer, before);
         producer.Stop();
         Console.WriteLine(
-            Text(
-                $"| {broker.Name} | {before / 1e6:F0} MB | {broker.BytesOf($"{Topic}-0") / 1e6:F0} MB | {took.TotalSeconds:F0} s | "
-                    + $"{figures.CpuSeconds - cpuBefore:F0} s | {figures.PeakMegabytes:F0} MB | {quiet:F1} ms | {meanwhile:F1} ms |"
-            )
+            $"| {broker.Name} | {before / 1e6:F0} MB | {broker.BytesOf($"{Topic}-0") / 1e6:F0} MB | {took.TotalSeconds:F0} s | "
+                + $"{figures.CpuSeconds - cpuBefore:F0} s | {figures.PeakMegabytes:F0} MB | {quiet:F1} ms | {meanwhile:F1} ms |"
         );
         Check(broker, keys);
     }
@@ -183,10 +181,8 @@ internal static class CompactionSuite
             last[BinaryPrimitives.ReadInt32BigEndian(record.Message.Key)] = (sbyte)
                 BinaryPrimitives.ReadInt32BigEndian(record.Message.Value);
         var wrong = last.Count(round => round != Rounds - 1);
-        Console.WriteLine(Text($"{broker.Name}: {count:N0} records left, {wrong} keys without their last value"));
+        Console.WriteLine($"{broker.Name}: {count:N0} records left, {wrong} keys without their last value");
         if (wrong > 0)
             throw new InvalidOperationException("the compaction lost records");
     }
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -30,10 +30,8 @@ internal static class ControllerSuite
         var topics = args.Length > 0 ? int.Parse(args[0], CultureInfo.InvariantCulture) : DefaultTopics;
         var kills = args.Length > 1 ? int.Parse(args[1], CultureInfo.InvariantCulture) : DefaultKills;
         Console.WriteLine(
-            Text(
-                $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
-                    + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
-            )
+            $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, "
+                + $"load {File.ReadAllText("/proc/loadavg").Split(' ')[0]}"
         );
         await using (var cluster = new NodeCluster(server, Port, Nodes))
             await MeasureFailOverAsync(cluster, kills);
@@ -63,10 +61,8 @@ internal static class ControllerSuite
 
         times.Sort();
         Console.WriteLine(
-            Text(
-                $"kill -9 of the active controller to the next metadata write: median {times[times.Count / 2]:F0} ms, "
-                    + $"slowest {times[^1]:F0} ms ({string.Join(", ", times.Select(time => Text($"{time:F0}")))})"
-            )
+            $"kill -9 of the active controller to the next metadata write: median {times[times.Count / 2]:F0} ms, "
+                + $"slowest {times[^1]:F0} ms ({string.Join(", ", times.Select(time => $"{time:F0}"))})"
         );
     }
 
@@ -87,12 +83,10 @@ internal static class ControllerSuite
         }
 
         var seconds = clock.Elapsed.TotalSeconds;
-        var resident = string.Join(", ", cluster.Ids.Select(id => Text($"{cluster.FiguresOf(id).ResidentMegabytes:F0}")));
+        var resident = string.Join(", ", cluster.Ids.Select(id => $"{cluster.FiguresOf(id).ResidentMegabytes:F0}"));
         Console.WriteLine(
-            Text(
-                $"{topics:N0} topics, {perRequest} a request: {seconds:F1} s, {topics / seconds:F0} topics/s, "
-                    + $"{seconds * 1000 * perRequest / topics:F1} ms a request; resident then {resident} MB"
-            )
+            $"{topics:N0} topics, {perRequest} a request: {seconds:F1} s, {topics / seconds:F0} topics/s, "
+                + $"{seconds * 1000 * perRequest / topics:F1} ms a request; resident then {resident} MB"
         );
     }
 
@@ -160,13 +154,11 @@ internal static class ControllerSuite
                     .Range(0, count)
                     .Select(_ => new CreateTopicsRequest.CreatableTopic
                     {
-                        Name = Text($"topic-{_names++}"),
+                        Name = $"topic-{_names++}",
                         NumPartitions = 1,
                         ReplicationFactor = 1,
                     }),
             ],
             TimeoutMs = (int)Timeout.TotalMilliseconds,
         };
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -147,5 +147,5 @@ internal static class GroupSuite
 
     private static string Name(int group) => $"group-{group}";
 
-    private static void Print(FormattableString text) => Console.WriteLine("- " + text.ToString(CultureInfo.InvariantCulture));
+    private static void Print(string text) => Console.WriteLine("- " + text);
 }

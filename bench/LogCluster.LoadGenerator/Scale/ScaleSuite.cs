@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace LogCluster.LoadGenerator.Scale;
 
 /// <summary>
@@ -48,10 +46,10 @@ internal static class ScaleSuite
         foreach (var (name, count, create) in chosen)
         {
             var (few, many) = (await MeasureAsync(server, create(count)), await MeasureAsync(server, create(10 * count)));
-            PrintRow(Text($"{count:N0} {name}"), few.Select(seconds => Text($"{seconds:F2}")));
-            PrintRow(Text($"{10 * count:N0} {name}"), many.Select(seconds => Text($"{seconds:F2}")));
+            PrintRow($"{count:N0} {name}", few.Select(seconds => $"{seconds:F2}"));
+            PrintRow($"{10 * count:N0} {name}", many.Select(seconds => $"{seconds:F2}"));
             var ratios = few.Zip(many, (first, second) => Math.Max(second, SecondsMin) / Math.Max(first, SecondsMin));
-            PrintRow("ratio", ratios.Select(ratio => Text($"**{ratio:F1}**{(ratio > RatioMax ? " (missed)" : "")}")));
+            PrintRow("ratio", ratios.Select(ratio => $"**{ratio:F1}**{(ratio > RatioMax ? " (missed)" : "")}"));
         }
 
         return 0;
@@ -86,6 +84,4 @@ internal static class ScaleSuite
 
     private static void PrintRow(string title, IEnumerable<string> cells) =>
         Console.WriteLine($"| {title} | {string.Join(" | ", cells)} |");
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -78,19 +78,16 @@ internal static class TransactionSuite
         {
             foreach (var row in group)
                 Console.WriteLine(
-                    Text(
-                        $"| {NameOf(row.Interval)} | {row.Cluster.Name} | {row.Megabytes:F1} | "
-                            + $"{row.Megabytes / rows.Find(plain => plain.Cluster == row.Cluster && plain.Interval is null)!.Megabytes:F2} | {row.Commits} |"
-                    )
+                    $"| {NameOf(row.Interval)} | {row.Cluster.Name} | {row.Megabytes:F1} | "
+                        + $"{row.Megabytes / rows.Find(one => one.Cluster == row.Cluster && one.Interval is null)!.Megabytes:F2} |"
+                        + $" {row.Commits} |"
                 );
             if (group.ToList() is [var own, var kafka])
-                Console.WriteLine(Text($"| | ratio | **{own.Megabytes / kafka.Megabytes:F2}** | | {own.CommitsOver(kafka)} |"));
+                Console.WriteLine($"| | ratio | **{own.Megabytes / kafka.Megabytes:F2}** | | {own.CommitsOver(kafka)} |");
         }
     }
 
     private static string NameOf(TimeSpan? interval) => interval is { } time ? $"{time.TotalMilliseconds} ms" : "no transactions";
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }
 
 /// <summary>The rounds of one cluster with one interval.</summary>

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Globalization;
 using LogCluster.LoadGenerator.Clusters;
 
 namespace LogCluster.LoadGenerator.Workloads;
@@ -31,10 +30,10 @@ internal static class WorkloadRun
     /// <param name="run">Makes the names of topics and groups unique.</param>
     public static async Task<WorkloadFigures> MeasureAsync(MeasuredCluster cluster, Workload workload, int run, TimeSpan time)
     {
-        List<string> topics = [.. Enumerable.Range(0, workload.Topics).Select(i => Text($"{workload.Name}-{run}-{i}"))];
+        List<string> topics = [.. Enumerable.Range(0, workload.Topics).Select(i => $"{workload.Name}-{run}-{i}")];
         await cluster.CreateAsync(topics, workload.Partitions, workload.RetentionBytes is { } bytes ? Retaining(bytes) : null);
         await cluster.UntilLedAsync(topics, workload.Partitions);
-        var cold = Text($"cold-{run}");
+        var cold = $"cold-{run}";
         if (workload.ReadsColdData)
         {
             StockClient.Produce(cluster.Bootstrap, cold, Payload.Of(workload.RecordBytes), ColdRecords, "none");
@@ -45,7 +44,7 @@ internal static class WorkloadRun
         [
             .. Enumerable
                 .Range(0, workload.Groups * workload.ConsumersPerGroup)
-                .Select(i => new TailConsumer(cluster.Bootstrap, Text($"{topics[0]}-{i / workload.ConsumersPerGroup}"), topics)),
+                .Select(i => new TailConsumer(cluster.Bootstrap, $"{topics[0]}-{i / workload.ConsumersPerGroup}", topics)),
         ];
         await UntilAssignedAsync(consumers, workload.Groups * workload.Topics * workload.Partitions);
         var load = new SteadyLoad((double)workload.RecordsPerSecond / workload.Producers, workload.Acks)
@@ -97,8 +96,8 @@ internal static class WorkloadRun
     private static Dictionary<string, string> Retaining(int bytes) =>
         new(StringComparer.Ordinal)
         {
-            ["segment.bytes"] = Text($"{bytes / 2}"),
-            ["retention.bytes"] = Text($"{bytes}"),
+            ["segment.bytes"] = $"{bytes / 2}",
+            ["retention.bytes"] = $"{bytes}",
             ["file.delete.delay.ms"] = "1000",
         };
 
@@ -121,6 +120,4 @@ internal static class WorkloadRun
             await Task.Delay(20);
         }
     }
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

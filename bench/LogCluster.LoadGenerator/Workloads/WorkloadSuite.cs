@@ -1,4 +1,3 @@
-using System.Globalization;
 using LogCluster.LoadGenerator.Clusters;
 
 namespace LogCluster.LoadGenerator.Workloads;
@@ -49,11 +48,9 @@ internal static class WorkloadSuite
         Print(
             table,
             [
-                Text(
-                    $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load "
-                        + $"{File.ReadAllText("/proc/loadavg").Split(' ')[0]}, nodes: "
-                        + $"{options.Nodes}, {options.Rounds} rounds of {options.Time.TotalSeconds} s"
-                ),
+                $"{DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC, {Environment.ProcessorCount} cores, load "
+                    + $"{File.ReadAllText("/proc/loadavg").Split(' ')[0]}, nodes: "
+                    + $"{options.Nodes}, {options.Rounds} rounds of {options.Time.TotalSeconds} s",
                 "",
                 .. Table.Head,
             ]
@@ -91,8 +88,8 @@ internal static class WorkloadSuite
         );
         var fullRate = workload.Groups == 0 ? figures.RecordsIn : Math.Min(figures.RecordsIn, figures.RecordsOut / workload.Groups);
         var rate = (int)(fullRate * percent / 100);
-        await Console.Error.WriteLineAsync(Text($"{cluster.Name} holds {fullRate:F0} records a second; {percent} % of that are {rate}."));
-        return workload with { Name = Text($"{workload.Name}-at-{percent}-percent"), RecordsPerSecond = rate };
+        await Console.Error.WriteLineAsync($"{cluster.Name} holds {fullRate:F0} records a second; {percent} % of that are {rate}.");
+        return workload with { Name = $"{workload.Name}-at-{percent}-percent", RecordsPerSecond = rate };
     }
 
     private static void Print(StreamWriter table, IEnumerable<string> lines)
@@ -103,6 +100,4 @@ internal static class WorkloadSuite
             table.WriteLine(line);
         }
     }
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -20,7 +20,8 @@ internal sealed class Report(string directory, string mistake)
           table { border-collapse: collapse } th, td { padding: .3em .9em .3em 0; text-align: right; border-bottom: 1px solid #e3e6ec }
           th:first-child, td:first-child, td.text { text-align: left } h2 { margin: 2em 0 0 } p { margin: .3em 0 }
           .good { color: #1b7f4b; font-weight: 600 } .bad { color: #c62f2f; font-weight: 600 }
-          .side { display: grid; grid-template-columns: repeat(auto-fit, minmax(900px, 1fr)); gap: 1.5em } svg { width: 100%; max-width: 1200px; height: auto }
+          .side { display: grid; grid-template-columns: repeat(auto-fit, minmax(900px, 1fr)); gap: 1.5em }
+          svg { width: 100%; max-width: 1200px; height: auto }
           .legend span { display: inline-block; width: 1em; height: .8em; margin: 0 .3em 0 1.2em }
         </style>
         """;
@@ -124,7 +125,10 @@ internal sealed class Report(string directory, string mistake)
                 scenarios.SelectMany(scenario => scenario.GroupBy(result => result.Trial.Product, StringComparer.Ordinal).Select(Row))
             )}
             </table>
-            <p class="legend"><span style="background:#f2b84b"></span>fault<span style="background:#5b8def"></span>successes per half second<span style="background:#c62f2f"></span>a client waits for more than a second<span style="background:#333;height:2px;vertical-align:middle"></span>latency, from 1 ms below to 30 s above
+            <p class="legend"><span style="background:#f2b84b"></span>fault
+            <span style="background:#5b8def"></span>successes per half second
+            <span style="background:#c62f2f"></span>a client waits for more than a second
+            <span style="background:#333;height:2px;vertical-align:middle"></span>latency, from 1 ms below to 30 s above
             {string.Concat(scenarios.Select(Section))}
             """
         );
@@ -137,7 +141,8 @@ internal sealed class Report(string directory, string mistake)
             product.Sum(result => result.Findings.Count)
         );
         return $"""
-            <tr><td>{product.First().Scenario.Name}<td class="text">{product.Key}<td>{product.Count()}<td>{figures.Faults}<td>{figures.Acknowledged:N0}<td>{figures.LeaderOnlyLost:N0}<td>{figures.LongestWaitMs
+            <tr><td>{product.First().Scenario.Name}<td class="text">{product.Key}<td>{product.Count()}<td>{figures.Faults}
+            <td>{figures.Acknowledged:N0}<td>{figures.LeaderOnlyLost:N0}<td>{figures.LongestWaitMs
                 / 1000.0:F1} s<td class="{(violations == 0 ? "good" : "bad")}">{violations}</tr>
 
             """;

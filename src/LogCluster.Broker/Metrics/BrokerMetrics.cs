@@ -125,7 +125,7 @@ public sealed class BrokerMetrics
     private void CountRebalances(int count, RebalanceCause reason) =>
         _rebalances.Add(count, new KeyValuePair<string, object?>("reason", reason.ToString()));
 
-    internal void Ended(TransactionResult result, TimeSpan duration) => CountEnded(1, result);
+    internal void Ended(TransactionResult result) => CountEnded(1, result);
 
     private void CountEnded(int count, TransactionResult result) =>
         _endedTransactions.Add(count, new KeyValuePair<string, object?>("result", result.ToString()));

@@ -67,7 +67,7 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
     {
         if (result == TransactionResult.TimedOut)
             _logger.LogTransactionTimedOut(Excerpt.Of(transactionalId), new Duration(duration), partitionCount);
-        _node.Metrics?.Ended(result, duration);
+        _node.Metrics?.Ended(result);
     }
 
     public override void OnMoved(PartitionList partitions) => _logger.LogTransactionsMoved(partitions);

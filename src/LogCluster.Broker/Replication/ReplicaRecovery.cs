@@ -150,7 +150,7 @@ internal sealed partial class ReplicaRecovery(
 
     /// <summary>True for a damaged replica that has given up its place and follows another one.</summary>
     private bool MayRepair(Partition partition) =>
-        partition is { Damage: not null, IsClosed: false, IsOffline: false, Log.IsFailed: false }
+        partition is { Faults.Damage: not null, IsClosed: false, IsOffline: false, Log.IsFailed: false }
         && partition.Leadership is var leadership
         && !leadership.InSyncReplicas.Contains(self)
         && leadership.Leader != self

@@ -17,7 +17,8 @@ internal sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, Nod
 {
     private const short WriteTxnMarkersVersion = 2;
 
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
+    /// <summary>About the time in which a new leader learns that it is one.</summary>
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(25);
 
     private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(1);
 

@@ -51,8 +51,8 @@ internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings sett
     /// </summary>
     public HostTimer Schedule(long afterMs, Func<long> dependsOnLater, Action<GroupDecisionBuilder> onDue)
     {
-        var (timers, settings) = (Timers, Settings);
-        var context = Context;
+        var (timers, settings, context) = (Timers, Settings, Context);
+
         return timers.Schedule(afterMs, () =>
         {
             var decision = new GroupDecisionBuilder(timers, settings, context, dependsOnLater());

@@ -1,13 +1,14 @@
 using LogCluster.Broker.Fetching;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Broker.Tests.Fetching;
 
 /// <summary>A thousand partitions that a client has read to their ends.</summary>
 public sealed class FetchTargetsTests : IDisposable
 {
-    private readonly SetTime _time = new();
+    private readonly FakeTimeProvider _time = new();
     private readonly FetchTargets _targets;
     private readonly List<(FetchTarget Target, OffsetMonitor End)> _partitions = [];
 
@@ -51,7 +52,7 @@ public sealed class FetchTargetsTests : IDisposable
     [Fact]
     public void All_partitions_are_read_after_a_tenth_of_a_second()
     {
-        _time.Now = _time.TimestampFrequency / 10;
+        _time.Advance(TimeSpan.FromMilliseconds(100));
         _targets.BeginFetch();
         Assert.Equal(Enumerable.Range(0, 1_000), Due);
     }
@@ -73,11 +74,4 @@ public sealed class FetchTargetsTests : IDisposable
     }
 
     public void Dispose() => _targets.Dispose();
-
-    private sealed class SetTime : TimeProvider
-    {
-        public long Now { get; set; }
-
-        public override long GetTimestamp() => Now;
-    }
 }

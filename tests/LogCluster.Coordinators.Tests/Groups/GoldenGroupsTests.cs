@@ -85,7 +85,10 @@ public sealed class GoldenGroupsTests
             .Select(member =>
                 $"{member.Text("memberId")} {member.GetProperty("instanceId").GetString()} {member.Text("clientId")} "
                 + $"{member.Text("host")} "
-                + $"{string.Join(',', member.GetProperty("assignment").EnumerateArray().Select(one => one.GetString()).Order(StringComparer.Ordinal))}"
+                + string.Join(
+                    ',',
+                    member.GetProperty("assignment").EnumerateArray().Select(one => one.GetString()).Order(StringComparer.Ordinal)
+                )
             );
         Assert.Equal(
             members.Order(StringComparer.Ordinal),

@@ -50,7 +50,10 @@ public sealed class GoldenTransactionsTests
         $"{reported.Text("transactionalId")} {reported.Text("state")} {reported.GetProperty("producerId")} "
         + $"{reported.GetProperty("producerEpoch")} {reported.GetProperty("timeoutMs")} "
         + $"{OpenedArchive.Number(reported, "startTimeMs") ?? -1} "
-        + $"{string.Join(',', reported.GetProperty("partitions").EnumerateArray().Select(partition => partition.GetString()).Order(StringComparer.Ordinal))}";
+        + string.Join(
+            ',',
+            reported.GetProperty("partitions").EnumerateArray().Select(partition => partition.GetString()).Order(StringComparer.Ordinal)
+        );
 
     private static string Line(Transaction transaction) =>
         $"{transaction.Id} {transaction.State} {transaction.ProducerId} {transaction.ProducerEpoch} {transaction.TimeoutMs} "

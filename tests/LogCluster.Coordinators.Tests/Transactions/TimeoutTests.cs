@@ -11,7 +11,7 @@ public sealed class TimeoutTests
     private const int ExpirationMs = 3_600_000;
 
     private readonly TransactionFixture _transactions = new(
-        Settings with
+        new TransactionSettings
         {
             TimeoutCheckIntervalMs = CheckMs,
             ExpiryCheckIntervalMs = CheckMs,

@@ -119,7 +119,9 @@ internal sealed class BrokerCluster : IBrokers
         string[] all =
         [
             $"node.id={id}",
-            $"listeners=PLAINTEXT://127.0.0.1:{(id <= _nodes.Count ? _nodes[id - 1].Port : BrokerProcess.FreePort())},CONTROLLER://{ControllerOf(id)}",
+            "listeners=PLAINTEXT://127.0.0.1:"
+                + (id <= _nodes.Count ? _nodes[id - 1].Port : BrokerProcess.FreePort())
+                + $",CONTROLLER://{ControllerOf(id)}",
             "controller.listener.names=CONTROLLER",
             $"controller.quorum.bootstrap.servers={Controllers}",
             "default.replication.factor=3",

@@ -34,7 +34,8 @@ public sealed class ChartTests
     [InlineData("listeners[0].name=http,listeners[0].port=9092,listeners[0].type=internal", "cannot have the name http")]
     [InlineData("listeners[0].name=tls,listeners[0].port=9093,listeners[0].type=internal", "9093 for controllers")]
     [InlineData(
-        "listeners[0].name=one,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100,listeners[1].name=two,listeners[1].port=9095,listeners[1].type=nodePort,listeners[1].nodePort=32103",
+        "listeners[0].name=one,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100,"
+            + "listeners[1].name=two,listeners[1].port=9095,listeners[1].type=nodePort,listeners[1].nodePort=32103",
         "another listener has 32103"
     )]
     public async Task A_wrong_value_is_rejected_by_name(string value, string mentioned)
@@ -52,13 +53,16 @@ public sealed class ChartTests
     [InlineData("controllers.replicas=3")]
     [InlineData("networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true")]
     [InlineData(
-        "listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100"
+        "listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,"
+            + "listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100"
     )]
     [InlineData(
-        "listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9094,listeners[1].type=loadBalancer,listeners[1].host=k{id}.example.com"
+        "listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,"
+            + "listeners[1].name=out,listeners[1].port=9094,listeners[1].type=loadBalancer,listeners[1].host=k{id}.example.com"
     )]
     [InlineData(
-        "listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,listeners[1].name=out,listeners[1].port=9200,listeners[1].type=ingress,listeners[1].host=k.example.com"
+        "listeners[0].name=inside,listeners[0].port=9092,listeners[0].type=internal,"
+            + "listeners[1].name=out,listeners[1].port=9200,listeners[1].type=ingress,listeners[1].host=k.example.com"
     )]
     public async Task Every_node_gets_a_configuration_that_it_accepts(string values)
     {

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using LogCluster.Core.Buffers;
 using LogCluster.Protocol;
 using LogCluster.Simulation;
+using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Networking.Tests;
 
@@ -15,7 +16,7 @@ public sealed class PeerClientTests
     [InlineData(true)]
     public async Task An_attempt_to_connect_ends_when_the_caller_gives_up(bool isDisposed)
     {
-        using var client = new PeerClient(new SilentNetwork(), "test", new StoppedTime());
+        using var client = new PeerClient(new SilentNetwork(), "test", new FakeTimeProvider());
         var request = client.SendAsync(Vanished, new ApiVersionsRequest(), 0, TimeSpan.FromSeconds(30));
         Assert.False(request.IsCompleted);
         if (isDisposed)
@@ -52,7 +53,7 @@ public sealed class PeerClientTests
         for (var round = 0; round < 200; round++)
         {
             var (clients, added) = (
-                new PeerClients<int>(new SilentNetwork(), "test", new StoppedTime()),
+                new PeerClients<int>(new SilentNetwork(), "test", new FakeTimeProvider()),
                 new ConcurrentQueue<PeerClient>()
             );
             var adding = Task.Run(() =>
@@ -80,19 +81,5 @@ public sealed class PeerClientTests
             await Task.Delay(Timeout.InfiniteTimeSpan, cancellation);
             throw new NotSupportedException();
         }
-    }
-
-    private sealed class StoppedTime : TimeProvider
-    {
-        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) => new NoTimer();
-    }
-
-    private sealed class NoTimer : ITimer
-    {
-        public bool Change(TimeSpan dueTime, TimeSpan period) => true;
-
-        public void Dispose() { }
-
-        public ValueTask DisposeAsync() => default;
     }
 }

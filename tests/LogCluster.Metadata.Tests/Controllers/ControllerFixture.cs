@@ -5,6 +5,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.StateMachines;
+using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Metadata.Tests.Controllers;
 
@@ -17,7 +18,7 @@ internal sealed class ControllerFixture
 {
     public const string ClusterId = "cluster";
 
-    private readonly ManualTime _time = new();
+    private readonly FakeTimeProvider _time = new();
     private readonly List<IMetadataRecord> _log = [];
     private HostTimers _timers;
 
@@ -74,7 +75,7 @@ internal sealed class ControllerFixture
     {
         for (var passedMs = 0L; passedMs < ms; passedMs += stepMs)
         {
-            _time.Pass(Math.Min(stepMs, ms - passedMs));
+            _time.Advance(TimeSpan.FromMilliseconds(Math.Min(stepMs, ms - passedMs)));
             _timers.BeginTurn();
             while (_timers.TryDequeueDue(out var timer))
                 Run(timer.OnDue());
@@ -257,18 +258,4 @@ internal sealed class ControllerFixture
         );
 
     public long EpochOf(int broker) => Image.Brokers.TryGetValue(new NodeId(broker), out var registered) ? registered.Epoch : -1;
-}
-
-/// <summary>A clock that advances only when the test says so. It fires no timers.</summary>
-internal sealed class ManualTime : TimeProvider
-{
-    private long _elapsedMs;
-
-    public override long TimestampFrequency => 1_000;
-
-    public override long GetTimestamp() => _elapsedMs;
-
-    public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddMilliseconds(_elapsedMs);
-
-    public void Pass(long ms) => _elapsedMs += ms;
 }

@@ -4,6 +4,7 @@ using LogCluster.Simulation.Disk;
 using LogCluster.Simulation.Mistakes;
 using LogCluster.Storage;
 using LogCluster.Storage.Disk;
+using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Replication.Tests.InSync;
 
@@ -48,7 +49,7 @@ public sealed class InSyncChangeQueueTests
                 : [.. proposals.Select(proposal => new AlterPartitionResult(ErrorCode.None, proposal.LeaderEpoch, 2, [Leader, Follower]))]
         );
         using var queue = new InSyncChangeQueue(controller, TimeProvider.System);
-        var time = new ManualTime();
+        var time = new FakeTimeProvider();
         var partition = Open(new SimulatedDisk(0, time), time, queue.Submit);
         Fetch(partition);
         await Assert.ThrowsAsync<ArgumentException>(queue.RunAsync);
@@ -74,7 +75,7 @@ public sealed class InSyncChangeQueueTests
             }),
             TimeProvider.System
         );
-        var time = new ManualTime();
+        var time = new FakeTimeProvider();
         var partition = Open(new SimulatedDisk(0, time), time, queue.Submit);
         Fetch(partition);
         partition.Apply(Lead(1, 2));
@@ -93,7 +94,7 @@ public sealed class InSyncChangeQueueTests
     [Fact]
     public void A_new_leader_epoch_waits_for_no_disk()
     {
-        var time = new ManualTime();
+        var time = new FakeTimeProvider();
         var disk = new WatchedDisk(new SimulatedDisk(0, time));
         var partition = Open(disk, time);
         disk.Renaming = () => Assert.Fail("a file was replaced");

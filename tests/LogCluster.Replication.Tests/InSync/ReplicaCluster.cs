@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Replication.InSync;
+using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Replication.Tests.InSync;
 
@@ -16,7 +17,7 @@ internal sealed class ReplicaCluster : IDisposable
         Nodes = [.. ids.Select(id => new ReplicaNode(id, Controller, Time, settings, rules ?? InSyncRules.Right, (seed * 10) + id.Value))];
     }
 
-    public ManualTime Time { get; } = new();
+    public FakeTimeProvider Time { get; } = new();
 
     public ReferenceController Controller { get; }
 
@@ -64,18 +65,4 @@ internal sealed class ReplicaCluster : IDisposable
         foreach (var node in Nodes)
             node.Dispose();
     }
-}
-
-/// <summary>A clock that only moves when a test moves it.</summary>
-internal sealed class ManualTime : TimeProvider
-{
-    private TimeSpan _now = TimeSpan.FromHours(1);
-
-    public override long TimestampFrequency => TimeSpan.TicksPerSecond;
-
-    public override long GetTimestamp() => _now.Ticks;
-
-    public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch + TimeSpan.FromDays(20_000) + _now;
-
-    public void Advance(TimeSpan by) => _now += by;
 }

@@ -7,6 +7,7 @@ using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
+using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Replication.Tests.InSync;
 
@@ -17,7 +18,7 @@ internal sealed class ReplicaNode : IDisposable
     private static readonly Uuid TopicId = new(3);
 
     private readonly Uuid _directoryId;
-    private readonly ManualTime _time;
+    private readonly FakeTimeProvider _time;
     private SimulatedDisk _disk;
     private readonly ReplicationContext _context;
     private readonly PartitionSettings _settings;
@@ -27,7 +28,7 @@ internal sealed class ReplicaNode : IDisposable
     public ReplicaNode(
         NodeId id,
         ReferenceController controller,
-        ManualTime time,
+        FakeTimeProvider time,
         PartitionSettings settings,
         InSyncRules rules,
         int diskSeed = 0

@@ -9,6 +9,7 @@ using LogCluster.Simulation.Disk;
 using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
+using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Replication.Tests.Quorum;
 
@@ -65,7 +66,7 @@ public sealed class SingleVoterTests : IDisposable
     [Fact]
     public void The_first_records_have_one_timestamp_even_on_a_slow_machine()
     {
-        using var raft = Lead(new SteppingTime());
+        using var raft = Lead(new FakeTimeProvider { AutoAdvanceAmount = TimeSpan.FromMilliseconds(7) });
         using var region = raft.Read(0, int.MaxValue);
         var bytes = new byte[region!.Length];
         region.CopyTo(0, bytes);
@@ -86,14 +87,6 @@ public sealed class SingleVoterTests : IDisposable
         var request = new EndEpochRequest(new ReplicaKey(new NodeId(2), Uuid.Zero), Self, 1, new LeaderEpoch(int.MaxValue), []);
         Assert.Null(await raft.HandleAsync(request, TimeSpan.Zero, 0));
         Assert.True(raft.IsLeader);
-    }
-
-    /// <summary>A clock that moves with each call.</summary>
-    private sealed class SteppingTime : TimeProvider
-    {
-        private long _nowMs = 1_700_000_000_000;
-
-        public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds(_nowMs += 7);
     }
 
     [Fact]

@@ -1,4 +1,3 @@
-using LogCluster.Broker;
 using LogCluster.Broker.Runtime;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using LogCluster.Broker;
 using LogCluster.Broker.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Simulation.Mistakes;

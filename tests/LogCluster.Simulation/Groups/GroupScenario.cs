@@ -146,7 +146,13 @@ public static class GroupScenario
             if (world.Now > deadline)
                 throw world.Fail(
                     "the groups did not become stable: "
-                        + $"{string.Join("; ", members.Select(member => $"{member.Group.Name} {member.Member.Membership?.Generation} [{string.Join(' ', member.Member.Membership?.Owned ?? [])}]"))}"
+                        + string.Join(
+                            "; ",
+                            members.Select(member =>
+                                $"{member.Group.Name} {member.Member.Membership?.Generation} "
+                                + $"[{string.Join(' ', member.Member.Membership?.Owned ?? [])}]"
+                            )
+                        )
                 );
             world.RunFor(TimeSpan.FromMilliseconds(200));
         }

@@ -310,7 +310,9 @@ internal sealed class TraceLoggerFactory(SimulatedWorld world, string name) : IL
             Func<TState, Exception?, string> formatter
         ) =>
             world.Trace(
-                $"{name}: {LogLine.Of(logLevel, area, eventId, formatter(state, exception))}{(exception is null ? "" : $" {exception.Message}")}"
+                $"{name}: "
+                    + LogLine.Of(logLevel, area, eventId, formatter(state, exception))
+                    + $"{(exception is null ? "" : $" {exception.Message}")}"
             );
     }
 }

@@ -1,4 +1,3 @@
-using LogCluster.Broker;
 using LogCluster.Broker.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
@@ -20,9 +19,14 @@ public static class TransactionMistakeList
     {
         ["epoch-not-checked"] = OfRules(new AcceptsAnyEpoch()),
         ["next-transaction-begins-while-the-last-one-ends"] = OfRules(new BeginsAtOnce()),
-        ["complete-before-every-partition-has-its-marker"] = new() { Probe = _ => new NodeProbe { Transactions = settings => settings with { Rules = new CompletesWithOneMarker() }, Markers = sender => new SendsFirstMarker(sender) } },
-            }
-        ),
+        ["complete-before-every-partition-has-its-marker"] = new()
+        {
+            Probe = _ => new NodeProbe
+            {
+                Transactions = settings => settings with { Rules = new CompletesWithOneMarker() },
+                Markers = sender => new SendsFirstMarker(sender),
+            },
+        },
         ["outcome-of-a-repeated-end-not-compared"] = OfRules(new AcceptsAnyOutcome()),
         ["markers-with-the-epoch-of-the-records"] = OfRules(new KeepsEpoch()),
         ["transactions-never-time-out"] = OfRules(new NeverTimesOut()),
@@ -70,9 +74,20 @@ public static class TransactionMistakeList
 
     private static ClusterMistake OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskMistake(wrap) };
 
-    private sealed class SendsFirstMarker(IMarkerSender sender) : IMarkerSender { public void Send(PendingMarkers pending, TransactionCoordinator coordinator) => sender.Send(pending with { Partitions = [pending.Partitions[0]] }, coordinator); }
+    private sealed class SendsFirstMarker(IMarkerSender sender) : IMarkerSender
+    {
+        public void Send(PendingMarkers pending, TransactionCoordinator coordinator) =>
+            sender.Send(pending with { Partitions = [pending.Partitions[0]] }, coordinator);
+    }
 
-private sealed class SendsSome(IMarkerSender sender) : IMarkerSender { public void Send(PendingMarkers pending, TransactionCoordinator coordinator) { if (pending.DecisionEndOffset % 8 != 0) sender.Send(pending, coordinator); } }
+    private sealed class SendsSome(IMarkerSender sender) : IMarkerSender
+    {
+        public void Send(PendingMarkers pending, TransactionCoordinator coordinator)
+        {
+            if (pending.DecisionEndOffset % 8 != 0)
+                sender.Send(pending, coordinator);
+        }
+    }
 
     /// <summary>A log that does not say which parts of transactions it accepts.</summary>
     private sealed class UncheckedLog(IReplicatedLog log) : ForwardingLog(log);

@@ -124,7 +124,12 @@ internal sealed class PartitionTranscript : IDisposable
         var role =
             partition.Leader is { } leader
                 ? $"leads epoch {leader.Epoch} with ISR "
-                    + $"{string.Join(' ', leader.InSync.Members)}{(leader.InSync.Pending is { } pending ? $", proposes {string.Join(' ', pending.Members.Select(member => member.Broker))}" : "")}"
+                    + $"{string.Join(' ', leader.InSync.Members)}"
+                    + (
+                        leader.InSync.Pending is { } pending
+                            ? $", proposes {string.Join(' ', pending.Members.Select(member => member.Broker))}"
+                            : ""
+                    )
             : leadership.Leader == NodeId.None ? $"has no leader in epoch {leadership.Epoch}"
             : $"follows {leadership.Leader} in epoch {leadership.Epoch}";
         return $"{role}, log [{string.Join(' ', node.Records())}], committed {node.HighWatermark}";

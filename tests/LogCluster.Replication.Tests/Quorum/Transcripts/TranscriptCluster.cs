@@ -16,7 +16,8 @@ namespace LogCluster.Replication.Tests.Quorum.Transcripts;
 /// single 1            from now on a fetch from 1 returns one record
 /// miss 2 1            the connection of 2 to 1 is refused
 /// append 1 5          the leader appends five records and releases held fetches; it flushes at once, or after slow 1 only at flush 1
-/// crash 1, start 1    unflushed records are lost; wipe 1 b: it restarts with an empty disk and directory b; lose 1: it restarts without the files of its log
+/// crash 1, start 1    unflushed records are lost; wipe 1 b: it restarts with an empty disk and directory b;
+///                     lose 1: it restarts without the files of its log
 /// add 1 4a, remove 1 4a   the leader changes the voters; tell 1 2a: a voter registers with it; upgrade 1: to kraft.version 1
 /// resign 1, snapshot 1, status
 /// </code>
@@ -127,7 +128,14 @@ internal sealed class TranscriptCluster
             case "tell":
                 _told.Add(
                     $"{replica.Id}: "
-                        + $"{replica.Change(node => node.TryUpdateVoter(VoterOf(words[2]) with { KRaftVersionMax = words.Length > 3 ? short.Parse(words[3], CultureInfo.InvariantCulture) : (short)1 }))}"
+                        + replica.Change(node =>
+                            node.TryUpdateVoter(
+                                VoterOf(words[2]) with
+                                {
+                                    KRaftVersionMax = words.Length > 3 ? short.Parse(words[3], CultureInfo.InvariantCulture) : (short)1,
+                                }
+                            )
+                        )
                 );
                 break;
             case "upgrade":
