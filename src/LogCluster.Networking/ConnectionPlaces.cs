@@ -1,3 +1,5 @@
+using LogCluster.Core;
+
 namespace LogCluster.Networking;
 
 /// <summary>
@@ -41,6 +43,7 @@ internal sealed class ConnectionPlaces
     {
         if (_reserved.Count >= limits.ReservedMax)
             return false;
+        Invariant.Check(!_ordinary.Contains(connection));
         _reserved.Add(connection);
         _onTrial.Add((connection, limit));
         return true;
@@ -53,9 +56,10 @@ internal sealed class ConnectionPlaces
     {
         if (_reserved.Remove(connection))
             EndTrial(connection);
-        else if (!_ordinary.Remove(connection))
+        if (!_ordinary.Remove(connection))
             return;
         var left = --_ordinaryByHost[connection.Remote.Host];
+        Invariant.Check(left >= 0);
         if (left == 0)
             _ordinaryByHost.Remove(connection.Remote.Host);
     }

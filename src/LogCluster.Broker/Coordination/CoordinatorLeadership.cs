@@ -48,6 +48,7 @@ internal sealed class CoordinatorLeadership(
 
     private void FollowMetadata(TopicImage? topic)
     {
+        Invariant.Check(_lock.IsHeldByCurrentThread);
         coordinator.PartitionCount = topic?.Partitions.Count ?? 0;
         var former = _led.Keys.ToList();
         var begun = new List<int>();

@@ -39,6 +39,7 @@ internal sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch)
             (_block, _used) = (block, 0);
         }
 
+        Invariant.Check(_used < _block.Count);
         return _block.FirstId + _used++;
     }
 

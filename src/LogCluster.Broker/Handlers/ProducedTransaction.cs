@@ -81,6 +81,7 @@ internal sealed class ProducedTransaction
 
     public async Task VerifyAsync(PartitionVerifier verifier)
     {
+        Invariant.Check(MustVerify && Refusal is null);
         var asked = _first.Select(first => first.Partition.TopicPartition).Distinct().Order().ToList();
         foreach (var (partition, error) in await verifier.VerifyAsync(_producer, asked, adds: _version >= AddingVersion, RenewGuards))
             _verifications[partition] = _verifications[partition].With(error, _version >= AbortableVersion);

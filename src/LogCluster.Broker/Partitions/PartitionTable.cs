@@ -220,6 +220,7 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
 
     private void ApplyPartition(TopicPartition name, Uuid topicId, PartitionSettings settings, PartitionImage placed)
     {
+        Invariant.Check(_changes.IsHeldByCurrentThread);
         _byId.TryGetValue((topicId, name.Partition), out var partition);
         if (!placed.Replicas.Contains(context.Self))
         {

@@ -184,6 +184,7 @@ internal sealed class TransactionStateMachine(
         var entry = Table.Find(pending.Producer.TransactionalId);
         if (entry is not { Transaction: { IsEnding: true } ending } || entry.EndOffset != pending.DecisionEndOffset)
             return Reply(entry, ErrorCode.None);
+        Invariant.Check(pending.IsCommit == ending.IsCommitting);
         entry.Unmarked.ExceptWith(partitions);
         if (!Rules.IsComplete(entry.Unmarked.Count))
             return Reply(entry, ErrorCode.None);

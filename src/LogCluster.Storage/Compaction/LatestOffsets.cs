@@ -30,6 +30,7 @@ internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long rec
     /// <summary>False when the table is full.</summary>
     public bool TryAdd(ReadOnlySpan<byte> key, long offset)
     {
+        Invariant.Check(offset >= 0);
         if (_count >= _capacity * LoadMax)
             return false;
         var hashed = hash.Compute(key);
@@ -46,6 +47,7 @@ internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long rec
     /// <summary>The entry of the key, or the empty one where it belongs.</summary>
     private ref Entry Find(UInt128 key)
     {
+        Invariant.Check(_count < _capacity);
         var entries = new Span<Entry>(_memory, _capacity);
         var at = (int)((ulong)key % (ulong)entries.Length);
         while (entries[at].NextOffset != 0 && entries[at].Key != key)

@@ -83,6 +83,7 @@ internal sealed class DirectoryLogs
 
     public PartitionLog Create(TopicPartition partition, PartitionDirectoryKind kind, Uuid topicId, LogConfig config, long nowMs)
     {
+        Invariant.Check(Sync.IsHeldByCurrentThread);
         Checkpoints.RemoveFormer(partition);
         var name = PartitionDirectoryName.Make(partition, kind, _random);
         Disk.CreateDirectory(PathOf(name));

@@ -64,6 +64,7 @@ public sealed class FutureLogs
     internal bool TryMoveAway(LogMove move, long nowMs)
     {
         var (log, target) = (move.Log, move.Target.Futures);
+        Invariant.Check(target != this);
         lock (_logs.Sync)
         {
             lock (target._logs.Sync)

@@ -35,6 +35,7 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
     /// <param name="batches">Empty for a truncation.</param>
     public void Add(IJournaledLog log, long from, long end, ReadOnlySpan<byte> batches)
     {
+        Invariant.Check(batches.IsEmpty ? from == end : from < end);
         if (_bytes is null)
         {
             _bytes = new WireWriter(capacityBytes);

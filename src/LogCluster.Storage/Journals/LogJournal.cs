@@ -152,6 +152,7 @@ public sealed class LogJournal : IDisposable
         _shortage = null;
         _position += frame.SizeBytes;
         Note(frame);
+        Invariant.Check(_writing.IsHeldByCurrentThread && frame.Number > SyncedFrame);
         Volatile.Write(ref _syncedFrame, frame.Number);
         lock (_adding)
             _synced.AddRange(frame.Ends.Keys);
@@ -180,6 +181,7 @@ public sealed class LogJournal : IDisposable
 
     private void StartFile(string path)
     {
+        Invariant.Check(_writing.IsHeldByCurrentThread);
         var file = _disk.Open(path, DiskOpen.OpenOrCreate);
         file.SetLength(0);
         _file?.Dispose();

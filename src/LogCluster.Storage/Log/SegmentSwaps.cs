@@ -71,6 +71,7 @@ internal sealed class SegmentSwaps(LocalLog log)
             var at = Array.IndexOf(segments, old[0]);
             if (!log.IsUsable || at < 0 || at + old.Count >= segments.Length || !segments.Skip(at).Take(old.Count).SequenceEqual(old))
                 return false;
+            Invariant.Check(merged.BaseOffset == old[0].BaseOffset);
             log.Files.Segments.PrepareReplacement(merged);
             log.ChangeOrFail(() =>
             {

@@ -90,6 +90,7 @@ public sealed class JournalLink : IJournaledLog
     /// <summary>Copies batches that the log has just appended at this offset. Under the lock of the log.</summary>
     internal void Append(long from, ReadOnlyMemory<byte> batches)
     {
+        Invariant.Check(_log.Sync.IsHeldByCurrentThread);
         if (_log.Config.FlushesInGroups)
             _tail?.Append(from, _log.View.LogEndOffset, batches.Span);
     }

@@ -92,6 +92,7 @@ public sealed class LogRetention
 
     private void RemoveFirstSegments(int count, long nowMs)
     {
+        Invariant.Check(count > 0 && count < _log.View.Segments.Length);
         var (deleted, kept) = (_log.View.Segments[..count], _log.View.Segments[count..]);
         _log.PublishWith(Math.Max(_log.View.LogStartOffset, kept[0].BaseOffset), kept);
         _log.Files.Segments.Delete(deleted, _log.Config, nowMs);

@@ -71,6 +71,7 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
     {
         journal.Tail?.Truncate(offset);
         var (segments, endOffset) = log.Files.Segments.Truncate(log.View, offset, log.Config, nowMs);
+        Invariant.Check(endOffset <= offset);
         OnTruncated(segments, Math.Min(log.View.LogStartOffset, endOffset), endOffset, nowMs);
     }
 
