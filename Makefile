@@ -16,6 +16,10 @@ DIR ?= ./data/cluster
 BUILT ?=
 
 DOTNET := DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 dotnet
+# On few cores, the compilers spend much of their time in the server collector and in profiling their own code.
+COMPILE := DOTNET_gcServer=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=0x10000000 DOTNET_TieredPGO=0 $(DOTNET)
+# Only "make build" needs the analyzers.
+PUBLISH := RunAnalyzers=false $(COMPILE) publish
 RUN := $(DOTNET) run $(if $(BUILT),--no-build) -c $(CONFIGURATION)
 SERVER := artifacts/server/logcluster
 CSHARPIER_VERSION := 1.4.0
@@ -28,13 +32,13 @@ help: ## lists the commands
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
 build: ## builds everything; warnings are errors
-	$(DOTNET) build LogCluster.sln -c $(CONFIGURATION)
+	$(COMPILE) build LogCluster.sln -c $(CONFIGURATION)
 
 server: setup-link ## builds the node as one native program, in artifacts/server
-	@$(if $(BUILT),,$(DOTNET) publish src/LogCluster.Server -c $(CONFIGURATION) -r linux-x64 -o artifacts/server -v quiet)
+	@$(if $(BUILT),,$(PUBLISH) src/LogCluster.Server -c $(CONFIGURATION) -r linux-x64 -o artifacts/server -v quiet)
 
 logctl: setup-link ## builds the command-line tool logctl as one native program, in artifacts/logctl
-	@$(DOTNET) publish src/LogCluster.Cli -c $(CONFIGURATION) -r linux-x64 -o artifacts/logctl -v quiet
+	@$(PUBLISH) src/LogCluster.Cli -c $(CONFIGURATION) -r linux-x64 -o artifacts/logctl -v quiet
 
 setup-link:
 	@tests/setup/install link
@@ -42,7 +46,7 @@ setup-link:
 dist-arm64: dist ## packs both programs for 64-bit ARM, too
 	@tests/setup/install arm64
 	@for program in Server Cli; do \
-	  $(DOTNET) publish src/LogCluster.$$program -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
+	  $(PUBLISH) src/LogCluster.$$program -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
 	    -p:ArtifactsPath=$(CURDIR)/artifacts/arm64 -p:CppCompilerAndLinker=clang -p:ObjCopyName=aarch64-linux-gnu-objcopy || exit 1; \
 	done
 	@src/packaging/build $(SERVER) artifacts/logctl/logctl artifacts/dist arm64 artifacts/arm64/programs

@@ -82,11 +82,11 @@ internal static partial class SmallBatchSuite
     private static async Task<string> RunToolAsync(string tools, string arguments)
     {
         using var process = Process.Start(
-            new ProcessStartInfo(tools, Text(arguments)) { UseShellExecute = false, RedirectStandardOutput = true }
+            new ProcessStartInfo(tools, arguments) { UseShellExecute = false, RedirectStandardOutput = true }
         )!;
         var output = await process.StandardOutput.ReadToEndAsync();
         await process.WaitForExitAsync();
-        return process.ExitCode == 0 ? output : throw new InvalidOperationException($"kafka {Text(arguments)} failed: {output}");
+        return process.ExitCode == 0 ? output : throw new InvalidOperationException($"kafka {arguments} failed: {output}");
     }
 
     [GeneratedRegex(@"(?<rate>[\d.]+) records/sec", RegexOptions.None, matchTimeoutMilliseconds: 10_000)]
