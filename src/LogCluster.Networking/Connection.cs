@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using Microsoft.Extensions.Logging;
@@ -42,6 +43,7 @@ public sealed partial class Connection : IDisposable
     )
     {
         Listener = listener;
+        Caller = Caller.Anonymous(channel.Remote.Host);
         _channel = channel;
         _processor = processor;
         _limits = limits;
@@ -61,6 +63,9 @@ public sealed partial class Connection : IDisposable
     public PeerAddress Local => _channel.Local;
 
     public PeerAddress Remote => _channel.Remote;
+
+    /// <summary>The peer as its certificate or its last login names it.</summary>
+    public Caller Caller { get; private set; }
 
     /// <summary>Completes, but never fails, when the connection has closed. Requests may still be running.</summary>
     public Task Closed => _closed.Task;

@@ -1,4 +1,5 @@
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -57,7 +58,14 @@ internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
 /// when the response is ready; a handler that no longer needs the bytes calls it earlier.
 /// </summary>
 /// <param name="table">The APIs of the listener that the request came to.</param>
-internal sealed class RequestContext(ApiTable table, ApiKey api, RequestHeader header, Connection connection, PooledBuffer frame)
+internal sealed class RequestContext(
+    ApiTable table,
+    ApiKey api,
+    RequestHeader header,
+    Connection connection,
+    Caller caller,
+    PooledBuffer frame
+)
 {
     private readonly int _correlationId = header.CorrelationId;
 
@@ -70,6 +78,9 @@ internal sealed class RequestContext(ApiTable table, ApiKey api, RequestHeader h
     public string? ClientId { get; } = header.ClientId;
 
     public Connection Connection { get; } = connection;
+
+    /// <summary>For a forwarded request this is the client, while the connection is that of its broker.</summary>
+    public Caller Caller { get; } = caller;
 
     /// <summary>
     /// The next request of the connection starts when this completes. A pipelined handler that has to wait before it appends sets it before

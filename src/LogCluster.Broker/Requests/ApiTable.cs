@@ -54,7 +54,7 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics
             throw new InvalidFrameException($"The request header is malformed: {reader.Error}.");
         if (!_handlers.TryGetValue(header.RequestApiKey, out var handler))
             throw new InvalidFrameException($"The API key {header.RequestApiKey} is not offered.");
-        var context = new RequestContext(this, handler.Key, header, connection, frame);
+        var context = new RequestContext(this, handler.Key, header, connection, connection.Caller, frame);
         if (!ApiVersions.Get(handler.Key).Supports(context.Version))
             return RejectVersion(context);
         var size = frame.Memory.Length;

@@ -5,7 +5,7 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// Records of features that this node does not support: quotas, access control, SCRAM, delegation tokens. Snapshots must contain them, or
+/// Records of features that this node does not support: quotas, access control. Snapshots must contain them, or
 /// other kinds of nodes in the cluster would lose them. Immutable.
 /// </summary>
 public sealed class CarriedRecords
@@ -26,10 +26,6 @@ public sealed class CarriedRecords
             ClientQuotaRecord quota => quota.Remove ? Without(KeyOf(quota)) : Set(KeyOf(quota), quota),
             AccessControlEntryRecord entry => Set($"acl {entry.Id}", entry),
             RemoveAccessControlEntryRecord entry => Without($"acl {entry.Id}"),
-            UserScramCredentialRecord credential => Set(KeyOfCredential(credential.Name, credential.Mechanism), credential),
-            RemoveUserScramCredentialRecord credential => Without(KeyOfCredential(credential.Name, credential.Mechanism)),
-            DelegationTokenRecord token => Set($"token {token.TokenId}", token),
-            RemoveDelegationTokenRecord token => Without($"token {token.TokenId}"),
             _ => this,
         };
 
@@ -47,7 +43,4 @@ public sealed class CarriedRecords
             );
         return $"quota {string.Join(' ', entity)} {quota.Key}";
     }
-
-    private static string KeyOfCredential(string name, sbyte mechanism) =>
-        string.Create(CultureInfo.InvariantCulture, $"scram {mechanism} {name}");
 }

@@ -36,6 +36,8 @@ public sealed record MetadataImage
     /// <summary>The first producer id that no broker has received yet (KIP-730).</summary>
     public long NextProducerId { get; init; }
 
+    public CredentialsImage Credentials { get; init; } = CredentialsImage.Empty;
+
     /// <summary>Records that this node keeps without using them.</summary>
     public CarriedRecords Carried { get; init; } = CarriedRecords.None;
 

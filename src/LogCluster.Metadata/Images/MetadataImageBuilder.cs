@@ -131,7 +131,12 @@ public sealed class MetadataImageBuilder
                 };
                 break;
             default:
-                _image = _image with { Brokers = BrokerChanges.Apply(_image.Brokers, record), Carried = _image.Carried.With(record) };
+                _image = _image with
+                {
+                    Brokers = BrokerChanges.Apply(_image.Brokers, record),
+                    Credentials = _image.Credentials.With(record),
+                    Carried = _image.Carried.With(record),
+                };
                 break;
         }
     }

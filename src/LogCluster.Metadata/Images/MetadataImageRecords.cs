@@ -45,6 +45,8 @@ public static class MetadataImageRecords
             yield return new ProducerIdsRecord { BrokerId = NodeId.None.Value, NextProducerId = image.NextProducerId };
         foreach (var carried in image.Carried.All)
             yield return carried;
+        foreach (var credential in image.Credentials.Records())
+            yield return credential;
     }
 
     /// <summary>

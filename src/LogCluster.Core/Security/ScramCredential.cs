@@ -1,0 +1,38 @@
+using System.Security.Cryptography;
+using System.Text;
+
+namespace LogCluster.Core.Security;
+
+/// <summary>What a server keeps to check a password. It does not suffice to log in (RFC 5802, section 3). Immutable.</summary>
+public sealed record ScramCredential(byte[] Salt, byte[] StoredKey, byte[] ServerKey, int Iterations)
+{
+    public const int IterationsMin = 4_096;
+    public const int IterationsMax = 16_384;
+
+    public static ScramCredential Of(ScramMechanism mechanism, ReadOnlySpan<byte> saltedPassword, byte[] salt, int iterations) =>
+        new(salt, mechanism.Hash(mechanism.ClientKey(saltedPassword)), mechanism.Hmac(saltedPassword, "Server Key"u8), iterations);
+}
+
+/// <summary>A variant of SCRAM, with its name in SASL and its number in Kafka's messages and records (KIP-554).</summary>
+public sealed record ScramMechanism(string Name, sbyte Code, HashAlgorithmName Algorithm, int HashBytes)
+{
+    public static ScramMechanism Sha256 { get; } = new("SCRAM-SHA-256", 1, HashAlgorithmName.SHA256, 32);
+
+    public static ScramMechanism Sha512 { get; } = new("SCRAM-SHA-512", 2, HashAlgorithmName.SHA512, 64);
+
+    public static IReadOnlyList<ScramMechanism> All { get; } = [Sha256, Sha512];
+
+    public static ScramMechanism? Find(string name) => All.FirstOrDefault(mechanism => mechanism.Name == name);
+
+    public static ScramMechanism? Find(sbyte code) => All.FirstOrDefault(mechanism => mechanism.Code == code);
+
+    /// <summary>Takes milliseconds on purpose. Like Kafka, it does not normalize the password.</summary>
+    public byte[] SaltPassword(string password, ReadOnlySpan<byte> salt, int iterations) =>
+        Rfc2898DeriveBytes.Pbkdf2(Encoding.UTF8.GetBytes(password), salt, iterations, Algorithm, HashBytes);
+
+    public byte[] ClientKey(ReadOnlySpan<byte> saltedPassword) => Hmac(saltedPassword, "Client Key"u8);
+
+    public byte[] Hmac(ReadOnlySpan<byte> key, ReadOnlySpan<byte> data) => CryptographicOperations.HmacData(Algorithm, key, data);
+
+    public byte[] Hash(ReadOnlySpan<byte> data) => CryptographicOperations.HashData(Algorithm, data);
+}

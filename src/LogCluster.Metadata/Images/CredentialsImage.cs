@@ -1,0 +1,69 @@
+using System.Collections.Immutable;
+using System.Security.Cryptography;
+using System.Text;
+using LogCluster.Core.Security;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.Metadata.Images;
+
+/// <summary>The SCRAM credentials (KIP-554) and delegation tokens (KIP-48) with which clients log in. Immutable.</summary>
+public sealed record CredentialsImage
+{
+    public static CredentialsImage Empty { get; } = new();
+
+    /// <summary>By user, and by <see cref="ScramMechanism.Code"/>. Each user has at least one.</summary>
+    public ImmutableSortedDictionary<string, ImmutableSortedDictionary<sbyte, ScramCredential>> Users { get; private init; } =
+        ImmutableSortedDictionary.Create<string, ImmutableSortedDictionary<sbyte, ScramCredential>>(StringComparer.Ordinal);
+
+    /// <summary>By token id. A token may have expired before the controller removes it.</summary>
+    public ImmutableSortedDictionary<string, DelegationTokenRecord> Tokens { get; private init; } =
+        ImmutableSortedDictionary.Create<string, DelegationTokenRecord>(StringComparer.Ordinal);
+
+    public ScramCredential? Find(string user, ScramMechanism mechanism) => Users.GetValueOrDefault(user)?.GetValueOrDefault(mechanism.Code);
+
+    /// <summary>The secret of a token; in Base64 it is the password. No record has it.</summary>
+    /// <param name="secretKey"><c>delegation.token.secret.key</c></param>
+    public static byte[] HmacOf(string tokenId, string secretKey) =>
+        HMACSHA512.HashData(Encoding.UTF8.GetBytes(secretKey), Encoding.UTF8.GetBytes(tokenId));
+
+    /// <summary>Returns itself for a record of another kind.</summary>
+    public CredentialsImage With(IMetadataRecord record) =>
+        record switch
+        {
+            UserScramCredentialRecord set => WithUser(
+                set.Name,
+                Of(set.Name)
+                    .SetItem(set.Mechanism, new(set.Salt.ToArray(), set.StoredKey.ToArray(), set.ServerKey.ToArray(), set.Iterations))
+            ),
+            RemoveUserScramCredentialRecord removed => WithUser(removed.Name, Of(removed.Name).Remove(removed.Mechanism)),
+            DelegationTokenRecord token => this with { Tokens = Tokens.SetItem(token.TokenId, token) },
+            RemoveDelegationTokenRecord removed => this with { Tokens = Tokens.Remove(removed.TokenId) },
+            _ => this,
+        };
+
+    /// <summary>The records for a snapshot.</summary>
+    public IEnumerable<IMetadataRecord> Records() =>
+        [
+            .. from user in Users
+            from credential in user.Value
+            select new UserScramCredentialRecord
+            {
+                Name = user.Key,
+                Mechanism = credential.Key,
+                Salt = credential.Value.Salt,
+                StoredKey = credential.Value.StoredKey,
+                ServerKey = credential.Value.ServerKey,
+                Iterations = credential.Value.Iterations,
+            },
+            .. Tokens.Values,
+        ];
+
+    private ImmutableSortedDictionary<sbyte, ScramCredential> Of(string user) =>
+        Users.GetValueOrDefault(user, ImmutableSortedDictionary<sbyte, ScramCredential>.Empty);
+
+    private CredentialsImage WithUser(string user, ImmutableSortedDictionary<sbyte, ScramCredential> credentials) =>
+        this with
+        {
+            Users = credentials.IsEmpty ? Users.Remove(user) : Users.SetItem(user, credentials),
+        };
+}
