@@ -58,11 +58,9 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     /// <summary>Such a copy has its own quorum. But its followers fetch from each original broker until its copy registers.</summary>
     private void RefuseCopyWithStaticVoters(KnownAddresses? former)
     {
-        if (
-            settings.OtherControllerCount == 0
-            || former?.HasNothingInCommonWith(_configured) != true
-            || !LogDirectory.HasMetadataLog(_disk, settings.DataDirectory)
-        )
+        if (former?.HasNothingInCommonWith(_configured) != true || !LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
+            return;
+        if (settings.OtherControllerCount == 0 && !KnowsOtherBrokers())
             return;
         throw new InvalidDataException(
             $"{settings.DataDirectory} looks like a copy: it belongs to a cluster whose controllers are at "
@@ -70,6 +68,13 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
                 + $"{RestoreKey} does not work with controller.quorum.voters. If that cluster has moved, or this node cannot reach it, "
                 + $"delete {Path.Combine(settings.DataDirectory, KnownAddresses.FileName)}."
         );
+    }
+
+    private bool KnowsOtherBrokers()
+    {
+        using var log = OpenLog();
+        var snapshots = SnapshotStore.Open(_disk, _directory, new QuorumRecords());
+        return StoppedMetadata.Read(log, snapshots).Brokers.Keys.Any(broker => broker != settings.Self);
     }
 
     private static InvalidDataException StillNamesOriginal() =>

@@ -83,7 +83,17 @@ public sealed class TransactionTests
         }
     }
 
-    private static TestLog WithLostMarker()
+    [Fact]
+    public void A_transaction_stays_aborted_when_the_rebuild_of_its_index_meets_a_marker_with_a_wrong_checksum()
+    {
+        var test = WithLostMarker((file, markerAt) => file.Write(markerAt + RecordBatchLayout.HeaderSizeBytes + 2, [0x55]));
+        test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+        AssertStillAborted(test);
+    }
+
+    private static TestLog WithLostMarker() => WithLostMarker((file, markerAt) => file.SetLength(markerAt + 10));
+
+    private static TestLog WithLostMarker(Action<IDiskFile, long> damage)
     {
         var test = new TestLog();
         test.Append(TestBatch.Of(producerId: 7, producerEpoch: 0, sequence: 0, transactional: true));
@@ -98,7 +108,7 @@ public sealed class TransactionTests
         test.Log.Flush(test.NowMs);
         var first = test.Log.View.FileOf(0);
         using (var file = test.Disk.Open(first, DiskOpen.Existing))
-            file.SetLength(markerAt + 10);
+            damage(file, markerAt);
         test.Disk.DeleteFile(Path.ChangeExtension(first, ".index"));
         return test;
     }

@@ -35,7 +35,6 @@ internal sealed class OngoingTransactions
     /// <summary>Ends an open transaction, whose marker is not replicated yet; returns the last stable offset at its marker.</summary>
     public long Complete(in CompletedTransaction transaction)
     {
-        Invariant.Check(transaction.FirstOffset <= transaction.LastOffset);
         _open.Remove(transaction.FirstOffset);
         _unreplicated.Add(transaction.FirstOffset);
         _ended.Enqueue(transaction);

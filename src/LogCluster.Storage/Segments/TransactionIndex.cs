@@ -109,8 +109,12 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     public void StartRebuild() => (_content, _unwrittenCount) = (Content.Empty, 0);
 
     /// <summary>Replaces the file in one step, unless its entries, <paramref name="stored"/>, are right.</summary>
-    public void FinishRebuild(AbortedTransaction[] stored)
+    /// <param name="kept">Stored entries that count even where the rebuild found none, or another one.</param>
+    public void FinishRebuild(AbortedTransaction[] stored, IEnumerable<AbortedTransaction> kept)
     {
+        var merged = kept.UnionBy(Entries, entry => entry.LastOffset).OrderBy(entry => entry.LastOffset).ToList();
+        StartRebuild();
+        merged.ForEach(Add);
         if (Entries.Count == 0)
             disk.DeleteFile(Path);
         else if (!Entries.SequenceEqual(stored))

@@ -108,10 +108,12 @@ public sealed class RestoredBackupTests : IDisposable
         Assert.Empty(_cluster.Node(2 * Count).ReasonsNotReady);
     }
 
-    [Fact]
-    public void A_copy_with_static_voters_refuses_to_start_until_its_former_addresses_are_deleted()
+    [Theory]
+    [InlineData("broker,controller")]
+    [InlineData("broker")]
+    public void A_copy_with_static_voters_refuses_to_start_until_its_former_addresses_are_deleted(string otherRoles)
     {
-        using var cluster = TestCluster.Combined(3);
+        using var cluster = new TestCluster(["broker,controller", otherRoles, otherRoles]);
         cluster.Stop(1);
         var disk = cluster.Machine(1).Disk;
         disk.ReplaceText("/data/addresses", disk.TryReadHint("/data/addresses")!.Replace("node", "original", StringComparison.Ordinal));

@@ -254,22 +254,22 @@ internal sealed class LogLoader
             segment.Transactions.StartRebuild();
         segment.StartIndexes();
         var scan = new SegmentScan(segment, fileBytes, nextBase, Math.Max(_options.RecoveryPoint, _options.HighWatermark), mayTruncate);
+        var hasDamagedMarker = false;
         scan.Run(_epochs.Entries, reader =>
         {
+            hasDamagedMarker |= reader.Header.IsControl && !reader.IsCrcValid;
             segment.AddToIndexes(reader.Header);
             ProducerReplay.Apply(_producers, segment, reader, _options.NowMs);
             CheckEpoch(reader.Header.LeaderEpoch, reader.Header.BaseOffset);
         });
         var endOffset = scan.EndOffset;
-        // Their markers are in a part that cannot be read. Without these entries their records would look committed.
-        foreach (
-            var transaction in knownAborts.Where(transaction => transaction.LastOffset >= endOffset && transaction.LastOffset < nextBase)
-        )
-            segment.Transactions.Add(transaction);
+        // The stored entries know more than markers that cannot be read. Without them aborted records would look committed.
+        var unreadFrom = hasDamagedMarker ? segment.BaseOffset : endOffset;
+        var keptAborts = knownAborts.Where(transaction => transaction.LastOffset >= unreadFrom && transaction.LastOffset < nextBase);
         if (mayTruncate)
             segment.Transactions.WriteUnlessFull();
         else
-            segment.Transactions.FinishRebuild(knownAborts);
+            segment.Transactions.FinishRebuild(knownAborts, keptAborts);
         _report.HeadersCorrected += scan.HeadersCorrected;
         var isShort = index < segments.Count - 1 && endOffset != nextBase && nextBase > (_options.CompactedOffset ?? 0);
         var isDamaged = segment.SizeBytes < fileBytes || (mayTruncate && isShort);
@@ -290,7 +290,7 @@ internal sealed class LogLoader
 
         _producers.EndOffset = _producersOffset = endOffset;
         // The snapshot of the next segment knows what the unread part did to the producers.
-        if (!mayTruncate && scan.EndOffset < nextBase)
+        if (!mayTruncate && (hasDamagedMarker || scan.EndOffset < nextBase))
             _producersOffset = -1;
         _report.SegmentsChecked++;
         _report.IndexesRebuilt++;
