@@ -1,6 +1,8 @@
+using System.Globalization;
 using System.Reflection;
 using LogCluster.Broker;
 using LogCluster.Core;
+using LogCluster.Server.Development;
 
 namespace LogCluster.Server;
 
@@ -9,6 +11,16 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
 {
     /// <summary>The options of <c>format</c>; null for other commands.</summary>
     public FormatRequest? Format { get; init; }
+
+    /// <summary>The options of <c>dev</c>; null for other commands.</summary>
+    public DevLayout? Dev { get; init; }
+
+    /// <summary>The key that <c>config</c> explains; null to list all values.</summary>
+    public string? Key { get; init; }
+
+    /// <summary>The arguments that give another process the same configuration.</summary>
+    public IReadOnlyList<string> ConfigArguments =>
+        [.. Assignments.Select(assignment => $"--set={assignment}").Concat(ConfigFile is null ? [] : [$"--config={ConfigFile}"])];
 
     /// <summary><c>--execute</c></summary>
     public bool IsExecuted { get; init; }
@@ -20,11 +32,18 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
 
         Commands:
           serve           runs the node (the default)
+          dev             runs a node or a cluster that only this machine can reach, until Ctrl-C
           format          formats the data directory of a node of a cluster, as kafka-storage format does; one node needs no such step
-          recover-quorum  makes this stopped controller the only one, if the majority of the controllers is lost for good; shows what it has without --execute
+          recover-quorum  shows the metadata of this stopped controller; --execute makes it the only one, if most are lost for good
           config          prints the effective configuration with the source of each value
+          config KEY      explains a key: its meaning, unit and default, and whether it can change without a restart
           help            prints this text
           version         prints the version
+
+        Options of dev:
+          --nodes N    the number of nodes, from 1 (the default) to 9; FILE and --set apply to each of them
+          --port PORT  the port of node 1 (default 9092); other nodes take the next ports, and controllers those from PORT+100
+          --dir DIR    the data, which the next start finds again (default ./data, and ./data/cluster for several nodes)
 
         Options of format:
           --cluster-id ID               the same on every node
@@ -43,109 +62,111 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
         Exit codes: 0 clean stop, 1 the node could not start or failed, 2 the command line is wrong.
         """;
 
-    private static readonly string[] Commands = ["serve", "format", RecoverQuorum, "config", "help", "version"];
+    private static readonly string[] Commands = ["serve", "dev", "format", RecoverQuorum, "config", "help", "version"];
 
     /// <summary>Null if the command line is wrong; <paramref name="fault"/> is then one plain sentence.</summary>
     public static CommandLine? TryParse(string[] args, out string? fault)
     {
-        var command = "serve";
-        string? file = null;
-        var assignments = new List<string>();
-        var format = new FormatRequest("");
-        string? formatOption = null;
-        var isExecuted = false;
-        for (var i = 0; i < args.Length; i++)
+        var parsed = new CommandLine("serve", ConfigFile: null, []);
+        var options = new List<string>();
+        var rest = new Queue<string>(args);
+        try
         {
-            var (name, inline) = SplitOption(args[i]);
-            switch (name)
+            while (rest.Count > 0)
             {
-                case "--help" or "-h":
-                    command = "help";
-                    break;
-                case "--version":
-                    command = "version";
-                    break;
-                case "--add-scram":
-                    fault = "--add-scram cannot be used: LogCluster does not support SCRAM.";
-                    return null;
-                case "--execute":
-                    isExecuted = true;
-                    break;
-                case "--standalone" or "--no-initial-controllers" or "--ignore-formatted":
-                    formatOption = name;
-                    format = name switch
-                    {
-                        "--standalone" => format with { IsStandalone = true },
-                        "--ignore-formatted" => format with { IgnoresFormatted = true },
-                        _ => format with { HasNoInitialControllers = true },
-                    };
-                    break;
-                case "--config" or "--set" or "--cluster-id" or "--initial-controllers" or "--release-version" or "--feature":
-                    if ((inline ?? (i + 1 < args.Length ? args[++i] : null)) is not { } value)
-                    {
-                        fault = $"{name} needs a value.";
-                        return null;
-                    }
-
-                    switch (name)
-                    {
-                        case "--config":
-                            file = value;
-                            break;
-                        case "--set" when value.IndexOf('=', StringComparison.Ordinal) <= 0:
-                            fault = $"--set needs NAME=VALUE, not {value}.";
-                            return null;
-                        case "--set":
-                            assignments.Add(value);
-                            break;
-                        default:
-                            formatOption = name;
-                            format = WithOption(format, name, value);
-                            break;
-                    }
-
-                    break;
-                default:
-                    if (file is null && IsFile(args[i]))
-                    {
-                        file = args[i];
-                        break;
-                    }
-
-                    if (i > 0 || !Commands.Contains(name))
-                    {
-                        fault =
-                            $"Unknown argument {args[i]}. Without a command the node runs, and each setting is --set NAME=VALUE. "
-                            + "See logcluster help.";
-                        return null;
-                    }
-
-                    command = name;
-                    break;
+                var isFirst = rest.Count == args.Length;
+                var word = rest.Dequeue();
+                var (name, inline) = SplitOption(word);
+                options.Add(name);
+                parsed = parsed.WithOption(name, () => inline ?? TakeValue(rest, name)) ?? parsed.WithWord(word, isFirst);
             }
+
+            fault = parsed.FaultOf(options);
+        }
+        catch (FormatException e)
+        {
+            fault = e.Message;
         }
 
-        fault =
-            command is "help" or "version" ? null
-            : isExecuted && command != RecoverQuorum ? $"--execute belongs to the command {RecoverQuorum}."
-            : command != "format" ? (formatOption is null ? null : $"{formatOption} belongs to the command format.")
-            : format.ClusterId.Length == 0 ? $"format needs --cluster-id, the same on every node. {FreshIdAdvice()}"
-            : null;
-        return fault is null
-            ? new CommandLine(command, file, assignments) { Format = command == "format" ? format : null, IsExecuted = isExecuted }
+        return fault is null ? parsed : null;
+    }
+
+    private static string TakeValue(Queue<string> rest, string option) =>
+        rest.Count > 0 ? rest.Dequeue() : throw new FormatException($"{option} needs a value.");
+
+    /// <summary>Null if no option has this name.</summary>
+    private CommandLine? WithOption(string name, Func<string> takeValue)
+    {
+        var (format, dev) = (Format ?? new FormatRequest(""), Dev ?? new DevLayout());
+        return name switch
+        {
+            "--help" or "-h" => this with { Command = "help" },
+            "--version" => this with { Command = "version" },
+            "--config" => this with { ConfigFile = takeValue() },
+            "--set" => this with { Assignments = [.. Assignments, Assignment(takeValue())] },
+            "--execute" => this with { IsExecuted = true },
+            "--nodes" => this with { Dev = dev with { NodeCount = Number(name, takeValue(), DevLayout.NodeCountMax) } },
+            "--port" => this with { Dev = dev with { Port = Number(name, takeValue(), DevLayout.PortMax) } },
+            "--dir" => this with { Dev = dev with { GivenDirectory = OneDirectory(takeValue()) } },
+            "--standalone" => this with { Format = format with { IsStandalone = true } },
+            "--ignore-formatted" => this with { Format = format with { IgnoresFormatted = true } },
+            "--no-initial-controllers" => this with { Format = format with { HasNoInitialControllers = true } },
+            "--initial-controllers" => this with { Format = format with { InitialControllers = takeValue() } },
+            "--cluster-id" => this with { Format = format with { ClusterId = takeValue() } },
+            "--release-version" => this with { Format = format with { ReleaseVersion = takeValue() } },
+            "--feature" => this with { Format = format with { Features = [.. format.Features, takeValue()] } },
+            "--add-scram" => throw new FormatException("--add-scram cannot be used: LogCluster does not support SCRAM."),
+            _ => null,
+        };
+    }
+
+    private CommandLine WithWord(string word, bool isFirst)
+    {
+        if (ConfigFile is null && IsFile(word))
+            return this with { ConfigFile = word };
+        if (isFirst && Commands.Contains(word))
+            return this with { Command = word, Dev = word == "dev" ? new DevLayout() : null };
+        if (Command == "config" && Key is null && !word.StartsWith('-') && !IsFile(word))
+            return this with { Key = word };
+        throw new FormatException(
+            $"Unknown argument {word}. Without a command the node runs, and each setting is --set NAME=VALUE. See logcluster help."
+        );
+    }
+
+    private string? FaultOf(List<string> options)
+    {
+        if (Command is "help" or "version")
+            return null;
+        if (options.Find(option => OwnerOf(option) is { } owner && owner != Command) is { } misplaced)
+            return $"{misplaced} belongs to the command {OwnerOf(misplaced)}.";
+        return Command == "format" && Format is null or { ClusterId: "" }
+            ? $"format needs --cluster-id, the same on every node. {FreshIdAdvice()}"
             : null;
     }
 
+    /// <summary>Null if the option is not that of a single command.</summary>
+    private static string? OwnerOf(string option) =>
+        option switch
+        {
+            "--execute" => RecoverQuorum,
+            "--nodes" or "--port" or "--dir" => "dev",
+            "--standalone" or "--ignore-formatted" or "--no-initial-controllers" or "--initial-controllers" => "format",
+            "--cluster-id" or "--release-version" or "--feature" => "format",
+            _ => null,
+        };
+
     private static string FreshIdAdvice() => $"For a new cluster you can use --cluster-id {Uuid.Random(new Random())}";
 
-    private static FormatRequest WithOption(FormatRequest format, string name, string value) =>
-        name switch
-        {
-            "--cluster-id" => format with { ClusterId = value },
-            "--release-version" => format with { ReleaseVersion = value },
-            "--feature" => format with { Features = [.. format.Features, value] },
-            _ => format with { InitialControllers = value },
-        };
+    private static string Assignment(string value) =>
+        value.IndexOf('=', StringComparison.Ordinal) > 0 ? value : throw new FormatException($"--set needs NAME=VALUE, not {value}.");
+
+    private static int Number(string option, string value, int max) =>
+        int.TryParse(value, CultureInfo.InvariantCulture, out var number) && number >= 1 && number <= max
+            ? number
+            : throw new FormatException($"{option} needs a number from 1 to {max}, not {value}.");
+
+    private static string OneDirectory(string value) =>
+        value.Split(',') is [{ Length: > 0 }] ? value : throw new FormatException("--dir needs one directory, without a comma.");
 
     private static bool IsFile(string arg) =>
         !arg.StartsWith('-') && (arg.EndsWith(".properties", StringComparison.Ordinal) || arg.Contains('/', StringComparison.Ordinal));

@@ -20,7 +20,8 @@ internal static class NodeHost
     /// Returns the exit code. Disposes <paramref name="log"/>, which writes its last lines. A second signal ends the process at once;
     /// the next start recovers the logs.
     /// </summary>
-    public static async Task<int> RunAsync(NodeConfig config, ConsoleLog log)
+    /// <param name="advice">Text for the user when the node is ready; null for none.</param>
+    public static async Task<int> RunAsync(NodeConfig config, ConsoleLog log, string? advice)
     {
         using var _ = log;
         using var signals = new StopSignals();
@@ -41,7 +42,7 @@ internal static class NodeHost
             };
             if (http is not null)
                 await http.StartAsync(node);
-            return await RunAsync(node, signals, config.Text("logcluster.log.format") == "json");
+            return await RunAsync(node, signals, config.Text("logcluster.log.format") == "json", advice);
         }
         catch (Exception e) when (e is IOException or InvalidDataException or BrokerConfigurationException)
         {
@@ -56,7 +57,7 @@ internal static class NodeHost
     }
 
     /// <param name="isQuiet">Standard output is for a program, which finds the same in the log.</param>
-    private static async Task<int> RunAsync(BrokerNode node, StopSignals signals, bool isQuiet)
+    private static async Task<int> RunAsync(BrokerNode node, StopSignals signals, bool isQuiet, string? advice)
     {
         using var interruption = new CancellationTokenSource();
         // On another thread, because the recovery of logs blocks.
@@ -81,6 +82,8 @@ internal static class NodeHost
         await ended;
         var addresses = string.Join(", ", node.Addresses.Select(listener => $"{listener.Name}://{listener.Address}"));
         Say($"LogCluster {ServerVersion.Text} is ready on {addresses} (node {node.Self}, data in {node.DataDirectory})");
+        if (advice is not null)
+            Say(advice);
         if (await Task.WhenAny(signals.First, node.Failed) == node.Failed)
             await node.Failed;
         // On another thread, because a stalled disk blocks it.

@@ -3,7 +3,7 @@ using LogCluster.Broker.Settings;
 namespace LogCluster.Server;
 
 /// <summary>
-/// Runs a command that works on the data of a stopped node. Prints its sentences and returns 0, or prints one fault and returns 1.
+/// Runs a command that needs no running node. Prints its sentences and returns 0, or prints one fault and returns 1.
 /// </summary>
 internal static class OfflineCommand
 {

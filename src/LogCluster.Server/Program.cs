@@ -3,6 +3,7 @@ using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Server;
 using LogCluster.Server.Configuration;
+using LogCluster.Server.Development;
 using LogCluster.Server.Http;
 using LogCluster.Server.Logging;
 using LogCluster.Storage.Disk;
@@ -24,9 +25,17 @@ switch (commandLine.Command)
         return 0;
 }
 
+var dev = commandLine.Dev;
+if (dev?.FindConflict() is { } conflict)
+{
+    Console.Error.WriteLine(conflict);
+    return 1;
+}
+
 // Setting up the console log takes as long as reading the configuration, so do both at the same time.
-var logging = commandLine.Command == "serve" ? Task.Run(() => new ConsoleLog()) : null;
-var config = ConfigSources.Load(commandLine.ConfigFile, Environment.GetEnvironmentVariables(), commandLine.Assignments, out fault);
+var logging = commandLine.Command == "serve" || dev is { NodeCount: 1 } ? Task.Run(() => new ConsoleLog()) : null;
+string[] assignments = [.. dev?.SettingsOf(1) ?? [], .. commandLine.Assignments];
+var config = ConfigSources.Load(commandLine.ConfigFile, Environment.GetEnvironmentVariables(), assignments, out fault);
 if (config is null)
 {
     Console.Error.WriteLine(fault);
@@ -38,8 +47,23 @@ if (logging is not null)
     var log = await logging;
     log.Format = config.Text("logcluster.log.format")!;
     EnvironmentSettings.LogIgnored(Environment.GetEnvironmentVariables(), log.Loggers);
-    return await NodeHost.RunAsync(config, log);
+    return await NodeHost.RunAsync(config, log, dev?.Advice);
 }
+
+if (dev is not null)
+{
+    using var signals = new StopSignals();
+    return await DevCluster.RunAsync(dev, commandLine.ConfigArguments, signals.First, signals.Second);
+}
+
+if (commandLine.Key is { } name)
+    return OfflineCommand.Run(() =>
+        ConfigReference.Explain(name, config)
+        ?? throw new BrokerConfigurationException(
+            $"No key is called {name}. The nearest are {ConfigTable.Nearest(ConfigScope.Broker, name)} for nodes, "
+                + $"and {ConfigTable.Nearest(ConfigScope.Topic, name)} for topics."
+        )
+    );
 
 if (commandLine.Format is { } format)
     return OfflineCommand.Run(() =>

@@ -51,6 +51,12 @@ public sealed class CommandLineTests
     [InlineData("format --add-scram x", "does not support SCRAM")]
     [InlineData("serve --standalone", "--standalone")]
     [InlineData("serve --execute", "--execute")]
+    [InlineData("--nodes 3", "belongs to the command dev")]
+    [InlineData("dev --nodes 0", "from 1 to 9")]
+    [InlineData("dev --nodes three", "from 1 to 9")]
+    [InlineData("dev --port 65535", "--port")]
+    [InlineData("dev --dir=", "--dir")]
+    [InlineData("config log.dirs node.id", "node.id")]
     public void A_fault_is_reported_in_one_sentence(string args, string mentioned)
     {
         Assert.Null(CommandLine.TryParse(args.Split(' '), out var fault));

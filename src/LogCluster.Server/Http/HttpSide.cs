@@ -37,7 +37,7 @@ internal sealed class HttpSide : IAsyncDisposable
     public static void Check(NodeConfig config)
     {
         if (IsSet(config, OtlpExporter.EndpointKey))
-            _ = OtlpExporter.EndpointOf(config.Text(OtlpExporter.EndpointKey)!);
+            OtlpExporter.Check(config);
         if (IsSet(config, HttpListenerAddress.Key))
             _ = HttpListenerAddress.Parse(config.Text(HttpListenerAddress.Key)!);
     }
@@ -48,7 +48,12 @@ internal sealed class HttpSide : IAsyncDisposable
     public async Task StartAsync(BrokerNode node)
     {
         if (IsSet(_config, OtlpExporter.EndpointKey))
-            _exporter = new OtlpExporter(node, Metrics, _config, _log.Loggers.CreateLogger(LogLevels.NameOf(LogArea.Node)));
+            _exporter = new OtlpExporter(
+                Metrics,
+                node.RefreshMetricsAsync,
+                _config,
+                _log.Loggers.CreateLogger(LogLevels.NameOf(LogArea.Node))
+            );
         if (!IsSet(_config, HttpListenerAddress.Key))
             return;
         _bridge = new PrometheusBridge(Metrics);

@@ -8,7 +8,7 @@ namespace LogCluster.Server.Metrics;
 internal sealed class MetricFamily
 {
     /// <summary>The most series of one instrument. Beyond that, measurements share a series without labels.</summary>
-    private const int SeriesMax = 20_000;
+    public const int SeriesMax = 20_000;
 
     /// <summary>Upper bounds in seconds, from a read of the page cache to a client's timeout.</summary>
     private static readonly double[] DefaultBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
@@ -31,8 +31,11 @@ internal sealed class MetricFamily
             : type == typeof(UpDownCounter<>) ? (MetricKind.Gauge, false)
             : (MetricKind.Gauge, true);
         if (Kind == MetricKind.Histogram)
-            Bounds = [.. (instrument as Histogram<double>)?.Advice?.HistogramBucketBoundaries ?? DefaultBounds];
+            Bounds = BoundsOf(instrument);
     }
+
+    public static double[] BoundsOf(Instrument histogram) =>
+        [.. (histogram as Histogram<double>)?.Advice?.HistogramBucketBoundaries ?? DefaultBounds];
 
     public Instrument Instrument { get; }
 

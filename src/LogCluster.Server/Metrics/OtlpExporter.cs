@@ -1,98 +1,147 @@
-using System.Net.Http.Headers;
-using LogCluster.Broker;
+using System.Diagnostics.Metrics;
+using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using Microsoft.Extensions.Logging;
+using OpenTelemetry;
+using OpenTelemetry.Exporter;
+using OpenTelemetry.Metrics;
+using OpenTelemetry.Resources;
 
 namespace LogCluster.Server.Metrics;
 
 /// <summary>
-/// Sends the metrics of a node to a receiver of OTLP over HTTP, at an interval. A receiver that is missing costs one line in the log, and
-/// the next request has everything again, because the values are cumulative. Started once; disposing stops it.
+/// Sends the metrics of a node through OpenTelemetry's exporter, which reads its headers and more from the OTEL_* variables. A missing
+/// receiver costs one line in the log, and no counts, because the values are cumulative. Create it before the node starts; disposing stops
+/// it.
 /// </summary>
 internal sealed partial class OtlpExporter : IAsyncDisposable
 {
     public const string EndpointKey = "logcluster.otlp.endpoint";
-    private const string DefaultPath = "/v1/metrics";
+    private const string ProtocolVariable = "OTEL_EXPORTER_OTLP_PROTOCOL";
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    /// <summary>Series of an instrument beyond the configured topics or groups. The library allocates all series in advance.</summary>
+    private const long SpareSeries = 2_000;
 
-    private readonly BrokerNode _node;
-    private readonly MetricsCollector _metrics;
+    /// <summary>A receiver that hangs must not delay the end of the process.</summary>
+    private static readonly TimeSpan LastExportMax = TimeSpan.FromSeconds(1);
+
     private readonly Uri _endpoint;
-    private readonly TimeSpan _interval;
     private readonly ILogger _logger;
-    private readonly HttpClient _http = new() { Timeout = Patience };
-    private readonly CancellationTokenSource _stop = new();
-    private readonly DateTimeOffset _startedAt = DateTimeOffset.UtcNow;
+    private readonly MeterProvider _provider;
+    private readonly PeriodicTimer _timer;
     private readonly Task _running;
-    private bool _isFailing;
 
-    /// <summary>Starts to send. Throws <see cref="BrokerConfigurationException"/> if the endpoint is no URL.</summary>
-    public OtlpExporter(BrokerNode node, MetricsCollector metrics, NodeConfig config, ILogger logger)
+    /// <summary>Starts to send. Throws <see cref="BrokerConfigurationException"/> if the endpoint or a variable is wrong.</summary>
+    /// <param name="meters">Only the instruments of its meters are sent.</param>
+    /// <param name="refresh">Updates the values that only their owners may read.</param>
+    public OtlpExporter(IMeterFactory meters, Func<Task> refresh, NodeConfig config, ILogger logger)
     {
-        (_node, _metrics, _logger) = (node, metrics, logger);
-        _endpoint = EndpointOf(config.Text(EndpointKey)!);
-        _interval = config.Delay("logcluster.otlp.interval.ms");
-        _running = RunAsync();
+        var options = OptionsOf(config);
+        (_endpoint, _logger) = (options.Endpoint, logger);
+        var labelled = Math.Max(config.Int("logcluster.metrics.topics.max"), config.Int("logcluster.metrics.groups.max"));
+        var seriesMax = (int)Math.Min(labelled + SpareSeries, MetricFamily.SeriesMax);
+        var resource = ResourceBuilder
+            .CreateEmpty()
+            .AddService("logcluster", serviceInstanceId: config.NodeId.ToString())
+            .AddEnvironmentVariableDetector();
+        // The library's periodic reader could neither wait for the refresh nor log a failure.
+        _provider = Sdk.CreateMeterProviderBuilder()
+            .SetResourceBuilder(resource)
+            .AddMeter(BrokerMetrics.MeterName, ProcessMetrics.MeterName)
+            .AddView(instrument =>
+                ReferenceEquals(instrument.Meter.Scope, meters) ? ViewOf(instrument, seriesMax) : MetricStreamConfiguration.Drop
+            )
+            .AddReader(new BaseExportingMetricReader(CreateExporter(options)))
+            .Build();
+        _timer = new PeriodicTimer(config.Delay("logcluster.otlp.interval.ms"));
+        _running = RunAsync(refresh);
     }
 
-    /// <summary>As in OpenTelemetry's own exporters, an endpoint without a path gets the usual one.</summary>
-    public static Uri EndpointOf(string text)
+    /// <summary>Throws what the constructor would throw, and sends nothing.</summary>
+    public static void Check(NodeConfig config) => CreateExporter(OptionsOf(config)).Dispose();
+
+    private static OtlpExporterOptions OptionsOf(NodeConfig config)
     {
+        var text = config.Text(EndpointKey);
         if (!Uri.TryCreate(text, UriKind.Absolute, out var url) || url.Scheme is not ("http" or "https"))
             throw new BrokerConfigurationException($"{EndpointKey} is {text}, which is no URL such as http://localhost:4318.");
-        return url.AbsolutePath == "/" ? new Uri(url, DefaultPath) : url;
+        // The library would silently take gRPC for a missing or unknown protocol.
+        return Environment.GetEnvironmentVariable(ProtocolVariable) switch
+        {
+            null or "" or "http/protobuf" => new()
+            {
+                Protocol = OtlpExportProtocol.HttpProtobuf,
+                Endpoint = url.AbsolutePath == "/" ? new Uri(url, "/v1/metrics") : url,
+            },
+            "grpc" => new() { Protocol = OtlpExportProtocol.Grpc, Endpoint = url },
+            var other => throw new BrokerConfigurationException($"{ProtocolVariable} is {other}; it must be http/protobuf or grpc."),
+        };
     }
 
-    private async Task RunAsync()
-    {
-        using var timer = new PeriodicTimer(_interval);
-        try
-        {
-            while (await timer.WaitForNextTickAsync(_stop.Token))
-                await SendAsync();
-        }
-        catch (OperationCanceledException) when (_stop.IsCancellationRequested)
-        {
-            // The node stops.
-        }
-    }
-
-    private async Task SendAsync()
+    private static OtlpMetricExporter CreateExporter(OtlpExporterOptions options)
     {
         try
         {
-            await _node.RefreshMetricsAsync();
-            KeyValuePair<string, string>[] resource =
-            [
-                new("service.name", "logcluster"),
-                new("service.namespace", _node.ClusterId),
-                new("service.instance.id", _node.Self.ToString()),
-            ];
-            using var content = new ReadOnlyMemoryContent(OtlpJson.Of(_metrics, resource, _startedAt, DateTimeOffset.UtcNow));
-            content.Headers.ContentType = new MediaTypeHeaderValue("application/json");
-            using var response = await _http.PostAsync(_endpoint, content, _stop.Token);
-            response.EnsureSuccessStatusCode();
-            if (_isFailing)
+            return new OtlpMetricExporter(options);
+        }
+        catch (Exception e) when (e is ArgumentException or InvalidOperationException or IOException)
+        {
+            throw new BrokerConfigurationException($"An OTEL_EXPORTER_OTLP variable is wrong: {e.Message}");
+        }
+    }
+
+    /// <summary>The library's default buckets are for milliseconds, and our histograms have seconds.</summary>
+    private static MetricStreamConfiguration ViewOf(Instrument instrument, int seriesMax) =>
+        instrument is Histogram<double>
+            ? new ExplicitBucketHistogramConfiguration { Boundaries = MetricFamily.BoundsOf(instrument) }
+            : new MetricStreamConfiguration { CardinalityLimit = seriesMax };
+
+    private async Task RunAsync(Func<Task> refresh)
+    {
+        var wasFailing = false;
+        while (await _timer.WaitForNextTickAsync())
+        {
+            var fault = await SendAsync(refresh);
+            if (fault is not null && !wasFailing)
+                LogMetricsUnsent(_endpoint, fault);
+            if (fault is null && wasFailing)
                 LogMetricsSent(_endpoint);
-            _isFailing = false;
+            wasFailing = fault is not null;
         }
-        catch (Exception fault) when (!_stop.IsCancellationRequested)
+    }
+
+    /// <summary>Returns the reason of a failure, or null.</summary>
+    private async Task<string?> SendAsync(Func<Task> refresh)
+    {
+        try
         {
-            if (!_isFailing)
-                LogMetricsUnsent(_endpoint, fault.Message);
-            _isFailing = true;
+            await refresh();
+            // An export blocks until the receiver responds, and the quorum needs the threads of the pool.
+            var isSent = await Task.Factory.StartNew(
+                () => _provider.ForceFlush(),
+                CancellationToken.None,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default
+            );
+            return isSent ? null : "the receiver is unreachable, or rejects the protocol, the headers or the data";
+        }
+        catch (Exception fault)
+        {
+            return fault.Message;
         }
     }
 
     public async ValueTask DisposeAsync()
     {
-        await _stop.CancelAsync();
-        await _running;
-        _http.Dispose();
-        _stop.Dispose();
+        _timer.Dispose();
+        var closed = Task.Run(async () =>
+        {
+            await _running;
+            _provider.Dispose();
+        });
+        await Task.WhenAny(closed, Task.Delay(LastExportMax));
     }
 
     [LoggerMessage(

@@ -6,9 +6,11 @@ namespace LogCluster.Server.Metrics;
 /// <summary>Process and garbage collector, with the names of Prometheus' own clients where they have one.</summary>
 internal static class ProcessMetrics
 {
+    public const string MeterName = "LogCluster.Process";
+
     public static void Observe(IMeterFactory factory)
     {
-        var meter = factory.Create("LogCluster.Process");
+        var meter = factory.Create(MeterName);
         var started = Process.GetCurrentProcess().StartTime.ToUniversalTime() - DateTime.UnixEpoch;
         meter.CreateObservableGauge("process.resident_memory", () => Environment.WorkingSet, "By", "Memory of the process that is in RAM.");
         meter.CreateObservableCounter(

@@ -25,6 +25,17 @@ internal sealed class PrometheusBridge : IDisposable
 
     public static string ContentType => PrometheusConstants.TextContentTypeWithVersionAndEncoding;
 
+    public static string NameOf(MetricFamily family)
+    {
+        var unit = family.Instrument.Unit switch
+        {
+            "s" => "_seconds",
+            "By" => "_bytes",
+            _ => "",
+        };
+        return family.Instrument.Name.Replace('.', '_') + unit + (family.Kind == MetricKind.Counter ? "_total" : "");
+    }
+
     /// <summary>The text goes to memory first, so that a client that does not read delays no other scrape.</summary>
     public async Task<ReadOnlyMemory<byte>> ScrapeAsync()
     {
@@ -56,18 +67,7 @@ internal sealed class PrometheusBridge : IDisposable
     /// <summary>The series of one instrument in the registry.</summary>
     private sealed class BridgedFamily(MetricFamily family, MetricFactory factory)
     {
-        private readonly string _name =
-            family.Instrument.Name.Replace('.', '_')
-            + (
-                family.Instrument.Unit switch
-                {
-                    "s" => "_seconds",
-                    "By" => "_bytes",
-                    _ => "",
-                }
-            )
-            + (family.Kind == MetricKind.Counter ? "_total" : "");
-
+        private readonly string _name = NameOf(family);
         private readonly Dictionary<MetricLabels, BridgedSeries> _series = new(MetricLabels.Comparer);
         private long _scrape;
 

@@ -45,10 +45,8 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Failures/StalledDiskTests.cs", ["log.dir.failure.timeout.ms"]),
         ("LogCluster.Broker.Tests/Metrics/ClusterMetricsTests.cs", ["logcluster.metrics.groups.max"]),
         ("LogCluster.Interop.Tests/Nodes/ConfigurationTests.cs", ["logcluster.log.format"]),
-        (
-            "LogCluster.Interop.Tests/Nodes/HttpTests.cs",
-            ["logcluster.http.listener", "logcluster.metrics.topics.max", "logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]
-        ),
+        ("LogCluster.Interop.Tests/Nodes/HttpTests.cs", ["logcluster.http.listener", "logcluster.metrics.topics.max"]),
+        ("LogCluster.Server.Tests/Metrics/OtlpTests.cs", ["logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]),
         (
             "LogCluster.Server.Tests/ConfigSourcesTests.cs",
             [

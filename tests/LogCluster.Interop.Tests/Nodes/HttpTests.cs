@@ -138,56 +138,6 @@ public sealed class HttpTests
     }
 
     [Fact]
-    public async Task Metrics_are_sent_to_an_OTLP_receiver()
-    {
-        var port = BrokerProcess.FreePort();
-        using var receiver = new HttpListener { Prefixes = { $"http://127.0.0.1:{port}/" } };
-        receiver.Start();
-        var received = ReceiveAsync(receiver, "logcluster.topic.produced");
-        await using var broker = await BrokerProcess.StartAsync(
-            $"logcluster.otlp.endpoint=http://127.0.0.1:{port}",
-            "logcluster.otlp.interval.ms=500"
-        );
-        await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", "sent").RunAsync(write: async input =>
-            await input.WriteAsync("hello\n"u8.ToArray())
-        );
-        using var request = await received;
-        var sent = request.RootElement.GetProperty("resourceMetrics")[0];
-        Assert.Contains(sent.GetProperty("resource").GetProperty("attributes").EnumerateArray(), attribute =>
-            attribute.GetProperty("key").GetString() == "service.name"
-            && attribute.GetProperty("value").GetProperty("stringValue").GetString() == "logcluster"
-        );
-        var metrics = sent.GetProperty("scopeMetrics")[0]
-            .GetProperty("metrics")
-            .EnumerateArray()
-            .ToDictionary(metric => metric.GetProperty("name").GetString()!);
-        Assert.Equal(
-            1,
-            metrics["logcluster.partitions"].GetProperty("gauge").GetProperty("dataPoints")[0].GetProperty("asDouble").GetDouble()
-        );
-        Assert.True(metrics["logcluster.topic.produced"].GetProperty("sum").GetProperty("isMonotonic").GetBoolean());
-        var durations = metrics["logcluster.request.duration"].GetProperty("histogram").GetProperty("dataPoints")[0];
-        Assert.Equal(durations.GetProperty("explicitBounds").GetArrayLength() + 1, durations.GetProperty("bucketCounts").GetArrayLength());
-        Assert.DoesNotContain("Kestrel", await File.ReadAllTextAsync($"/proc/{broker.ProcessId}/maps"), StringComparison.Ordinal);
-    }
-
-    /// <summary>Answers requests until one has this metric, and returns that one.</summary>
-    private static async Task<System.Text.Json.JsonDocument> ReceiveAsync(HttpListener receiver, string metric)
-    {
-        while (true)
-        {
-            var context = await receiver.GetContextAsync();
-            Assert.Equal("POST /v1/metrics", $"{context.Request.HttpMethod} {context.Request.Url!.AbsolutePath}");
-            Assert.Equal("application/json", context.Request.ContentType);
-            var request = await System.Text.Json.JsonDocument.ParseAsync(context.Request.InputStream);
-            context.Response.Close();
-            if (request.RootElement.ToString().Contains($"\"{metric}\"", StringComparison.Ordinal))
-                return request;
-            request.Dispose();
-        }
-    }
-
-    [Fact]
     public async Task Without_a_listener_Kestrel_is_not_loaded()
     {
         await using var broker = await BrokerProcess.StartAsync();

@@ -1,0 +1,119 @@
+using LogCluster.Metadata.Configuration;
+
+namespace LogCluster.Server.Configuration;
+
+/// <summary>
+/// Explains configuration keys. <c>logcluster config KEY</c> and <c>docs/reference/configuration.md</c> have the same text.
+/// </summary>
+internal static class ConfigReference
+{
+    /// <summary>The first entry whose words are in the name of a numeric key gives its unit.</summary>
+    private static readonly (string Unit, string[] Words)[] Units =
+    [
+        ("bytes a second", ["bytes.per.second", "throttled.rate"]),
+        ("milliseconds", ["ms", "millis", "time.before.relogin"]),
+        ("seconds", ["seconds", "secs"]),
+        ("minutes", ["minutes"]),
+        ("hours", ["hours"]),
+        ("bytes", ["bytes", "buffer.size", "receive.size"]),
+        ("records", ["messages"]),
+    ];
+
+    /// <summary>The table, and the keys that a node knows outside of it. Sorted by scope and name.</summary>
+    public static IReadOnlyList<ConfigDefinition> All { get; } =
+    [
+        .. ConfigTable
+            .All.Concat(PortableTopicKeys.OfOtherVersions)
+            .Concat(ClientMetricsConfigs.All)
+            .Append(Rate("leader.replication.throttled.rate", "sends to throttled replicas"))
+            .Append(Rate("follower.replication.throttled.rate", "fetches for its throttled replicas"))
+            .Append(Rate("replica.alter.log.dirs.io.max.bytes.per.second", "copies replicas between its log directories"))
+            .OrderBy(key => key.Scope)
+            .ThenBy(key => key.Name, StringComparer.Ordinal),
+    ];
+
+    /// <summary>Explains every key of this name: nodes and topics share some names. Null for an unknown name.</summary>
+    /// <param name="config">Has the present value of a node's key.</param>
+    public static string? Explain(string name, NodeConfig config)
+    {
+        var texts = All.Where(key => key.Name == name)
+            .Select(key => $"{name}, a key of {OwnersOf(key.Scope)}\n\n{Describe(key)}{PresentValueOf(key, config)}")
+            .ToList();
+        return texts.Count == 0 ? null : string.Join("\n\n", texts);
+    }
+
+    /// <summary>The meaning and a list of facts, which read well as plain text and as Markdown.</summary>
+    public static string Describe(ConfigDefinition key)
+    {
+        List<string> lines = [key.HasEffect ? key.Documentation : "This key of Kafka has no effect in LogCluster.", ""];
+        lines.Add($"- type: {TypeOf(key)}");
+        lines.Add($"- default: {DefaultOf(key)}");
+        if (key.ValidText.Length > 0)
+            lines.Add($"- valid: {key.ValidText}");
+        if (key.Synonyms.Count > 0)
+            lines.Add($"- if the topic has no value: the node's {string.Join(", then ", key.Synonyms)}");
+        lines.Add($"- dynamic: {DynamicOf(key)}");
+        return string.Join('\n', lines);
+    }
+
+    public static string OwnersOf(ConfigScope scope) =>
+        scope switch
+        {
+            ConfigScope.Broker => "nodes",
+            ConfigScope.Topic => "topics",
+            ConfigScope.Group => "groups",
+            _ => "client metrics subscriptions",
+        };
+
+    /// <summary>The type, with the unit if the key has one.</summary>
+    public static string TypeOf(ConfigDefinition key)
+    {
+        var type = key.Type.ToString().ToLowerInvariant();
+        var unit = Array
+            .Find(Units, known => known.Words.Any(words => $".{key.Name}.".Contains($".{words}.", StringComparison.Ordinal)))
+            .Unit;
+        return unit is null ? type : $"{type}, in {unit}";
+    }
+
+    public static string DefaultOf(ConfigDefinition key) => Shown(key.Default);
+
+    public static string DynamicOf(ConfigDefinition key) =>
+        key switch
+        {
+            { Scope: not ConfigScope.Broker } => "yes",
+            _ when ForeignKeys.IsDynamicOnly(key.Name) => "yes, and a node ignores it in its file",
+            _ when DynamicBrokerConfigs.IsReadOnly(key) => "no",
+            { Dynamic: "per-broker" } => "yes, for one broker",
+            _ => "yes, for one broker or for all",
+        };
+
+    private static string PresentValueOf(ConfigDefinition key, NodeConfig config)
+    {
+        if (key.Scope != ConfigScope.Broker || !config.IsGiven(key.Name))
+            return "";
+        var given = config.Effective(key.Name);
+        return $"\n- your value: {(key.IsSensitive ? "[hidden]" : Shown(given.Value))} ({given.Origin})";
+    }
+
+    private static string Shown(string? value) =>
+        value switch
+        {
+            null => "not set",
+            "" => "empty",
+            _ => value,
+        };
+
+    private static ConfigDefinition Rate(string name, string activity) =>
+        new(
+            ConfigScope.Broker,
+            name,
+            ConfigType.Long,
+            Default: null,
+            "",
+            "MEDIUM",
+            "cluster-wide",
+            IsInternal: false,
+            [],
+            $"Limits how fast a broker {activity}."
+        );
+}

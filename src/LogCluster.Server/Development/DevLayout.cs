@@ -1,0 +1,62 @@
+namespace LogCluster.Server.Development;
+
+/// <summary>The ports and directories of the nodes of <c>logcluster dev</c>. Their ids start at 1, and all listen on loopback.</summary>
+/// <param name="Port">The port for clients of node 1. The other nodes have the next ones.</param>
+internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? GivenDirectory = null)
+{
+    /// <summary>Each node is a voter, and a larger quorum only gets slower.</summary>
+    public const int NodeCountMax = 9;
+
+    public const int ControllerPortOffset = 100;
+    public const int PortMax = ushort.MaxValue - ControllerPortOffset - NodeCountMax;
+
+    public string Directory => Path.GetFullPath(GivenDirectory ?? (NodeCount == 1 ? "data" : "data/cluster"));
+
+    public IEnumerable<int> Ids => Enumerable.Range(1, NodeCount);
+
+    public string Advice =>
+        $"""
+            Only this machine can connect. Ctrl-C stops it and keeps the data. Try in another terminal:
+              echo 'hello, world' | kcat -b localhost:{Port} -P -t greetings
+              kcat -b localhost:{Port} -C -t greetings -o beginning -e
+            """;
+
+    public string AddressOf(int id) => $"127.0.0.1:{Port + id - 1}";
+
+    public string LogOf(int id) => Path.Combine(Directory, $"{id}.log");
+
+    /// <summary>Each setting is NAME=VALUE.</summary>
+    public string[] SettingsOf(int id)
+    {
+        if (NodeCount == 1)
+            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}"];
+        var replicas = Math.Min(NodeCount, 3);
+        return
+        [
+            $"node.id={id}",
+            $"log.dirs={DataOf(id)}",
+            $"listeners=PLAINTEXT://{AddressOf(id)},CONTROLLER://{ControllerOf(id)}",
+            "controller.listener.names=CONTROLLER",
+            $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(ControllerOf))}",
+            "controller.quorum.auto.join.enable=true",
+            $"default.replication.factor={replicas}",
+            $"offsets.topic.replication.factor={replicas}",
+            $"transaction.state.log.replication.factor={replicas}",
+        ];
+    }
+
+    /// <summary>Says why these nodes would not serve the data that the directory has; null if they would.</summary>
+    public string? FindConflict()
+    {
+        var formerCount = Enumerable.Range(1, NodeCountMax).LastOrDefault(id => HasData(DataOf(id)));
+        if (formerCount > NodeCount)
+            return $"{Directory} has the data of {formerCount} nodes. Use --nodes {formerCount}, or another --dir.";
+        return NodeCount > 1 && HasData(Directory) ? $"{Directory} has the data of a single node. Use --nodes 1, or another --dir." : null;
+    }
+
+    private static bool HasData(string directory) => File.Exists(Path.Combine(directory, "meta.properties"));
+
+    private string DataOf(int id) => Path.Combine(Directory, $"{id}");
+
+    private string ControllerOf(int id) => $"127.0.0.1:{Port + ControllerPortOffset + id - 1}";
+}

@@ -1,0 +1,181 @@
+using System.Reflection;
+using LogCluster.Broker;
+using LogCluster.Broker.Logging;
+using LogCluster.Core;
+using LogCluster.Interop.Brokers;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Networking.Tcp;
+using LogCluster.Server.Configuration;
+using LogCluster.Server.Metrics;
+using LogCluster.Storage.Disk;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace LogCluster.Server.Tests.Documents;
+
+/// <summary>Generates the references of the node.</summary>
+public sealed class ReferencePageTests
+{
+    /// <summary>An instrument does not declare its labels, so these are the labels of those that an idle node does not measure.</summary>
+    private static readonly (string Labels, string[] Instruments)[] UnseenLabels =
+    [
+        ("api", ["request.duration", "request.size", "response.size"]),
+        ("topic", ["topic.produced", "topic.fetched", "log.size"]),
+        ("error", ["produce.errors", "fetch.errors"]),
+        ("group", ["group.lag.records", "group.committed.offset", "group.active"]),
+        ("state", ["groups", "transactions"]),
+        ("replica", ["quorum.lag"]),
+        ("partition, file", ["log.damaged.offset"]),
+        ("", ["disk.flush.errors", "fetches.waiting", "produces.waiting", "requests.under_way", "group.rebalance.duration"]),
+    ];
+
+    [Fact]
+    public void The_page_of_commands_is_current() =>
+        ReferencePage.Check(
+            "logcluster.md",
+            "# logcluster",
+            "The node. `logcluster help` prints this text.",
+            ReferencePage.Verbatim(CommandLine.Help)
+        );
+
+    [Fact]
+    public void The_page_of_keys_is_current()
+    {
+        List<string> blocks =
+        [
+            """
+                # Configuration keys
+
+                Keys of [nodes](#keys-of-nodes), keys of [topics](#keys-of-topics), and Kafka's [keys without effect](#keys-without-effect).
+                `logcluster config KEY` prints an entry of this page, and [Configure](../configure.md) shows how to set a key.
+                A dynamic key can change while the cluster runs; the others need a restart. A number without a unit is a count, an id,
+                a level or a ratio. [A few defaults](../compatibility.md#defaults-that-differ) adapt to the node.
+                """,
+        ];
+        foreach (var scope in ConfigReference.All.Where(key => key.HasEffect).GroupBy(key => key.Scope))
+        {
+            blocks.Add($"## Keys of {ConfigReference.OwnersOf(scope.Key)}");
+            if (scope.Key == ConfigScope.ClientMetrics)
+                blocks.Add("The cluster stores these keys, but does not ask clients for metrics yet.");
+            blocks.AddRange(scope.Select(key => $"### {key.Name}\n\n{ConfigReference.Describe(key)}"));
+        }
+
+        var idle = ConfigReference
+            .All.Where(key => !key.HasEffect)
+            .Select(key =>
+                new[]
+                {
+                    $"`{key.Name}`",
+                    ConfigReference.OwnersOf(key.Scope),
+                    ConfigReference.TypeOf(key),
+                    ConfigReference.DefaultOf(key),
+                    ConfigReference.DynamicOf(key),
+                }
+            );
+        blocks.Add("## Keys without effect");
+        blocks.Add(
+            "LogCluster knows these keys so that Kafka's files and tools work. A file that turns on TLS, SASL or ACLs stops the start."
+        );
+        blocks.Add(ReferencePage.Table(["key", "of", "type", "default", "dynamic"], idle));
+        ReferencePage.Check("configuration.md", blocks);
+    }
+
+    [Theory]
+    [InlineData("retention.ms", 0, "- type: long, in milliseconds\n- default: 604800000")]
+    [InlineData("listeners", 0, "- dynamic: no")]
+    [InlineData("min.insync.replicas --set min.insync.replicas=2", 0, "- your value: 2 (--set)\n\nmin.insync.replicas, a key of topics")]
+    [InlineData("ssl.key.password --set ssl.key.password=secret", 0, "- your value: [hidden]")]
+    [InlineData("num.partitons", 1, "num.partitions")]
+    public async Task The_program_explains_a_key(string arguments, int exitCode, string expected)
+    {
+        var result = await Command.RunAsync(["config", .. arguments.Split(' ')]);
+        Assert.Contains(expected, result.Output + result.Errors, StringComparison.Ordinal);
+        Assert.Equal(exitCode, result.ExitCode);
+    }
+
+    [Fact]
+    public void The_page_of_log_events_is_current()
+    {
+        const BindingFlags Declared =
+            BindingFlags.DeclaredOnly | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Instance | BindingFlags.Static;
+        var events = Directory
+            .GetFiles(AppContext.BaseDirectory, "LogCluster.*.dll")
+            .Select(Assembly.LoadFrom)
+            .Append(typeof(CommandLine).Assembly)
+            .SelectMany(assembly => assembly.GetTypes())
+            .SelectMany(type => type.GetMethods(Declared))
+            .SelectMany(method => method.GetCustomAttributes<LoggerMessageAttribute>())
+            .ToDictionary(logged => logged.EventId);
+        var areas = typeof(EventIds)
+            .GetFields()
+            .Select(field => (field.Name, Event: events[(int)field.GetRawConstantValue()!]))
+            .OrderBy(entry => entry.Event.EventId)
+            .GroupBy(
+                entry => (LogArea)((entry.Event.EventId / 1000) - 1),
+                entry => new[] { $"{entry.Event.EventId}", entry.Name, LevelOf(entry.Event), entry.Event.Message }
+            );
+        const string Introduction = """
+            # Log events
+
+            Each line names its area and its event, as in `[node 1001]`. An id never changes its meaning, so alerts may rely on it.
+            In the JSON format each name in braces is a field, and Duration is in milliseconds. [Monitor](../monitor.md#logs) shows how to
+            choose the format and the levels.
+            """;
+        ReferencePage.Check(
+            "log-events.md",
+            areas.Select(area => $"## {area.Key}\n\n{ReferencePage.Table(["id", "event", "level", "message"], area)}").Prepend(Introduction)
+        );
+    }
+
+    private static string LevelOf(LoggerMessageAttribute logged) =>
+        logged.Level == LogLevel.None ? "varies" : LogLevels.NameOf(logged.Level);
+
+    [Fact]
+    public async Task The_page_of_metrics_is_current()
+    {
+        var directory = Directory.CreateTempSubdirectory("logcluster-metrics-");
+        var config = NodeConfig.Of(("listeners", "PLAINTEXT://127.0.0.1:0"));
+        var rows = new List<string[]>();
+        using var metrics = new MetricsCollector();
+        ProcessMetrics.Observe(metrics);
+        try
+        {
+            var network = new TcpNetwork(NodeHost.NetworkOptions(config));
+            await using var node = new BrokerNode(
+                config,
+                new PosixDisk(),
+                network,
+                TimeProvider.System,
+                new Random(),
+                NullLoggerFactory.Instance,
+                metrics
+            );
+            await Task.Run(() => node.StartAsync(directory.FullName));
+            await node.RefreshMetricsAsync();
+            metrics.Collect(family => rows.Add(RowOf(family)));
+        }
+        finally
+        {
+            directory.Delete(recursive: true);
+        }
+
+        const string Introduction = """
+            # Metrics
+
+            [Monitor](../monitor.md) shows how to collect them. A name for Prometheus has the unit, if that is seconds or bytes.
+            Every node reports the brokers and the offline partitions of the cluster: take the maximum. Only a leader reports the replicas
+            of its partitions: take the sum.
+            """;
+        ReferencePage.Check("metrics.md", Introduction, ReferencePage.Table(["Prometheus", "type", "labels", "meaning", "OTLP"], rows));
+    }
+
+    private static string[] RowOf(MetricFamily family)
+    {
+        var (name, meaning) = (family.Instrument.Name, family.Instrument.Description);
+        string? labels = Array.Find(UnseenLabels, known => known.Instruments.Any(instrument => name == $"logcluster.{instrument}")).Labels;
+        family.Read(series => labels = string.Join(", ", series.Labels.All.Select(label => label.Key)));
+        Assert.True(labels is not null, $"{name} has no series on an idle node: add it to {nameof(UnseenLabels)}");
+        Assert.True(meaning is not null, $"{name} needs a description");
+        return [$"`{PrometheusBridge.NameOf(family)}`", family.Kind.ToString().ToLowerInvariant(), labels, meaning, $"`{name}`"];
+    }
+}
