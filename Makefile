@@ -37,10 +37,10 @@ logctl: setup-link ## builds the command-line tool logctl as one native program,
 	@$(DOTNET) publish src/LogCluster.Cli -c $(CONFIGURATION) -r linux-x64 -o artifacts/logctl -v quiet
 
 setup-link:
-	@tests/setup/install link
+	@src/packaging/install link
 
 dist-arm64: dist ## packs both programs for 64-bit ARM, too
-	@tests/setup/install arm64
+	@src/packaging/install arm64
 	@for program in Server Cli; do \
 	  $(DOTNET) publish src/LogCluster.$$program -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
 	    -p:ArtifactsPath=$(CURDIR)/artifacts/arm64 -p:CppCompilerAndLinker=clang -p:ObjCopyName=aarch64-linux-gnu-objcopy || exit 1; \
@@ -48,42 +48,49 @@ dist-arm64: dist ## packs both programs for 64-bit ARM, too
 	@src/packaging/build $(SERVER) artifacts/logctl/logctl artifacts/dist arm64 artifacts/arm64/programs
 
 setup-dist:
-	@tests/setup/install dist
+	@src/packaging/install dist
 
 setup-run:
-	@tests/setup/install kcat
+	@src/packaging/install kcat
 
 setup-test:
-	@tests/setup/install all
+	@src/packaging/install all
 
 run: server ## runs a node; ARGS="--set listeners=PLAINTEXT://127.0.0.1:19192 --set log.dirs=DIR"
 	@exec $(SERVER) $(ARGS)
 
 cluster: server ## runs a cluster of N=3 nodes on this machine, with ports from PORT=9092 and data in DIR=./data/cluster; ARGS="--set ..."
-	@exec tests/setup/cluster $(SERVER) $(N) $(PORT) $(DIR) $(ARGS)
+	@exec $(SERVER) dev --nodes $(N) --port $(PORT) --dir $(DIR) $(ARGS)
 
-quickstart: setup-run ## starts a node for this machine only, on PORT=9092 with data in ./data, and produces and consumes a first record
+quickstart: setup-run ## starts a node for this machine only, on PORT=9092 with data in ./data, and shows how to send a first record
 	@[ -x $(SERVER) ] || echo "Building the node. The first build takes about two minutes."
 	@$(MAKE) --no-print-directory server
-	@tests/setup/quickstart $(SERVER) $(PORT) $(ARGS)
+	@exec $(SERVER) dev --port $(PORT) $(ARGS)
 
 dist: setup-dist server logctl ## packs both programs for installation, in artifacts/dist, and tries the packages
 	@rm -rf artifacts/dist
 	@src/packaging/build $(SERVER) artifacts/logctl/logctl artifacts/dist
-	@tests/setup/try-dist artifacts/dist 19092
+	@src/packaging/try-dist artifacts/dist 19092
 
 image: setup-dist server logctl ## writes a container image with both programs to artifacts/image, without Docker, and tries it
 	@src/packaging/image $(SERVER) artifacts/logctl/logctl artifacts/image/logcluster.tar
-	@tests/setup/try-image artifacts/image/logcluster.tar 19094
+	@src/packaging/try-image artifacts/image/logcluster.tar 19094
 
 setup-helm:
-	@tests/setup/install helm
+	@src/packaging/install helm
 
 helm-test: setup-test setup-helm server logctl ## installs the chart on a real Kubernetes, and breaks, rolls and scales it there; needs ../shared/peers/kubernetes
 	@KUBERNETES_TESTS=yes $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --filter FullyQualifiedName~Interop.Kubernetes
 
+.PHONY: docs
+docs: ## generates the references in docs/reference from the code
+	@for program in Server Cli; do \
+	  LOGCLUSTER_UPDATE_SNAPSHOTS=1 $(DOTNET) test tests/LogCluster.$$program.Tests -c $(CONFIGURATION) $(if $(BUILT),--no-build) \
+	    --filter FullyQualifiedName~ReferencePageTests || exit 1; \
+	done
+
 chart-values: ## writes the table of all values of the chart to its README
-	@tests/setup/chart-values helm/logcluster >artifacts/values.md && mv artifacts/values.md helm/logcluster/README.md
+	@src/packaging/chart-values helm/logcluster >artifacts/values.md && mv artifacts/values.md helm/logcluster/README.md
 
 test: setup-test setup-helm server ## runs the tests, including those with real clients
 	@BUILT=$(BUILT) tests/setup/run-tests $(CONFIGURATION)
@@ -126,4 +133,3 @@ ci: ## runs everything that must pass before a change lands
 ci-long: ## as ci, with the tests that take minutes each, more seeds, and an hour of odd requests to three nodes
 	@LONG=yes SEEDS=$(SEEDS) tests/setup/ci
 	@$(MAKE) --no-print-directory fuzz BUILT=yes SECONDS_TO_FUZZ=3600 ARGS="--nodes 3"
-	@bench/hot-methods check

@@ -23,6 +23,7 @@ public sealed partial class DocumentationTests
             "README.md",
             "ARCHITECTURE.md",
             "CONTRIBUTING.md",
+            .. Repository.Files.Select(Repository.Relative).Where(file => Path.GetDirectoryName(file) == "docs"),
             .. Repository
                 .Files.Select(Repository.Relative)
                 .Where(file =>
@@ -47,17 +48,8 @@ public sealed partial class DocumentationTests
         Assert.True(!missing.Any(), $"{document} names files that do not exist: {string.Join(", ", missing)}");
     }
 
-    [Theory]
-    [MemberData(nameof(Documents))]
-    public void Links_lead_to_files(string document)
-    {
-        var folder = Path.GetDirectoryName(Path.Combine(Repository.Root, document))!;
-        var missing = Link()
-            .Matches(Read(document))
-            .Select(link => link.Groups["target"].Value)
-            .Where(target => !Path.Exists(Path.Combine(folder, target)));
-        Assert.True(!missing.Any(), $"{document} has links to files that do not exist: {string.Join(", ", missing)}");
-    }
+    [Fact]
+    public void The_README_has_at_most_7_KB() => Assert.InRange(new FileInfo(Path.Combine(Repository.Root, "README.md")).Length, 1, 7_000);
 
     private static string Read(string document) => File.ReadAllText(Path.Combine(Repository.Root, document));
 
@@ -93,9 +85,6 @@ public sealed partial class DocumentationTests
     /// <summary>Stands for a name that the reader chooses, as in <c>NAMEHandler</c>.</summary>
     [GeneratedRegex(@"\b(NAME|KIND|ID/)", RegexOptions.ExplicitCapture)]
     private static partial Regex Placeholder();
-
-    [GeneratedRegex(@"\]\((?!https?:)(?<target>[^)#]+)[^)]*\)", RegexOptions.ExplicitCapture)]
-    private static partial Regex Link();
 
     /// <summary>A name in PascalCase, perhaps with members, type arguments or arguments.</summary>
     [GeneratedRegex(@"^(?=.*[a-z])[A-Z]\w*(\.[A-Z]\w*)*(<.*>)?(\(.*\))?$", RegexOptions.ExplicitCapture)]

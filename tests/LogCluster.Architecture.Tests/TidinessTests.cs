@@ -27,6 +27,7 @@ public sealed class TidinessTests
         "README.md",
         "bench",
         "chaos-tests",
+        "docs",
         "global.json",
         "helm",
         "src",

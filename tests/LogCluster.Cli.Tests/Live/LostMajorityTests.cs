@@ -4,7 +4,7 @@ using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
-/// <summary>What the README says for the case that most controllers are lost for good.</summary>
+/// <summary>What docs/troubleshooting.md says for the case that most controllers are lost for good.</summary>
 public sealed class LostMajorityTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);

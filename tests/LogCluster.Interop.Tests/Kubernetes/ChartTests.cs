@@ -189,6 +189,6 @@ public sealed class ChartTests
     public async Task The_table_of_all_values_is_up_to_date() =>
         Assert.Equal(
             await File.ReadAllTextAsync(Path.Combine(Helm.Chart, "README.md")),
-            await new Tool(Path.Combine(Repository.Root, "tests/setup/chart-values"), Helm.Chart).OutputAsync()
+            await new Tool(Path.Combine(Repository.Root, "src/packaging/chart-values"), Helm.Chart).OutputAsync()
         );
 }

@@ -3,7 +3,7 @@ using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Kubernetes;
 
-/// <summary>The programs helm and kubectl, from the path or from where <c>tests/setup/install helm</c> puts them.</summary>
+/// <summary>The programs helm and kubectl, from the path or from where <c>src/packaging/install helm</c> puts them.</summary>
 internal static class Helm
 {
     private static readonly string[] Places =

@@ -8,8 +8,8 @@ using Microsoft.CodeAnalysis.CSharp;
 
 namespace LogCluster.Interop.Behaviour;
 
-/// <summary>Runs the examples of the README as they are printed there, each on a node of its own.</summary>
-public sealed class ReadmeTests
+/// <summary>Runs the examples of docs/getting-started.md as they are printed there, each on a node of its own.</summary>
+public sealed class GettingStartedTests
 {
     [Fact]
     public async Task The_example_in_CSharp_produces_and_consumes()
@@ -36,9 +36,9 @@ public sealed class ReadmeTests
 
     private static string Example(string language, BrokerProcess broker)
     {
-        var (text, begin) = (File.ReadAllText(Path.Combine(Repository.Root, "README.md")), $"```{language}\n");
+        var (text, begin) = (File.ReadAllText(Path.Combine(Repository.Root, "docs/getting-started.md")), $"```{language}\n");
         var start = text.IndexOf(begin, StringComparison.Ordinal);
-        Assert.True(start >= 0, $"the README has no example in {language}");
+        Assert.True(start >= 0, $"the page has no example in {language}");
         start += begin.Length;
         return text[start..text.IndexOf("```", start, StringComparison.Ordinal)]
             .Replace("localhost:9092", broker.Bootstrap, StringComparison.Ordinal);
