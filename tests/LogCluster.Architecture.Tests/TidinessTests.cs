@@ -25,6 +25,7 @@ public sealed class TidinessTests
         "README.md",
         "bench",
         "chaos-tests",
+        "docs",
         "global.json",
         "helm",
         "src",
