@@ -1,4 +1,4 @@
-using LogCluster.Server.Configuration;
+using LogCluster.Core;
 
 namespace LogCluster.Server.Tests;
 

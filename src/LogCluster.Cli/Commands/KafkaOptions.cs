@@ -177,11 +177,7 @@ internal static class KafkaOptions
             arguments.Add(ours[(ours.IndexOf('>', StringComparison.Ordinal) + 1)..] + value);
         else if (theirs == "--add-config-file")
             rest.AddRange(
-                Read(theirs, value)
-                    .Split('\n')
-                    .Select(line => line.Trim())
-                    .Where(line => line.Length > 0 && line[0] is not ('#' or '!'))
-                    .SelectMany(line => new[] { ours, line })
+                ReadProperties(theirs, value).SelectMany(entry => new[] { ours, $"{entry.Key}={entry.Value}" })
             );
         else if (theirs is "--add-config" or "--delete-config")
             rest.AddRange(SplitConfigs(value).SelectMany(config => new[] { ours, config }));
@@ -231,19 +227,14 @@ internal static class KafkaOptions
     /// <summary>A client that should encrypt or authenticate must not silently do without.</summary>
     private static void CheckClientFile(string path)
     {
-        const string Protocol = "security.protocol";
-        foreach (
-            var line in Read(ClientFileOption, path)
-                .Split('\n')
-                .Select(line => line.Trim())
-                .Where(line => line.StartsWith(Protocol, StringComparison.Ordinal))
-        )
-        {
-            var value = line[Protocol.Length..].Trim(' ', '\t', '=', ':');
+        foreach (var (_, _, value) in ReadProperties(ClientFileOption, path).Where(entry => entry.Key == "security.protocol"))
+{
             if (!value.Equals("PLAINTEXT", StringComparison.OrdinalIgnoreCase))
                 throw new WrongCommandLineException($"{path} asks for {value}, but logctl connects without TLS and authentication.");
         }
     }
+
+    private static IEnumerable<(int Line, string Key, string Value)> ReadProperties(string option, string path) => PropertiesFile.Parse(Read(option, path).Split('\n', StringSplitOptions.TrimEntries));
 
     private static string Read(string option, string path)
     {

@@ -280,27 +280,6 @@ internal static class NearestWord
         return nearest is null ? "" : $" Did you mean {nearest}?";
     }
 
-    /// <summary>The number of letters to insert, delete, replace or swap. A word that goes on after what was typed is near, too.</summary>
-    private static int Distance(string typed, string word)
-    {
-        if (typed.Trim('-').Length >= 3 && word.StartsWith(typed, StringComparison.Ordinal))
-            return 1;
-        var rows = new int[typed.Length + 1, word.Length + 1];
-        for (var i = 0; i <= typed.Length; i++)
-            rows[i, 0] = i;
-        for (var j = 0; j <= word.Length; j++)
-            rows[0, j] = j;
-        for (var i = 1; i <= typed.Length; i++)
-        {
-            for (var j = 1; j <= word.Length; j++)
-            {
-                var replaced = rows[i - 1, j - 1] + (typed[i - 1] == word[j - 1] ? 0 : 1);
-                rows[i, j] = Math.Min(replaced, Math.Min(rows[i - 1, j], rows[i, j - 1]) + 1);
-                if (i > 1 && j > 1 && typed[i - 1] == word[j - 2] && typed[i - 2] == word[j - 1])
-                    rows[i, j] = Math.Min(rows[i, j], rows[i - 2, j - 2] + 1);
-            }
-        }
-
-        return rows[typed.Length, word.Length];
-    }
+    /// <summary>A word that goes on after what was typed is near, too.</summary>
+private static int Distance(string typed, string word) => typed.Trim('-').Length >= 3 && word.StartsWith(typed, StringComparison.Ordinal) ? 1 : EditDistance.Between(typed, word);
 }

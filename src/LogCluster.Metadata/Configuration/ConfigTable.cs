@@ -17,7 +17,7 @@ public static class ConfigTable
 
     /// <summary>The known key that is most similar to <paramref name="name"/>.</summary>
     public static string Nearest(ConfigScope scope, string name) =>
-        Of(scope).MinBy(definition => EditDistance(definition.Name, name))!.Name;
+        Of(scope).MinBy(definition => EditDistance.Between(definition.Name, name))!.Name;
 
     private static Dictionary<(ConfigScope Scope, string Name), ConfigDefinition> Load()
     {
@@ -49,22 +49,4 @@ public static class ConfigTable
             ConfigDefinition.SplitList(cells[8]),
             cells[9]
         );
-
-    private static int EditDistance(string a, string b)
-    {
-        var row = Enumerable.Range(0, b.Length + 1).ToArray();
-        for (var i = 1; i <= a.Length; i++)
-        {
-            var diagonal = row[0];
-            row[0] = i;
-            for (var j = 1; j <= b.Length; j++)
-            {
-                var substituted = diagonal + (a[i - 1] == b[j - 1] ? 0 : 1);
-                diagonal = row[j];
-                row[j] = Math.Min(substituted, Math.Min(row[j], row[j - 1]) + 1);
-            }
-        }
-
-        return row[^1];
-    }
 }

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using System.Collections;
 using System.Text.RegularExpressions;
 using LogCluster.Metadata.Configuration;

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using System.Collections;
 using System.Net;
 using System.Net.Sockets;

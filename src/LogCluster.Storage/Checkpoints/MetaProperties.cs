@@ -14,12 +14,8 @@ public sealed record MetaProperties(string ClusterId, NodeId NodeId, Uuid Direct
         if (disk.TryReadText(path) is not { } text)
             return null;
         var properties = new SortedDictionary<string, string>(StringComparer.Ordinal);
-        foreach (var line in text.Split('\n', StringSplitOptions.TrimEntries))
-        {
-            var equals = line.IndexOf('=', StringComparison.Ordinal);
-            if (equals > 0 && line[0] is not ('#' or '!'))
-                properties[line[..equals].TrimEnd()] = line[(equals + 1)..].TrimStart();
-        }
+        foreach (var (_, key, value) in PropertiesFile.Parse(text.Split('\n', StringSplitOptions.TrimEntries)))
+            properties[key] = value;
 
         var node = properties.GetValueOrDefault("node.id") ?? properties.GetValueOrDefault("broker.id");
         if (

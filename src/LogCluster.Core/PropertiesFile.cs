@@ -1,11 +1,12 @@
 using System.Globalization;
 using System.Text;
 
-namespace LogCluster.Server.Configuration;
+namespace LogCluster.Core;
 
 /// <summary>Reads the format of java.util.Properties, which Kafka's server.properties has.</summary>
-internal static class PropertiesFile
+public static class PropertiesFile
 {
+    /// <summary>The entries in their order, each with the number of its first line, from 1. No input is an error.</summary>
     public static IEnumerable<(int Line, string Key, string Value)> Parse(IEnumerable<string> lines)
     {
         var number = 0;
