@@ -61,7 +61,7 @@ internal sealed class BrokerService : IDisposable
             runtime.Time
         );
         var ends = new EndOffsets(identity.Self, replicas.Partitions, environment.Metadata, _lagConnections);
-        Groups = new GroupReports(replicas.Groups, replicas.Partitions, ends, runtime.Time);
+        Groups = new GroupReports(replicas.Groups, replicas.Partitions, environment.Metadata, ends, runtime.Time);
     }
 
     public GroupReports Groups { get; }

@@ -1,7 +1,18 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
-using LogCluster.Cli.Commands;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Commands.Diagnosis;
+using LogCluster.Cli.Commands.Files;
+using LogCluster.Cli.Commands.Groups;
+using LogCluster.Cli.Commands.Messages;
+using LogCluster.Cli.Commands.Moves;
+using LogCluster.Cli.Commands.Nodes;
+using LogCluster.Cli.Commands.Settings;
+using LogCluster.Cli.Commands.Topics;
+using LogCluster.Cli.Commands.Transactions;
+using LogCluster.Cli.Commands.Typing;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli;
@@ -66,9 +77,9 @@ internal static class Logctl
             );
             return await Task.WhenAny(running, interruption.Overdue) == running ? await running : throw new OperationCanceledException();
         }
-        catch (Exception e) when (e is LogctlException or IOException or UnauthorizedAccessException or InvalidDataException)
+        catch (Exception e) when (e is AdminException or IOException or UnauthorizedAccessException or InvalidDataException)
         {
-            await Console.Error.WriteLineAsync(e.Message);
+            await Console.Error.WriteLineAsync(Advice.Explain(e));
             return ExitCode.Failed;
         }
         catch (OperationCanceledException)

@@ -17,6 +17,11 @@ public static class ConsumerAssignments
         var assignment = VersionPrefix.Read<ConsumerProtocolAssignment>(ref reader, out _);
         if (reader.Failed)
             return [];
-        return [.. assignment.AssignedPartitions.SelectMany(topic => topic.Partitions.Select(index => new TopicPartition(topic.Topic, index))).Order()];
+        return
+        [
+            .. assignment
+                .AssignedPartitions.SelectMany(topic => topic.Partitions.Select(index => new TopicPartition(topic.Topic, index)))
+                .Order(),
+        ];
     }
 }

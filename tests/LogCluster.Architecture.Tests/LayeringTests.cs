@@ -20,11 +20,12 @@ public sealed class LayeringTests
         ["Networking"] = ["Protocol", "Core"],
         ["Broker"] = ["Coordinators", "Metadata", "Networking", "StateMachines", "Replication", "Storage", "Records", "Protocol", "Core"],
         ["Server"] = ["Broker"],
-        ["Cli"] = ["Networking", "Storage", "Records", "Protocol", "Core"],
+        ["Admin"] = ["Networking", "Records", "Protocol", "Core"],
+        ["Cli"] = ["Admin", "Networking", "Storage", "Records", "Protocol", "Core"],
     };
 
-    /// <summary>Everything but the executables and the compile-time generator.</summary>
-    private static readonly string[] OutsideTheZone = ["Server", "Cli", "Protocol", "Protocol.Generator"];
+    /// <summary>Everything but the executables, the admin client and the compile-time generator.</summary>
+    private static readonly string[] OutsideTheZone = ["Server", "Cli", "Admin", "Protocol", "Protocol.Generator"];
 
     public static TheoryData<string> Projects => [.. Repository.SourceProjects.Select(NameOf)];
 
@@ -72,6 +73,13 @@ public sealed class LayeringTests
         Assert.DoesNotContain(Load(project).Descendants("ProjectReference"), reference =>
             reference.Attribute("Include")!.Value.Contains("tests/", StringComparison.Ordinal)
         );
+
+    [Theory]
+    [InlineData(@"\b(Console|TextWriter|Spectre|CommandLine|RowWriter|Shown)\b")]
+    [InlineData(@"logctl|logcluster [a-z]|[ ""]--[a-z]")]
+    [InlineData(@"\b(TcpNetwork|Dns|Stopwatch|TimeProvider\.System|UtcNow)\b|Task\.Delay\((?!.*[tT]ime\b)")]
+    public void The_admin_library_knows_no_output_no_command_and_no_real_clock_or_network(string forbidden) =>
+        Assert.All(Repository.Code("src/LogCluster.Admin"), file => Assert.DoesNotMatch(forbidden, File.ReadAllText(file)));
 
     private static HashSet<string> Reachable(string project)
     {

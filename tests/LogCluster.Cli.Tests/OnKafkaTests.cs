@@ -33,6 +33,9 @@ public sealed class OnKafkaTests(KafkaNode kafka) : IClassFixture<KafkaNode>
         AdministrationScenarios.Configuration_keys_are_changed_one_by_one(Logctl, kafka.NewName("keys"));
 
     [KafkaToolsFact]
+    public Task The_lag_of_200_groups_costs_a_few_requests() => Live.LagTests.CountRequestsAsync(kafka.Bootstrap, brokerCount: 1);
+
+    [KafkaToolsFact]
     public Task Partitions_are_added() => AdministrationScenarios.Partitions_are_added(Logctl, kafka.NewName("grown"));
 
     [KafkaToolsFact]

@@ -98,8 +98,4 @@ internal sealed class EndOffsets(NodeId self, PartitionTable partitions, Metadat
 
 /// <summary>What consumers can read of a partition: from its log start offset to below its high watermark.</summary>
 [StructLayout(LayoutKind.Auto)]
-internal readonly record struct ReadableOffsets(long Start, long End)
-{
-    /// <summary>Deleted records are no lag, and neither is a committed offset above the end.</summary>
-    public long LagOf(long committed) => Math.Max(0, End - Math.Max(committed, Start));
-}
+internal readonly record struct ReadableOffsets(long Start, long End);

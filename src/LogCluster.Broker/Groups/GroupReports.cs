@@ -1,3 +1,4 @@
+using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Partitions;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
@@ -13,13 +14,15 @@ public sealed class GroupReports
 {
     private readonly GroupCoordinator _groups;
     private readonly PartitionTable _partitions;
+    private readonly MetadataCache _metadata;
     private readonly EndOffsets _ends;
     private readonly TimeProvider _time;
 
-    internal GroupReports(GroupCoordinator groups, PartitionTable partitions, EndOffsets ends, TimeProvider time)
+    internal GroupReports(GroupCoordinator groups, PartitionTable partitions, MetadataCache metadata, EndOffsets ends, TimeProvider time)
     {
         _groups = groups;
         _partitions = partitions;
+        _metadata = metadata;
         _ends = ends;
         _time = time;
     }
@@ -30,19 +33,16 @@ public sealed class GroupReports
     /// The lag of a group by partition. It reads committed offsets before high watermarks, so no lag is negative. Only partitions that this
     /// node leads have a lag in seconds, and those whose leader does not respond have none.
     /// </summary>
-    public async Task<(ErrorCode Error, IReadOnlyList<GroupPartitionLag> Lags)> LagAsync(string group)
+    public async Task<(ErrorCode Error, IReadOnlyList<PartitionLag> Lags)> LagAsync(string group)
     {
         var listed = await ListAsync();
         if (listed.ErrorCode != ErrorCode.None)
             return (listed.ErrorCode, []);
-        if (!listed.Groups.Exists(known => known.GroupId == group))
+        if (listed.Groups.Find(known => known.GroupId == group) is not { } found)
             return (ErrorCode.GroupIdNotFound, []);
-        var committed = await CommittedAsync(group);
-        var ends = await _ends.FindAsync(committed.Offsets.Select(entry => entry.Id));
-        return (
-            committed.Error,
-            [.. committed.Offsets.Select(entry => Lag(entry.Id, entry.Offset, ends.TryGetValue(entry.Id, out var end) ? end : null))]
-        );
+        var (error, positions) = await PositionsAsync(group, HasMembers(found.GroupState));
+        var ends = await _ends.FindAsync(positions.Select(position => position.Id));
+        return (error, [.. positions.Select(position => WithAge(LagOf(position, ends)))]);
     }
 
     /// <summary>
@@ -54,25 +54,23 @@ public sealed class GroupReports
         var listed = await ListAsync();
         if (listed.ErrorCode != ErrorCode.None)
             return null;
-        var offsets = new SortedDictionary<string, IReadOnlyList<(TopicPartition Id, long Offset)>>(StringComparer.Ordinal);
+        var offsets = new SortedDictionary<string, List<Position>>(StringComparer.Ordinal);
         var active = new SortedDictionary<string, long>(StringComparer.Ordinal);
         foreach (var group in listed.Groups.OrderBy(group => group.GroupId, StringComparer.Ordinal).Take(groupsMax))
         {
-            active[group.GroupId] = group.GroupState is "Empty" or "Dead" ? 0 : 1;
-            var committed = await CommittedAsync(group.GroupId);
-            if (committed.Error == ErrorCode.None && committed.Offsets.Count > 0)
-                offsets[group.GroupId] = committed.Offsets;
+            active[group.GroupId] = HasMembers(group.GroupState) ? 1 : 0;
+            var (_, positions) = await PositionsAsync(group.GroupId, HasMembers(group.GroupState));
+            if (positions.Count > 0)
+                offsets[group.GroupId] = positions;
         }
 
-        var ends = await _ends.FindAsync(offsets.Values.SelectMany(committed => committed.Select(entry => entry.Id)));
-        // A group has no lag while the leader of one of its partitions does not respond; 0 would look healthy.
-        var lags = offsets
-            .Where(group => group.Value.All(entry => ends.ContainsKey(entry.Id)))
-            .ToDictionary(
-                group => group.Key,
-                group => group.Value.Sum(entry => ends[entry.Id].LagOf(entry.Offset)),
-                StringComparer.Ordinal
-            );
+        var ends = await _ends.FindAsync(offsets.Values.SelectMany(positions => positions.Select(position => position.Id)));
+        var lags = new SortedDictionary<string, long>(StringComparer.Ordinal);
+        foreach (var (group, positions) in offsets)
+        {
+            if (PartitionLag.TotalOf(positions.Select(position => LagOf(position, ends))) is { } total)
+                lags[group] = total;
+        }
 
         var states = new SortedDictionary<string, long>(StringComparer.Ordinal);
         foreach (var group in listed.Groups)
@@ -82,42 +80,56 @@ public sealed class GroupReports
     }
 
     /// <summary>At most the largest number: clients may commit any offset.</summary>
-    private static long SumOf(IEnumerable<(TopicPartition Id, long Offset)> committed) =>
-        committed.Aggregate(0L, (sum, entry) => entry.Offset > long.MaxValue - sum ? long.MaxValue : sum + entry.Offset);
+    private static long SumOf(List<Position> positions) =>
+        positions
+            .Select(position => position.Committed ?? 0)
+            .Aggregate(0L, (sum, offset) => offset > long.MaxValue - sum ? long.MaxValue : sum + offset);
 
-    private async Task<(ErrorCode Error, IReadOnlyList<(TopicPartition Id, long Offset)> Offsets)> CommittedAsync(string group)
+    private static bool HasMembers(string state) => state is not ("Empty" or "Dead");
+
+    /// <summary>Every partition of the topics that the group reads, in order; none after an error.</summary>
+    private async Task<(ErrorCode Error, List<Position> Positions)> PositionsAsync(string group, bool hasMembers)
     {
-        var committed = await _groups.FetchOffsetsAsync(group, topics: null, requireStable: false);
-        if (committed.ErrorCode != ErrorCode.None)
-            return (committed.ErrorCode, []);
-        var offsets = committed
-            .Topics.SelectMany(topic =>
-                topic.Partitions.Select(partition =>
-                    (Id: new TopicPartition(topic.Name, partition.PartitionIndex), Offset: partition.CommittedOffset)
-                )
-            )
-            .Where(entry => entry.Offset >= 0)
-            .OrderBy(entry => entry.Id);
-        return (ErrorCode.None, [.. offsets]);
+        var fetched = await _groups.FetchOffsetsAsync(group, topics: null, requireStable: false);
+        if (fetched.ErrorCode != ErrorCode.None)
+            return (fetched.ErrorCode, []);
+        var committed = new SortedDictionary<TopicPartition, long?>();
+        foreach (var topic in fetched.Topics)
+        {
+            foreach (var partition in topic.Partitions.Where(partition => partition.CommittedOffset >= 0))
+                committed[new TopicPartition(topic.Name, partition.PartitionIndex)] = partition.CommittedOffset;
+        }
+
+        var read = PartitionLag.TopicsOf(committed.Keys, hasMembers ? await AssignedAsync(group) : []).SelectMany(PartitionsOf);
+        return (ErrorCode.None, [.. read.Select(id => new Position(id, committed.GetValueOrDefault(id)))]);
     }
+
+    private async Task<IEnumerable<TopicPartition>> AssignedAsync(string group)
+    {
+        var request = new DescribeGroupsRequest { Groups = [group] };
+        var described = (await _groups.DescribeGroupsAsync(request, ApiVersions.Get(ApiKey.DescribeGroups).HighestStableVersion)).Groups[0];
+        return described.Members.SelectMany(member => ConsumerAssignments.Read(described.ProtocolType, member.MemberAssignment) ?? []);
+    }
+
+    private IEnumerable<TopicPartition> PartitionsOf(string topic) =>
+        Enumerable.Range(0, _metadata.Current.FindTopic(topic)?.Partitions.Count ?? 0).Select(index => new TopicPartition(topic, index));
 
     /// <summary>Null if this node does not lead the partition.</summary>
     private Partition? LedHere(TopicPartition id) =>
         _partitions.Find(id.Topic, id.Partition) is { IsLeader: true } partition ? partition : null;
 
-    private GroupPartitionLag Lag(TopicPartition id, long committed, ReadableOffsets? readable)
+    private static PartitionLag LagOf(Position position, IReadOnlyDictionary<TopicPartition, ReadableOffsets> ends)
     {
-        var lag = new GroupPartitionLag(id, committed, readable?.End, readable?.LagOf(committed), LagSeconds: null);
-        if (lag.LagRecords == 0)
-            return lag with { LagSeconds = 0 };
-        if (lag.End is not { } end || LedHere(id) is not { } partition)
+        ReadableOffsets? readable = ends.TryGetValue(position.Id, out var found) ? found : null;
+        return PartitionLag.Of(position.Id, position.Committed, readable?.Start, readable?.End);
+    }
+
+    private PartitionLag WithAge(PartitionLag lag)
+    {
+        if (lag is not { FirstUnreadOffset: { } first, EndOffset: { } end } || LedHere(lag.Partition) is not { } partition)
             return lag;
-        return TimestampAt(partition.Log, Math.Max(committed, partition.Log.LogStartOffset), end) is { } writtenMs and >= 0
-            ? lag with
-            {
-                LagSeconds = Math.Max(0, _time.GetUtcNow().ToUnixTimeMilliseconds() - writtenMs) / 1000.0,
-            }
-            : lag;
+        var writtenMs = TimestampAt(partition.Log, Math.Max(first, partition.Log.LogStartOffset), end);
+        return lag.WithAge(writtenMs, _time.GetUtcNow().ToUnixTimeMilliseconds());
     }
 
     /// <summary>The timestamp of the first record at or after the offset; null if none can be read.</summary>
@@ -138,10 +150,9 @@ public sealed class GroupReports
 
         return null;
     }
-}
 
-/// <summary>The lag of a group in one partition. Null stands for what this node does not know, or a record does not tell.</summary>
-public sealed record GroupPartitionLag(TopicPartition Partition, long Committed, long? End, long? LagRecords, double? LagSeconds);
+    private readonly record struct Position(TopicPartition Id, long? Committed);
+}
 
 /// <summary>
 /// The groups of a node in numbers: groups by state, and by group whether it has members, the sum of its committed offsets, and its lag in

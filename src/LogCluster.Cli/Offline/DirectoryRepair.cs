@@ -1,3 +1,4 @@
+using LogCluster.Admin.Health;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;

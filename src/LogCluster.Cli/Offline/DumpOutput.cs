@@ -1,6 +1,6 @@
 using System.Text;
 using System.Text.Json;
-using LogCluster.Cli.Client;
+using LogCluster.Admin.Logs;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Offline;

@@ -148,11 +148,8 @@ internal sealed class FileDump(DumpOutput output, DumpOptions options)
     private void DumpProperties(DataFile file)
     {
         using var rows = output.Rows(file, "file", "name", "value");
-        foreach (var line in File.ReadLines(file.FilePath).Where(line => line.Length > 0 && line[0] != '#'))
-        {
-            var end = line.IndexOfAny(['=', ':']);
-            rows.Write(file.ShortName, end < 0 ? line : line[..end].Trim(), end < 0 ? null : line[(end + 1)..].Trim());
-        }
+        foreach (var (_, key, value) in PropertiesFile.Parse(File.ReadLines(file.FilePath)))
+            rows.Write(file.ShortName, key, value.Trim());
     }
 
     private void DumpJson(DataFile file)

@@ -139,13 +139,18 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
                 report.Add(path, "the entry has an unknown version", at);
             else if (aborted.FirstOffset > aborted.LastOffset || aborted.LastOffset <= previous)
                 report.Add(path, $"the entry {aborted.FirstOffset} to {aborted.LastOffset} is out of order", at, aborted.LastOffset);
-            else if (!unindexed.Remove((aborted.ProducerId, aborted.LastOffset)) && segment.IsWhole && !isCompacted)
-                report.Add(
-                    path,
-                    $"the log has no abort marker of producer {aborted.ProducerId} at offset {aborted.LastOffset}",
-                    at,
-                    aborted.LastOffset
-                );
+            else
+            {
+                var hasMarker = unindexed.Remove((aborted.ProducerId, aborted.LastOffset));
+                if (!hasMarker && segment.IsWhole && !isCompacted)
+                    report.Add(
+                        path,
+                        $"the log has no abort marker of producer {aborted.ProducerId} at offset {aborted.LastOffset}",
+                        at,
+                        aborted.LastOffset
+                    );
+            }
+
             previous = entry?.LastOffset ?? previous;
             at += AbortedTransaction.EntryBytes;
         }

@@ -3,7 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Text;
 using System.Text.Json;
-using LogCluster.Cli.Client;
+using LogCluster.Admin.Connections;
 using LogCluster.Cli.Output;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol;

@@ -1,5 +1,5 @@
 using System.Text;
-using LogCluster.Cli.Client;
+using LogCluster.Admin.Logs;
 using LogCluster.Cli.Output;
 using LogCluster.Records;
 using LogCluster.Storage.Disk;

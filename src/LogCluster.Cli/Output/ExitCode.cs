@@ -1,3 +1,5 @@
+using LogCluster.Admin.Connections;
+
 namespace LogCluster.Cli.Output;
 
 /// <summary>The exit codes of logctl, which the help describes.</summary>
@@ -13,7 +15,7 @@ internal static class ExitCode
 }
 
 /// <summary>A command failed. The message is one sentence for the user, printed to stderr without a stack trace; exit code 1.</summary>
-internal class LogctlException(string message) : Exception(message);
+internal class LogctlException(string message) : AdminException(message);
 
 /// <summary>The parts of the command line do not fit together; exit code 2.</summary>
 internal sealed class WrongCommandLineException(string message) : Exception(message);

@@ -59,7 +59,8 @@ internal static partial class TimeText
     private static partial Regex IsoTime();
 
     [GeneratedRegex(
-        @"^P(?=.)((?<number>\d{1,12})(?<unit>D))?(T(?=.)((?<number>\d{1,12})(?<unit>H))?((?<number>\d{1,12})(?<unit>M))?((?<number>\d{1,12}(\.\d{1,6})?)(?<unit>S))?)?$",
+        @"^P(?=.)((?<number>\d{1,12})(?<unit>D))?(T(?=.)((?<number>\d{1,12})(?<unit>H))?((?<number>\d{1,12})(?<unit>M))?"
+            + @"((?<number>\d{1,12}(\.\d{1,6})?)(?<unit>S))?)?$",
         RegexOptions.ExplicitCapture
     )]
     private static partial Regex IsoDuration();

@@ -1,6 +1,6 @@
-using LogCluster.Core;
 using System.Collections;
 using System.Text.RegularExpressions;
+using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Server.Configuration;

@@ -1,7 +1,7 @@
-using LogCluster.Core;
 using System.Collections;
 using System.Net;
 using System.Net.Sockets;
+using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Server.Configuration;

@@ -63,7 +63,7 @@ internal sealed class GroupPages(BrokerNode node)
         return Page(json =>
         {
             json.WriteString("group", group);
-            json.WriteNumber("lag", lags.Sum(lag => lag.LagRecords ?? 0));
+            WriteNumber(json, "lag", PartitionLag.TotalOf(lags));
             json.WriteStartArray("partitions");
             foreach (var lag in lags)
                 Write(json, lag);
@@ -71,14 +71,17 @@ internal sealed class GroupPages(BrokerNode node)
         });
     }
 
-    private static void Write(Utf8JsonWriter json, GroupPartitionLag lag)
+    private static void Write(Utf8JsonWriter json, PartitionLag lag)
     {
         json.WriteStartObject();
         json.WriteString("topic", lag.Partition.Topic);
         json.WriteNumber("partition", lag.Partition.Partition);
-        json.WriteNumber("committed", lag.Committed);
-        WriteNumber(json, "end", lag.End);
-        WriteNumber(json, "lag", lag.LagRecords);
+        if (lag.Committed is { } committed)
+            json.WriteNumber("committed", committed);
+        else
+            json.WriteNull("committed");
+        WriteNumber(json, "end", lag.EndOffset);
+        WriteNumber(json, "lag", lag.Records);
         WriteNumber(json, "lagSeconds", lag.LagSeconds);
         json.WriteEndObject();
     }

@@ -1,4 +1,4 @@
-using LogCluster.Cli.Health;
+using LogCluster.Admin.Health;
 
 namespace LogCluster.Cli.Tests.Health;
 

@@ -1,4 +1,4 @@
-using LogCluster.Cli.Moves.Planning;
+using LogCluster.Admin.Moves.Planning;
 
 namespace LogCluster.Cli.Tests.Moves;
 

@@ -1,0 +1,66 @@
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Groups;
+using LogCluster.Admin.Logs;
+using LogCluster.Admin.Nodes;
+using LogCluster.Admin.Topics;
+using LogCluster.Admin.Transactions;
+
+namespace LogCluster.Admin;
+
+/// <summary>
+/// Administers a cluster that speaks Kafka's protocol, with a client for each subject. It connects at the first call. Calls may overlap,
+/// and fail with <see cref="AdminException"/> or <see cref="IOException"/>. They share their gaps, so each task has its own and disposes
+/// it.
+/// </summary>
+public sealed class AdminClient : IDisposable
+{
+    /// <param name="onWait">Learns what a call has been waiting for since a second, such as "a majority of the controllers".</param>
+    public AdminClient(ClusterAccess access, Action<string>? onWait = null)
+    {
+        Cluster = new(access, onWait);
+        Nodes = new(Cluster);
+        Controllers = new(Cluster);
+        Directories = new(Cluster);
+        Configs = new(Cluster);
+        Topics = new(Cluster);
+        Offsets = new(Cluster);
+        Reassignments = new(Cluster);
+        Batches = new(Cluster);
+        Commits = new(Cluster);
+        Groups = new(Cluster, Commits);
+        Transactions = new(Cluster, Offsets, Commits, Groups);
+        OpenTransactions = new(Cluster, Transactions);
+        Lag = new(Cluster, Groups, Commits, Offsets);
+    }
+
+    public Cluster Cluster { get; }
+
+    public NodeClient Nodes { get; }
+
+    public ControllerProbe Controllers { get; }
+
+    public DirectoryClient Directories { get; }
+
+    public ConfigClient Configs { get; }
+
+    public TopicClient Topics { get; }
+
+    public OffsetClient Offsets { get; }
+
+    public ReassignmentClient Reassignments { get; }
+
+    public BatchSamples Batches { get; }
+
+    public CommitClient Commits { get; }
+
+    public GroupClient Groups { get; }
+
+    public TransactionClient Transactions { get; }
+
+    public HangingTransactions OpenTransactions { get; }
+
+    public LagClient Lag { get; }
+
+    public void Dispose() => Cluster.Dispose();
+}

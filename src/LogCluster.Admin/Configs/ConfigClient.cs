@@ -1,0 +1,164 @@
+using System.Globalization;
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Configs;
+
+/// <summary>Reads and changes configuration, on the right broker.</summary>
+public sealed class ConfigClient(Cluster cluster)
+{
+    /// <summary>How many topics one DescribeConfigs request asks for.</summary>
+    private const int TopicsPerRequest = 500;
+
+    public async Task ApplyAsync(ResourceName resource, IReadOnlyList<ConfigChange> changes, bool validateOnly)
+    {
+        var broker = resource.IsBroker && resource.Name.Length > 0 ? await BrokerForAsync(resource) : await cluster.ControllerAsync();
+        using var response = await broker.SendAsync(
+            new IncrementalAlterConfigsRequest
+            {
+                ValidateOnly = validateOnly,
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = resource.Type,
+                        ResourceName = resource.Name,
+                        Configs =
+                        [
+                            .. changes.Select(change => new IncrementalAlterConfigsRequest.AlterableConfig
+                            {
+                                Name = change.Name,
+                                ConfigOperation = change.Operation,
+                                Value = change.Value,
+                            }),
+                        ],
+                    },
+                ],
+            }
+        );
+        response.Body.Responses[0].ErrorCode.ThrowIfError($"{resource}", response.Body.Responses[0].ErrorMessage);
+    }
+
+    /// <summary>Returns the value of one key; null if there is none.</summary>
+    public async Task<string?> ReadAsync(ResourceName resource, string key) =>
+        await ReadAsync(await BrokerForAsync(resource), resource, key);
+
+    /// <inheritdoc cref="ReadAsync(ResourceName, string)"/>
+    public static async Task<string?> ReadAsync(BrokerConnection broker, ResourceName resource, string key) =>
+        (await ReadAllAsync(broker, resource, key)).Find(config => config.Name == key)?.Value;
+
+    /// <summary>Returns these keys, or all of them. Secret ones have no value.</summary>
+    public static async Task<List<DescribeConfigsResponse.DescribeConfigsResourceResult>> ReadAllAsync(
+        BrokerConnection broker,
+        ResourceName resource,
+        params string[] keys
+    )
+    {
+        using var response = await broker.SendAsync(
+            new DescribeConfigsRequest
+            {
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = resource.Type,
+                        ResourceName = resource.Name,
+                        ConfigurationKeys = keys.Length == 0 ? null : [.. keys],
+                    },
+                ],
+            }
+        );
+        response.Body.Results[0].ErrorCode.ThrowIfError($"{resource}", response.Body.Results[0].ErrorMessage);
+        return response.Body.Results[0].Configs;
+    }
+
+    /// <summary>Returns the values of some keys of many topics, request by request. Omits topics that do not exist.</summary>
+    public async Task<IReadOnlyList<(string Topic, string Key, string Value)>> ReadTopicsAsync(
+        IEnumerable<string> topics,
+        params string[] keys
+    )
+    {
+        var values = new List<(string Topic, string Key, string Value)>();
+        foreach (var some in topics.Chunk(TopicsPerRequest))
+        {
+            var any = await cluster.AnyAsync();
+            using var response = await any.SendAsync(
+                new DescribeConfigsRequest
+                {
+                    Resources =
+                    [
+                        .. some.Select(ResourceName.Topic)
+                            .Select(topic => new DescribeConfigsRequest.DescribeConfigsResource
+                            {
+                                ResourceType = topic.Type,
+                                ResourceName = topic.Name,
+                                ConfigurationKeys = [.. keys],
+                            }),
+                    ],
+                }
+            );
+            foreach (var result in response.Body.Results)
+                values.AddRange(
+                    result
+                        .Configs.Where(config => config.Value is not null)
+                        .Select(config => (result.ResourceName, config.Name, config.Value!))
+                );
+        }
+
+        return values;
+    }
+
+    /// <summary>Only a broker itself knows its configuration. Any broker handles all other resources.</summary>
+    public async Task<BrokerConnection> BrokerForAsync(ResourceName resource) =>
+        resource.IsBroker && resource.Name.Length > 0
+            ? await cluster.ConnectAsync(new NodeId(int.Parse(resource.Name, CultureInfo.InvariantCulture)))
+            : await cluster.AnyAsync();
+
+    /// <summary>The value of <c>min.insync.replicas</c> for each topic.</summary>
+    public async Task<SortedDictionary<string, int>> MinInSyncAsync(IEnumerable<string> topics)
+    {
+        var minima = new SortedDictionary<string, int>(StringComparer.Ordinal);
+        foreach (var (topic, _, value) in await ReadTopicsAsync(topics, "min.insync.replicas"))
+            minima[topic] = int.Parse(value, CultureInfo.InvariantCulture);
+        return minima;
+    }
+}
+
+/// <summary>A change of one key, with the operation number of IncrementalAlterConfigs.</summary>
+public sealed record ConfigChange(string Name, sbyte Operation, string? Value)
+{
+    public const sbyte SetOperation = 0;
+    public const sbyte DeleteOperation = 1;
+    public const sbyte AppendOperation = 2;
+    public const sbyte SubtractOperation = 3;
+}
+
+/// <summary>
+/// The owner of a configuration: <c>topic/orders</c>, <c>broker/1</c>, or <c>broker</c> for the default of all
+/// brokers.
+/// </summary>
+public sealed record ResourceName(sbyte Type, string Name)
+{
+    private const sbyte TopicType = 2;
+    private const sbyte BrokerType = 4;
+
+    private static readonly (string Word, sbyte Type)[] Words =
+    [
+        ("topic", TopicType),
+        ("broker", BrokerType),
+        ("client-metrics", 16),
+        ("group", 32),
+    ];
+
+    public bool IsBroker => Type == BrokerType;
+
+    public static ResourceName Topic(string name) => new(TopicType, name);
+
+    public static ResourceName Broker(NodeId id) => new(BrokerType, id.ToString());
+
+    /// <summary>Null for an unknown kind of resource.</summary>
+    public static ResourceName? Find(string kind, string name) =>
+        Array.Find(Words, entry => entry.Word == kind).Type is var type and not 0 ? new(type, name) : null;
+
+    public override string ToString() => $"{Array.Find(Words, entry => entry.Type == Type).Word}{(Name.Length > 0 ? "/" : "")}{Name}";
+}

@@ -1,0 +1,26 @@
+namespace LogCluster.Admin.Connections;
+
+/// <summary>A call failed. The message says what happened; the caller adds what its user can do about it.</summary>
+public class AdminException(string message, AdminFault fault = AdminFault.Other) : Exception(message)
+{
+    public AdminFault Fault => fault;
+
+    /// <summary>The error code of the broker that rejected a request; none for other failures.</summary>
+    public ErrorCode Error { get; init; }
+
+    /// <summary>After damaged records, the next offset that can be read; null if it is unknown.</summary>
+    public (TopicPartition Partition, long Offset)? NextReadable { get; init; }
+}
+
+/// <summary>The failures that have a remedy of their own.</summary>
+public enum AdminFault
+{
+    Other,
+    NoController,
+    NoTransactionCoordinator,
+    NoProducerId,
+    InSyncReplicaLost,
+    DamagedRecords,
+    MovesUnfinished,
+    MoveTargetLost,
+}

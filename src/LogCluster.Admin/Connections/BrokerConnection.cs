@@ -1,0 +1,97 @@
+using LogCluster.Networking;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Connections;
+
+/// <summary>A connection to one broker, with the API versions that it supports. Thread-safe. Its cluster disposes it.</summary>
+public sealed class BrokerConnection : IDisposable
+{
+    /// <summary>The first version that lists features. Every broker of Kafka 4 supports it.</summary>
+    private const short ApiVersionsVersion = 3;
+
+    private readonly string _clientId;
+
+    private readonly BrokerClient _client;
+    private readonly SortedDictionary<short, ApiVersionsResponse.ApiVersion> _supported;
+    private readonly TimeSpan _timeout;
+
+    private BrokerConnection(BrokerClient client, string clientId, PeerAddress address, ApiVersionsResponse versions, TimeSpan timeout)
+    {
+        _client = client;
+        _clientId = clientId;
+        Address = address;
+        Versions = versions;
+        _timeout = timeout;
+        _supported = new(versions.ApiKeys.ToDictionary(api => api.ApiKey));
+    }
+
+    public PeerAddress Address { get; }
+
+    /// <summary>The broker's response to ApiVersions.</summary>
+    public ApiVersionsResponse Versions { get; }
+
+    public bool IsBroken => _client.IsBroken;
+
+    /// <summary>Throws <see cref="IOException"/> when there is no broker at the address.</summary>
+    public static async Task<BrokerConnection> OpenAsync(ClusterAccess access, PeerAddress address, TimeSpan timeout)
+    {
+        var client = await BrokerClient.ConnectAsync(access.Network, address, access.ClientId, access.Time, timeout);
+        try
+        {
+            using var response = await client.SendAsync(Introduction(access.ClientId), ApiVersionsVersion, timeout);
+            if (response.Body.ErrorCode != ErrorCode.None)
+                throw new IOException($"{address} did not report its API versions: {response.Body.ErrorCode.Name()}.");
+            return new BrokerConnection(client, access.ClientId, address, response.Body, timeout);
+        }
+        catch
+        {
+            client.Dispose();
+            throw;
+        }
+    }
+
+    public bool Supports(ApiKey key) => TryNegotiate(key, short.MaxValue) is not null;
+
+    /// <summary>
+    /// Returns the newest common version up to <paramref name="versionMax"/>. Throws <see cref="AdminException"/> if there is none.
+    /// </summary>
+    public short Negotiate(ApiKey key, short versionMax = short.MaxValue) =>
+        TryNegotiate(key, versionMax)
+        ?? throw new AdminException(
+            $"{Address} does not support {key}{(_supported.ContainsKey((short)key) ? $" in a version that {_clientId} supports" : "")}."
+        );
+
+    private short? TryNegotiate(ApiKey key, short versionMax)
+    {
+        if (!_supported.TryGetValue((short)key, out var theirs))
+            return null;
+        var ours = ApiVersions.Get(key);
+        var version = Math.Min(Math.Min(ours.HighestStableVersion, theirs.MaxVersion), versionMax);
+        return version >= Math.Max(ours.LowestVersion, theirs.MinVersion) ? version : null;
+    }
+
+    /// <summary>Sends a request in the newest common version. Throws <see cref="IOException"/> when the connection ends first.</summary>
+    public Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(
+        IRequest<TRequest, TResponse> request,
+        short versionMax = short.MaxValue,
+        TimeSpan? timeout = null
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse> => _client.SendAsync(request, Negotiate(TRequest.Key, versionMax), timeout ?? _timeout);
+
+    /// <summary>Sends a request that has no response: Produce with acks=0.</summary>
+    public Task SendWithoutResponseAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short versionMax = short.MaxValue)
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse> => _client.SendWithoutResponseAsync(request, Negotiate(TRequest.Key, versionMax));
+
+    /// <summary>All features of the broker. <see cref="Versions"/> lacks those that may be at level 0: version 3 cannot say that.</summary>
+    public async Task<ApiVersionsResponse> DescribeFeaturesAsync()
+    {
+        using var response = await SendAsync(Introduction(_clientId));
+        return response.Body;
+    }
+
+    public void Dispose() => _client.Dispose();
+
+    private static ApiVersionsRequest Introduction(string name) => new() { ClientSoftwareName = name, ClientSoftwareVersion = "0.1.0" };
+}

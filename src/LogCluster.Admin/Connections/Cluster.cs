@@ -1,0 +1,332 @@
+using System.Net.Sockets;
+using LogCluster.Networking;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Connections;
+
+/// <summary>
+/// Connects to a cluster. It opens one connection to each broker when it is first needed, and again after it breaks. The metadata provides
+/// the addresses beyond the bootstrap list. Safe for concurrent use by its owner, which disposes it.
+/// </summary>
+/// <param name="onWait">Learns what a call waits for, if that takes long.</param>
+public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null) : IDisposable
+{
+    /// <summary>How long one broker of the bootstrap list may hold up the next.</summary>
+    private static readonly TimeSpan BootstrapPatience = TimeSpan.FromSeconds(3);
+
+    /// <summary>A broker that takes longer to accept a connection is reported as silent.</summary>
+    private static readonly TimeSpan ProbePatience = TimeSpan.FromSeconds(3);
+
+    /// <summary>
+    /// Controllers elect a leader within a second or two; a majority that is gone does not come back while a caller waits.
+    /// </summary>
+    private static readonly TimeSpan QuorumPatience = TimeSpan.FromSeconds(3);
+
+    /// <summary>How long no controller is expected after a request in vain. Several checks of one caller would each wait for it.</summary>
+    private static readonly TimeSpan QuorumMemory = TimeSpan.FromSeconds(3);
+
+    /// <summary>A change may wait longer, so that it survives an election on a busy machine.</summary>
+    private static readonly TimeSpan ChangePatience = TimeSpan.FromSeconds(10);
+
+    private readonly Dictionary<(string Address, bool ForMetadata), Task<BrokerConnection>> _connections = [];
+    private BrokerConnection? _any;
+
+    /// <summary>The bootstrap list. A broker that fails a call moves to the end.</summary>
+    private volatile IReadOnlyList<PeerAddress> _candidates = access.Bootstrap;
+    private ClusterMetadata? _brokers;
+    private ClusterMetadata? _topics;
+    private long _controllerMissedAt;
+
+    /// <summary>The bootstrap list, beginning with the broker that responds.</summary>
+    public IEnumerable<PeerAddress> Addresses => _any is { } known ? _candidates.Prepend(known.Address).Distinct() : _candidates;
+
+    /// <summary>The timeout of a request.</summary>
+    public TimeSpan Timeout => access.Timeout;
+
+    /// <summary>The same in ms, for requests that the broker itself times out.</summary>
+    public int TimeoutMs => (int)Timeout.TotalMilliseconds;
+
+    public TimeProvider Time => access.Time;
+
+    public string ClientId => access.ClientId;
+
+    public LeaderCalls Leaders => new(this);
+
+    public CoordinatorCalls Coordinators => new(this);
+
+    public GapCollector Gaps { get; } = new();
+
+    public WaitNotices Waits { get; } = new(onWait, access.Time);
+
+    /// <summary>
+    /// Opens a connection to any node, which the caller disposes. Throws <see cref="IOException"/> if it does not respond.
+    /// </summary>
+    public Task<BrokerConnection> OpenAsync(PeerAddress address, TimeSpan patience) =>
+        BrokerConnection.OpenAsync(access, address, patience);
+
+    /// <summary>
+    /// Connects to the first broker of the bootstrap list that responds. The connection is not shared with the requests to leaders and
+    /// coordinators: those may wait long, and a broker responds in order.
+    /// </summary>
+    public async Task<BrokerConnection> AnyAsync()
+    {
+        if (_any is { IsBroken: false } known)
+            return known;
+        var faults = new List<IOException>();
+        var slow = new List<PeerAddress>();
+        foreach (var address in _candidates)
+        {
+            try
+            {
+                return _any =
+                    _candidates.Count > 1
+                        ? await ConnectAsync(address, forMetadata: true).WaitAsync(BootstrapPatience, Time)
+                        : await ConnectAsync(address, forMetadata: true);
+            }
+            catch (IOException fault)
+            {
+                faults.Add(fault);
+            }
+            catch (TimeoutException)
+            {
+                slow.Add(address);
+            }
+        }
+
+        foreach (var address in slow)
+        {
+            try
+            {
+                return _any = await ConnectAsync(address, forMetadata: true);
+            }
+            catch (IOException fault)
+            {
+                faults.Add(fault);
+            }
+        }
+
+        throw new NoBrokerException(faults);
+    }
+
+    /// <summary>
+    /// Calls any broker, and another one of the bootstrap list if the connection breaks within the timeout. So the call must be safe to
+    /// repeat.
+    /// </summary>
+    public async Task<T> CallAnyAsync<T>(Func<BrokerConnection, Task<T>> call)
+    {
+        var delay = new RetryDelay(Time, Timeout);
+        for (var attempt = 1; ; attempt++)
+        {
+            var any = await AnyAsync();
+            try
+            {
+                return await call(any);
+            }
+            catch (IOException) when (attempt < _candidates.Count)
+            {
+                if (delay.IsOver)
+                    throw;
+                await delay.WaitAsync();
+                _candidates = [.. _candidates.OrderBy(address => address == any.Address)];
+                any.Dispose();
+            }
+        }
+    }
+
+    public async Task<BrokerConnection> ConnectAsync(NodeId node)
+    {
+        _brokers ??= await DescribeAsync([]);
+        if (!_brokers.Brokers.TryGetValue(node.Value, out var broker))
+        {
+            _brokers = await DescribeAsync([]);
+            if (!_brokers.Brokers.TryGetValue(node.Value, out broker))
+            {
+                // For a moment the metadata has a leader that the controller has just fenced. Another one follows, as after a broken
+                // connection.
+                throw new IOException($"Broker {node} is not part of the cluster.");
+            }
+        }
+
+        try
+        {
+            return await ConnectAsync(broker.Address);
+        }
+        catch (IOException)
+        {
+            await NoteWrongAddressAsync([broker]);
+            throw;
+        }
+    }
+
+    /// <summary>
+    /// Connects to a broker for a change of metadata, which every broker forwards to the active controller. Throws
+    /// <see cref="AdminException"/> when there is none for a while, instead of waiting for a response that cannot come.
+    /// </summary>
+    public async Task<BrokerConnection> ControllerAsync() =>
+        await WaitForControllerAsync()
+            ? await AnyAsync()
+            : throw new AdminException("The controllers have no majority, so nothing can be changed.", AdminFault.NoController);
+
+    /// <summary>Waits up to ten seconds for an active controller; returns false if none is elected.</summary>
+    public async Task<bool> WaitForControllerAsync()
+    {
+        var delay = new RetryDelay(Time, Timeout < ChangePatience ? Timeout : ChangePatience);
+        using var notice = Waits.Begin(() => Gaps.HasNoController ? "a majority of the controllers" : null);
+        while (!await HasControllerAsync())
+        {
+            if (delay.IsOver)
+                return false;
+            await delay.WaitAsync();
+            Volatile.Write(ref _controllerMissedAt, 0);
+        }
+
+        return true;
+    }
+
+    public async Task<QuorumInfo> DescribeQuorumAsync() =>
+        await TryDescribeQuorumAsync()
+        ?? throw (
+            Gaps.HasNoController
+                ? new AdminException("The controllers have no majority.", AdminFault.NoController)
+                : new AdminException("This cluster does not describe its controllers.")
+        );
+
+    /// <summary>
+    /// False, and notes the gap, when the controllers have no leader. Clusters that do not describe their controllers have one.
+    /// </summary>
+    public async Task<bool> HasControllerAsync() => await TryDescribeQuorumAsync() is not null || !Gaps.HasNoController;
+
+    /// <summary>Returns null, and notes the gap, when the controllers have no leader.</summary>
+    public async Task<QuorumInfo?> TryDescribeQuorumAsync()
+    {
+        if (!(await AnyAsync()).Supports(ApiKey.DescribeQuorum))
+            return null;
+        if (Volatile.Read(ref _controllerMissedAt) is var missedAt and > 0 && Time.GetElapsedTime(missedAt) < QuorumMemory)
+        {
+            Gaps.HasNoController = true;
+            return null;
+        }
+
+        try
+        {
+            var quorum = await CallAnyAsync(any => RequestQuorumAsync(any.Address));
+            Gaps.HasNoController = false;
+            return quorum;
+        }
+        catch (Exception e) when (e is IOException or TimeoutException or (AdminException and not NoBrokerException))
+        {
+            Volatile.Write(ref _controllerMissedAt, Time.GetTimestamp());
+            Gaps.HasNoController = true;
+            return null;
+        }
+    }
+
+    /// <summary>
+    /// Throws <see cref="TimeoutException"/> if the broker finds no controller, and <see cref="IOException"/> if the broker itself is gone.
+    /// </summary>
+    private async Task<QuorumInfo> RequestQuorumAsync(PeerAddress broker)
+    {
+        var patience = Timeout < QuorumPatience ? Timeout : QuorumPatience;
+        // A late response would hold up the next requests, so this one has its own connection.
+        using var own = await OpenAsync(broker, patience);
+        using var response = await own.SendAsync(QuorumInfo.Request, timeout: System.Threading.Timeout.InfiniteTimeSpan)
+            .WaitAsync(patience, Time);
+        return QuorumInfo.From(response.Body);
+    }
+
+    /// <summary>Connects to these brokers at the same time, and returns the ids of those that do not respond.</summary>
+    public async Task<IReadOnlySet<int>> FindSilentAsync(IEnumerable<BrokerInfo> brokers)
+    {
+        var responses = await Task.WhenAll(brokers.Select(async broker => (Broker: broker, Responds: await RespondsAsync(broker.Address))));
+        var silent = responses.Where(response => !response.Responds).Select(response => response.Broker).ToList();
+        await NoteWrongAddressAsync(silent);
+        return silent.Select(broker => broker.Id.Value).ToHashSet();
+    }
+
+    /// <summary>One of the silent brokers may be the one that has just named their addresses.</summary>
+    private async Task NoteWrongAddressAsync(IReadOnlyList<BrokerInfo> silent)
+    {
+        foreach (var broker in Gaps.WrongAddress is null && _any is { IsBroken: false } ? silent : [])
+            Gaps.WrongAddress ??= await WrongAdvertisedAddress.FindAsync(access.Network, _any!, broker);
+    }
+
+    /// <summary>The same for all brokers that the controller takes for alive; notes the gap.</summary>
+    public async Task<IReadOnlySet<int>> FindSilentAsync()
+    {
+        var silent = await FindSilentAsync((_brokers ??= await DescribeAsync([])).Brokers.Values);
+        foreach (var id in silent)
+            Gaps.AddBroker(id);
+        return silent;
+    }
+
+    private async Task<bool> RespondsAsync(PeerAddress address)
+    {
+        try
+        {
+            await ConnectAsync(address).WaitAsync(Timeout < ProbePatience ? Timeout : ProbePatience, Time);
+            return true;
+        }
+        catch (Exception e) when (e is IOException or TimeoutException)
+        {
+            return false;
+        }
+    }
+
+    private async Task<BrokerConnection> ConnectAsync(PeerAddress address, bool forMetadata = false)
+    {
+        Task<BrokerConnection> opening;
+        lock (_connections)
+        {
+            if (
+                !_connections.TryGetValue((address.ToString(), forMetadata), out opening!)
+                || opening.IsFaulted
+                || (opening.IsCompletedSuccessfully && opening.Result.IsBroken)
+            )
+                _connections[(address.ToString(), forMetadata)] = opening = OpenAsync(address, Timeout);
+        }
+
+        return await opening;
+    }
+
+    /// <summary>Describes topics by name: null for all topics, an empty list for the brokers only. Never creates a topic.</summary>
+    public async Task<ClusterMetadata> DescribeAsync(IEnumerable<string>? topics)
+    {
+        var request = new MetadataRequest
+        {
+            Topics = topics?.Select(topic => new MetadataRequest.MetadataRequestTopic { Name = topic }).ToList(),
+            AllowAutoTopicCreation = false,
+        };
+        using var response = await CallAnyAsync(any => any.SendAsync(request));
+        response.Body.ErrorCode.ThrowIfError("Metadata");
+        _brokers = ClusterMetadata.From(response.Body);
+        if (_brokers.Topics.Count > 0)
+            _topics = _brokers;
+        return _brokers;
+    }
+
+    /// <summary>Returns the last known description, and requests a new one only if a topic is missing.</summary>
+    public async Task<ClusterMetadata> DescribeCachedAsync(IReadOnlyCollection<string> topics) =>
+        _topics is { } known && topics.All(known.Topics.ContainsKey) ? known : await DescribeAsync(topics);
+
+    public void Dispose()
+    {
+        lock (_connections)
+        {
+            foreach (var opened in _connections.Values.Where(opening => opening.IsCompletedSuccessfully))
+                opened.Result.Dispose();
+        }
+    }
+}
+
+/// <summary>No broker of the bootstrap list responds. That may change within seconds.</summary>
+/// <param name="faults">One for each address.</param>
+public sealed class NoBrokerException(IReadOnlyList<IOException> faults)
+    : AdminException($"No broker responds: {string.Join("; ", faults.Select(fault => fault.Message.TrimEnd('.')))}.")
+{
+    /// <summary>True if no address exists or nothing listens there. After any other fault the brokers may well run.</summary>
+    public bool HasNoListener { get; } =
+        faults.All(fault =>
+            fault.InnerException
+                is SocketException { SocketErrorCode: SocketError.ConnectionRefused or SocketError.HostNotFound or SocketError.NoData }
+        );
+}

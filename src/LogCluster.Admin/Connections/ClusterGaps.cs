@@ -1,0 +1,79 @@
+using LogCluster.Admin.Health;
+
+namespace LogCluster.Admin.Connections;
+
+/// <summary>The reasons why a result is incomplete: the parts of the cluster that are down. Immutable.</summary>
+public sealed record ClusterGaps(
+    IReadOnlyList<int> SilentBrokers,
+    bool HasNoController,
+    bool HasLeaderless,
+    WrongAdvertisedAddress? WrongAddress,
+    IReadOnlyList<CopiedGroup> CopiedGroups
+)
+{
+    /// <summary><c>brokers 2 and 3 do not respond</c>; null without brokers.</summary>
+    public static string? Silence(IReadOnlyList<int> brokers) =>
+        brokers.Count switch
+        {
+            0 => null,
+            1 => $"broker {brokers[0]} does not respond",
+            _ => $"brokers {string.Join(", ", brokers.SkipLast(1))} and {brokers[^1]} do not respond",
+        };
+}
+
+/// <summary>A group without a coordinator. Its offsets come from a replica, which may lack the last commits.</summary>
+public sealed record CopiedGroup(string Group, NodeId Replica, NoCoordinatorException Cause);
+
+/// <summary>Collects the gaps that the calls of one client meet, until a report or the caller takes them. Thread-safe.</summary>
+public sealed class GapCollector
+{
+    private readonly SortedSet<int> _brokers = [];
+    private readonly List<CopiedGroup> _copied = [];
+    private volatile bool _hasNoController;
+    private volatile bool _hasLeaderless;
+
+    /// <summary>True when no majority of controllers has a leader: nothing can be changed, and no partition gets another leader.</summary>
+    public bool HasNoController
+    {
+        get => _hasNoController;
+        set => _hasNoController = value;
+    }
+
+    /// <summary>True when a partition that the output concerns has no leader.</summary>
+    public bool HasLeaderless
+    {
+        get => _hasLeaderless;
+        set => _hasLeaderless = value;
+    }
+
+    /// <summary>A broker that only seems silent.</summary>
+    public WrongAdvertisedAddress? WrongAddress { get; set; }
+
+    public void AddBroker(int id)
+    {
+        lock (_brokers)
+        {
+            if (WrongAddress?.Broker != id)
+                _brokers.Add(id);
+        }
+    }
+
+    public void Add(CopiedGroup group)
+    {
+        lock (_brokers)
+            _copied.Add(group);
+    }
+
+    /// <summary>Returns the gaps and forgets them.</summary>
+    public ClusterGaps Take()
+    {
+        lock (_brokers)
+        {
+            var gaps = new ClusterGaps([.. _brokers], HasNoController, HasLeaderless, WrongAddress, [.. _copied]);
+            _brokers.Clear();
+            _copied.Clear();
+            (HasNoController, HasLeaderless, WrongAddress) = (false, false, null);
+            return gaps;
+        }
+    }
+}

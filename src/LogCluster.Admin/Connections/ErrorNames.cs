@@ -1,0 +1,59 @@
+using System.Text;
+
+namespace LogCluster.Admin.Connections;
+
+/// <summary>The names of error codes in Kafka's notation, and an explanation for the user.</summary>
+public static class ErrorNames
+{
+    /// <summary><c>UNKNOWN_TOPIC_OR_PARTITION</c></summary>
+    public static string Name(this ErrorCode code)
+    {
+        var name = new StringBuilder();
+        foreach (var letter in code.ToString())
+        {
+            if (char.IsUpper(letter) && name.Length > 0)
+                name.Append('_');
+            name.Append(char.ToUpperInvariant(letter));
+        }
+
+        return name.ToString();
+    }
+
+    /// <summary>The broker's own message, or else an explanation of the code.</summary>
+    public static string Describe(this ErrorCode code, string? message = null) =>
+        !string.IsNullOrEmpty(message) ? $"{message.TrimEnd('.')} ({code.Name()})" : $"{Meaning(code)} ({code.Name()})";
+
+    /// <summary>Throws <see cref="AdminException"/> with <paramref name="subject"/> and the explanation, unless the code is none.</summary>
+    public static void ThrowIfError(this ErrorCode code, string subject, string? message = null)
+    {
+        if (code != ErrorCode.None)
+            throw new AdminException($"{subject}: {code.Describe(message)}.") { Error = code };
+    }
+
+    private static string Meaning(ErrorCode code) =>
+        code switch
+        {
+            ErrorCode.UnknownTopicOrPartition => "the topic or partition does not exist",
+            ErrorCode.TopicAlreadyExists => "the topic already exists",
+            ErrorCode.InvalidTopicException => "the topic name is invalid",
+            ErrorCode.OffsetOutOfRange => "the log does not contain that offset",
+            ErrorCode.CorruptMessage => "the records are corrupt",
+            ErrorCode.MessageTooLarge => "the records are larger than the topic permits",
+            ErrorCode.LeaderNotAvailable => "the partition has no leader",
+            ErrorCode.NetworkException => "the broker does not respond",
+            ErrorCode.RequestTimedOut => "the request timed out",
+            ErrorCode.NotEnoughReplicas or ErrorCode.NotEnoughReplicasAfterAppend => "there are too few in-sync replicas",
+            ErrorCode.GroupIdNotFound => "the group does not exist",
+            ErrorCode.TransactionalIdNotFound => "the transactional id does not exist",
+            ErrorCode.ConcurrentTransactions => "the last transaction has not ended in all partitions",
+            ErrorCode.NonEmptyGroup => "the group has members",
+            ErrorCode.InvalidConfig => "the configuration is invalid",
+            ErrorCode.InvalidPartitions => "the number of partitions is invalid",
+            ErrorCode.InvalidReplicationFactor => "there are not enough brokers for so many replicas",
+            ErrorCode.InvalidRequest => "the broker does not understand the request",
+            ErrorCode.CoordinatorNotAvailable => "the coordinator is not available",
+            ErrorCode.CoordinatorLoadInProgress => "the coordinator is still loading its groups",
+            ErrorCode.UnsupportedVersion => "the broker does not support the request",
+            _ => "the broker rejected the request",
+        };
+}

@@ -1,0 +1,228 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Logs;
+using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
+
+namespace LogCluster.Admin.Groups;
+
+/// <summary>Reads, commits and deletes the offsets of groups.</summary>
+public sealed class CommitClient(Cluster cluster)
+{
+    /// <summary>The last version that identifies topics by name.</summary>
+    private const short VersionMax = 9;
+
+    /// <summary>The first version that requests several groups at once. Every broker of Kafka 4 supports it.</summary>
+    private const short BatchedVersion = 8;
+
+    /// <summary>Returns the committed offsets of a group, without those of open transactions. Empty for a group that has none.</summary>
+    /// <param name="isStable">Waits for the end of transactions that commit offsets of the group.</param>
+    public async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchAsync(string group, bool isStable = false)
+    {
+        var (error, offsets) = await cluster.Coordinators.CallAsync<SortedDictionary<TopicPartition, GroupOffset>>(
+            group,
+            async coordinator =>
+            {
+                if (coordinator.Negotiate(ApiKey.OffsetFetch, VersionMax) < BatchedVersion)
+                    throw new AdminException(
+                        $"{coordinator.Address} does not support OffsetFetch in a version that {cluster.ClientId} supports."
+                    );
+                using var response = await coordinator.SendAsync(
+                    new OffsetFetchRequest
+                    {
+                        Topics = [],
+                        Groups = [new() { GroupId = group, Topics = null }],
+                        RequireStable = isStable,
+                    },
+                    VersionMax
+                );
+                return OffsetsOf(response.Body.Groups[0]);
+            }
+        );
+        error.ThrowIfError($"Offsets of group {group}");
+        return offsets ?? [];
+    }
+
+    /// <summary>The committed offsets of groups by their names, with one request to each coordinator.</summary>
+    public async Task<Dictionary<string, SortedDictionary<TopicPartition, GroupOffset>>> FetchManyAsync(IReadOnlyList<string> groups)
+    {
+        var found = await cluster.Coordinators.TryForEachAsync(groups, FetchBatchAsync);
+        foreach (var group in groups.Where(group => !found.ContainsKey(group)))
+            found[group] = await FetchAsync(group);
+        return found;
+    }
+
+    /// <summary>The same for described groups, in their order. A group without a coordinator brings the offsets of a replica.</summary>
+    public async Task<List<SortedDictionary<TopicPartition, GroupOffset>>> OfAsync(IReadOnlyList<GroupDescription> groups)
+    {
+        var fetched = await FetchManyAsync([.. groups.Where(group => group.CopiedOffsets is null).Select(group => group.Group)]);
+        return [.. groups.Select(group => group.CopiedOffsets ?? fetched[group.Group])];
+    }
+
+    private static async Task<Dictionary<string, SortedDictionary<TopicPartition, GroupOffset>>> FetchBatchAsync(
+        BrokerConnection coordinator,
+        List<string> groups
+    )
+    {
+        var found = new Dictionary<string, SortedDictionary<TopicPartition, GroupOffset>>(StringComparer.Ordinal);
+        if (coordinator.Negotiate(ApiKey.OffsetFetch, VersionMax) < BatchedVersion)
+            return found;
+        var request = new OffsetFetchRequest { Topics = [], Groups = [] };
+        foreach (var group in groups)
+            request.Groups.Add(new() { GroupId = group, Topics = null });
+        using var response = await coordinator.SendAsync(request, VersionMax);
+        foreach (var group in response.Body.Groups)
+        {
+            if (OffsetsOf(group) is (ErrorCode.None, { } offsets))
+                found[group.GroupId] = offsets;
+        }
+
+        return found;
+    }
+
+    private static (ErrorCode, SortedDictionary<TopicPartition, GroupOffset>?) OffsetsOf(OffsetFetchResponse.OffsetFetchResponseGroup group)
+    {
+        var offsets = new SortedDictionary<TopicPartition, GroupOffset>();
+        foreach (var topic in group.Topics)
+        {
+            foreach (var partition in topic.Partitions)
+            {
+                if (partition.ErrorCode != ErrorCode.None)
+                    return (partition.ErrorCode, null);
+                if (partition.CommittedOffset >= 0)
+                    offsets[new TopicPartition(topic.Name, partition.PartitionIndex)] = new(
+                        partition.CommittedOffset,
+                        partition.CommittedLeaderEpoch,
+                        partition.Metadata
+                    );
+            }
+        }
+
+        return (group.ErrorCode, offsets);
+    }
+
+    /// <summary>
+    /// Commits as a member of a generation. Without a member id, the coordinator rejects the commit while the group has members.
+    /// </summary>
+    public async Task<ErrorCode> TryCommitAsync(
+        string group,
+        IReadOnlyDictionary<TopicPartition, GroupOffset> offsets,
+        string memberId = "",
+        int generation = -1
+    )
+    {
+        if (offsets.Count == 0)
+            return ErrorCode.None;
+        var (error, _) = await cluster.Coordinators.CallAsync<object>(group, async coordinator =>
+        {
+            using var response = await coordinator.SendAsync(
+                new OffsetCommitRequest
+                {
+                    GroupId = group,
+                    MemberId = memberId,
+                    GenerationIdOrMemberEpoch = generation,
+                    Topics =
+                    [
+                        .. offsets
+                            .GroupBy(entry => entry.Key.Topic, StringComparer.Ordinal)
+                            .Select(topic => new OffsetCommitRequest.OffsetCommitRequestTopic
+                            {
+                                Name = topic.Key,
+                                Partitions =
+                                [
+                                    .. topic.Select(entry => new OffsetCommitRequest.OffsetCommitRequestPartition
+                                    {
+                                        PartitionIndex = entry.Key.Partition,
+                                        CommittedOffset = entry.Value.Offset,
+                                        CommittedLeaderEpoch = entry.Value.LeaderEpoch,
+                                        CommittedMetadata = entry.Value.Metadata ?? "",
+                                    }),
+                                ],
+                            }),
+                    ],
+                },
+                VersionMax
+            );
+            var errors = response.Body.Topics.SelectMany(topic => topic.Partitions).Select(partition => partition.ErrorCode);
+            return (errors.FirstOrDefault(code => code != ErrorCode.None), null);
+        });
+        return error;
+    }
+
+    public async Task CommitAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets)
+    {
+        var commits = new SortedDictionary<TopicPartition, GroupOffset>(
+            offsets.ToDictionary(entry => entry.Key, entry => new GroupOffset(entry.Value, -1, null))
+        );
+        var error = await TryCommitAsync(group, commits);
+        if (error == ErrorCode.UnknownMemberId)
+            throw new AdminException($"Group {group} has a member again, so nothing was committed ({error.Name()}).");
+        error.ThrowIfError($"Offsets of group {group}");
+    }
+
+    public async Task DeleteAsync(string group, IReadOnlyCollection<TopicPartition> partitions)
+    {
+        var (error, _) = await cluster.Coordinators.CallAsync<object>(group, async coordinator =>
+        {
+            using var response = await coordinator.SendAsync(
+                new OffsetDeleteRequest
+                {
+                    GroupId = group,
+                    Topics =
+                    [
+                        .. partitions
+                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new OffsetDeleteRequest.OffsetDeleteRequestTopic
+                            {
+                                Name = topic.Key,
+                                Partitions =
+                                [
+                                    .. topic.Select(partition => new OffsetDeleteRequest.OffsetDeleteRequestPartition
+                                    {
+                                        PartitionIndex = partition.Partition,
+                                    }),
+                                ],
+                            }),
+                    ],
+                }
+            );
+            var errors = response.Body.Topics.SelectMany(topic => topic.Partitions).Select(partition => partition.ErrorCode);
+            return (
+                response.Body.ErrorCode != ErrorCode.None ? response.Body.ErrorCode : errors.FirstOrDefault(code => code != ErrorCode.None),
+                null
+            );
+        });
+        error.ThrowIfError($"Offsets of group {group}");
+    }
+
+    /// <summary>Reads the offsets of a group without a coordinator from a replica of its partition.</summary>
+    internal async Task<SortedDictionary<TopicPartition, GroupOffset>> ReadFromReplicaAsync(
+        NodeId replica,
+        TopicPartition partition,
+        string group,
+        CancellationToken cancellation
+    )
+    {
+        var offsets = new SortedDictionary<TopicPartition, GroupOffset>();
+        var fetcher = new RecordFetcher(cluster, new FetchSettings { Replica = replica, MaxWaitMs = 0 });
+        fetcher.Positions[partition] = 0;
+        await foreach (var record in fetcher.ReadAsync(cancellation))
+        {
+            var read = record.Key is null ? null : GroupRecordFrame.ReadKey(record.Key, out _);
+            if (read is not OffsetCommitKey key || key.Group != group)
+                continue;
+            var committed = new TopicPartition(key.Topic, key.Partition);
+            if (
+                record.Value is not null
+                && GroupRecordFrame.ReadValue(read.RecordType, record.Value, out _, out _) is OffsetCommitValue value
+            )
+                offsets[committed] = new GroupOffset(value.Offset, value.LeaderEpoch, value.Metadata);
+            else
+                offsets.Remove(committed);
+        }
+
+        return offsets;
+    }
+}
+
+/// <summary>A committed offset of a group; the epoch is -1 if there is none.</summary>
+public readonly record struct GroupOffset(long Offset, int LeaderEpoch, string? Metadata);

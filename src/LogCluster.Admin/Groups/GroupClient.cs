@@ -1,0 +1,211 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Groups;
+
+/// <summary>Lists, describes and deletes groups.</summary>
+public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
+{
+    /// <summary>
+    /// Asks every broker, because each knows only its own groups. Omits the groups of brokers that do not respond, and notes the gap.
+    /// </summary>
+    public async Task<IReadOnlyList<GroupInfo>> ListAsync()
+    {
+        var brokers = (await cluster.DescribeAsync([])).Brokers.Values;
+        var silent = await cluster.FindSilentAsync();
+        var lists = await Task.WhenAll(
+            brokers
+                .Where(broker => !silent.Contains(broker.Id.Value))
+                .Select(async broker => await ListAsync(await cluster.ConnectAsync(broker.Id), broker.Id))
+        );
+        return [.. lists.SelectMany(list => list).OrderBy(group => group.Group, StringComparer.Ordinal)];
+    }
+
+    /// <summary>
+    /// Describes these groups in their order, or all groups if none is named, with one request to each coordinator. For a group without a
+    /// coordinator it returns what a replica knows, and notes the gap. Throws <see cref="AdminException"/> when a group does not exist.
+    /// </summary>
+    public async Task<List<GroupDescription>> DescribeManyAsync(IReadOnlyList<string> names, CancellationToken cancellation)
+    {
+        if (names.Count == 0)
+            names = [.. (await ListAsync()).Select(group => group.Group)];
+        var found = await cluster.Coordinators.TryForEachAsync(names, DescribeBatchAsync);
+        var groups = new List<GroupDescription>();
+        foreach (var name in names)
+            groups.Add(found.GetValueOrDefault(name) ?? await DescribeOrCopyAsync(name, cancellation));
+        return groups;
+    }
+
+    /// <summary>The same, but omits groups that do not exist, and throws for one without a coordinator.</summary>
+    public async Task<List<GroupDescription>> FindManyAsync(IReadOnlyList<string> names)
+    {
+        var found = await cluster.Coordinators.TryForEachAsync(names, DescribeBatchAsync);
+        var groups = new List<GroupDescription?>();
+        foreach (var name in names)
+            groups.Add(found.GetValueOrDefault(name) ?? await FindAsync(name));
+        return [.. groups.OfType<GroupDescription>()];
+    }
+
+    private async Task<Dictionary<string, GroupDescription>> DescribeBatchAsync(BrokerConnection coordinator, List<string> names) =>
+        (await DescribeOnAsync(coordinator, names)).Found;
+
+    /// <summary>Omits groups that do not exist or have an error, and returns one of the errors.</summary>
+    private async Task<(ErrorCode Error, Dictionary<string, GroupDescription> Found)> DescribeOnAsync(
+        BrokerConnection coordinator,
+        List<string> names
+    )
+    {
+        using var response = await coordinator.SendAsync(new DescribeGroupsRequest { Groups = names });
+        var (error, found) = (ErrorCode.None, new Dictionary<string, GroupDescription>(StringComparer.Ordinal));
+        var notClassic = new HashSet<string>(StringComparer.Ordinal);
+        foreach (var group in response.Body.Groups)
+        {
+            // Before version 6 an unknown group is described as dead.
+            if (group.ErrorCode == ErrorCode.None && (group.GroupState != "Dead" || group.Members.Count > 0))
+                found[group.GroupId] = From(group);
+            else if (group.ErrorCode is ErrorCode.None or ErrorCode.GroupIdNotFound)
+                notClassic.Add(group.GroupId);
+            else
+                error = group.ErrorCode;
+        }
+
+        var listed = notClassic.Count == 0 ? [] : await ListAsync(coordinator, NodeId.None);
+        foreach (var other in listed.Where(group => notClassic.Contains(group.Group)))
+            found[other.Group] = new GroupDescription(other.Group, other.State, other.ProtocolType, "", []) { Type = other.Type };
+        return (error, found);
+    }
+
+    private async Task<GroupDescription> DescribeOrCopyAsync(string group, CancellationToken cancellation)
+    {
+        try
+        {
+            return await DescribeAsync(group);
+        }
+        catch (NoCoordinatorException e) when (e.Lost is { Replicas.Count: > 0 })
+        {
+            var replica = new NodeId(e.Lost.Replicas[0]);
+            var offsets = await commitClient.ReadFromReplicaAsync(replica, e.Lost.Partition, group, cancellation);
+            if (offsets.Count == 0)
+                throw;
+            cluster.Gaps.Add(new CopiedGroup(group, replica, e));
+            return new GroupDescription(group, "NoCoordinator", "", "", []) { CopiedOffsets = offsets };
+        }
+    }
+
+    private async Task<List<GroupInfo>> ListAsync(BrokerConnection connection, NodeId coordinator)
+    {
+        var delay = new RetryDelay(cluster.Time, cluster.Timeout);
+        while (true)
+        {
+            using var response = await connection.SendAsync(new ListGroupsRequest());
+            if (response.Body.ErrorCode == ErrorCode.CoordinatorLoadInProgress && !delay.IsOver)
+            {
+                await delay.WaitAsync();
+                continue;
+            }
+
+            // A broker without groups lists nothing.
+            if (response.Body.ErrorCode != ErrorCode.CoordinatorNotAvailable)
+                response.Body.ErrorCode.ThrowIfError($"Groups of broker {coordinator}");
+            return
+            [
+                .. response.Body.Groups.Select(group => new GroupInfo(
+                    group.GroupId,
+                    group.ProtocolType,
+                    group.GroupState,
+                    group.GroupType,
+                    coordinator
+                )),
+            ];
+        }
+    }
+
+    /// <summary>Throws <see cref="AdminException"/> when the group does not exist.</summary>
+    public async Task<GroupDescription> DescribeAsync(string group)
+    {
+        if (await FindAsync(group) is { } found)
+            return found;
+        throw new AdminException($"Group {group}: {ErrorCode.GroupIdNotFound.Describe()}.") { Error = ErrorCode.GroupIdNotFound };
+    }
+
+    /// <summary>Null when the group does not exist. A group of another type than classic is described without its members.</summary>
+    public async Task<GroupDescription?> FindAsync(string group)
+    {
+        var (error, description) = await cluster.Coordinators.CallAsync<GroupDescription>(group, async coordinator =>
+        {
+            var (code, found) = await DescribeOnAsync(coordinator, [group]);
+            return (code, found.GetValueOrDefault(group));
+        });
+        error.ThrowIfError($"Group {group}");
+        return description;
+    }
+
+    private static GroupDescription From(DescribeGroupsResponse.DescribedGroup group) =>
+        new(
+            group.GroupId,
+            group.GroupState,
+            group.ProtocolType,
+            group.ProtocolData,
+            [
+                .. group
+                    .Members.Select(member => new MemberInfo(
+                        member.MemberId,
+                        member.GroupInstanceId,
+                        member.ClientId,
+                        member.ClientHost,
+                        ConsumerAssignments.Read(group.ProtocolType, member.MemberAssignment)
+                    ))
+                    .OrderBy(member => member.MemberId, StringComparer.Ordinal),
+            ]
+        );
+
+    public async Task DeleteAsync(string group)
+    {
+        var (error, _) = await cluster.Coordinators.CallAsync<object>(group, async coordinator =>
+        {
+            using var response = await coordinator.SendAsync(new DeleteGroupsRequest { GroupsNames = [group] });
+            return (response.Body.Results[0].ErrorCode, null);
+        });
+        error.ThrowIfError($"Group {group}");
+    }
+}
+
+/// <summary>A group as its coordinator lists it.</summary>
+public sealed record GroupInfo(string Group, string ProtocolType, string State, string Type, NodeId Coordinator);
+
+/// <summary>State and members of a group.</summary>
+public sealed record GroupDescription(string Group, string State, string ProtocolType, string Protocol, IReadOnlyList<MemberInfo> Members)
+{
+    /// <summary>classic, consumer (KIP-848) or share. This client knows the members of classic groups only.</summary>
+    public string Type { get; init; } = "classic";
+
+    /// <summary>The committed offsets from a replica, while there is no coordinator; null otherwise.</summary>
+    public SortedDictionary<TopicPartition, GroupOffset>? CopiedOffsets { get; init; }
+
+    public bool IsActive => Members.Count > 0 || State is not ("Empty" or "Dead");
+
+    /// <summary>Throws <see cref="AdminException"/> and names the members, if there are any: they would overwrite the change.</summary>
+    public void RequireInactive()
+    {
+        if (IsActive && Members.Count == 0 && Type != "classic")
+            throw new AdminException(
+                $"Group {Group} is of type {Type} and {State}, so only its members can change its offsets: stop them first."
+            );
+        if (IsActive)
+            throw new AdminException(
+                $"Group {Group} is {State}, so only its members can change its offsets: stop {string.Join(", ", Members)} first."
+            );
+    }
+}
+
+/// <summary>A member of a group with its assigned partitions; null if the group is not a consumer group.</summary>
+public sealed record MemberInfo(
+    string MemberId,
+    string? InstanceId,
+    string ClientId,
+    string Host,
+    IReadOnlyList<TopicPartition>? Partitions
+)
+{
+    public override string ToString() => $"{MemberId} ({ClientId} at {Host})";
+}

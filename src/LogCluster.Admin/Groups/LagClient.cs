@@ -1,0 +1,93 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Logs;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Admin.Groups;
+
+/// <summary>Collects what <see cref="PartitionLag.Of"/> needs, for all groups together. Thread-safe.</summary>
+public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitClient commitClient, OffsetClient offsetClient)
+{
+    /// <summary>The lag of these groups, or of all if none is named. Throws <see cref="AdminException"/> for an unknown group.</summary>
+    public async Task<LagReport> ReportAsync(IReadOnlyList<string> names, CancellationToken cancellation)
+    {
+        var groups = await groupClient.DescribeManyAsync(names, cancellation);
+        var lags = await MeasureAsync(groups, cancellation);
+        return new LagReport(lags, cluster.Gaps.Take());
+    }
+
+    /// <summary>Reads the commits before the high watermarks, so records that arrive in between count. Deleted topics do not.</summary>
+    public async Task<List<GroupLag>> MeasureAsync(IReadOnlyList<GroupDescription> groups, CancellationToken cancellation)
+    {
+        var commits = await commitClient.OfAsync(groups);
+        var metadata = await cluster.DescribeAsync(PartitionLag.TopicsOf(commits.SelectMany(own => own.Keys), groups.SelectMany(Assigned)));
+        var places = metadata.Topics.Values.SelectMany(topic => topic.Places).ToList();
+        var ends = await offsetClient.FindKnownAsync(places, OffsetClient.Latest);
+        var starts = await offsetClient.FindKnownAsync(places.Where(place => ends.ContainsKey(place.Id)), OffsetClient.Earliest);
+        return await WithAgesAsync([.. groups.Zip(commits, LagOf)], cancellation);
+
+        GroupLag LagOf(GroupDescription group, SortedDictionary<TopicPartition, GroupOffset> committed)
+        {
+            var lags = PartitionLag
+                .TopicsOf(committed.Keys, Assigned(group))
+                .SelectMany(topic => metadata.Topics.GetValueOrDefault(topic)?.Places ?? [])
+                .Select(place =>
+                    PartitionLag.Of(
+                        place.Id,
+                        committed.TryGetValue(place.Id, out var commit) ? commit.Offset : null,
+                        starts.TryGetValue(place.Id, out var start) ? start.Offset : null,
+                        ends.TryGetValue(place.Id, out var end) ? end.Offset : null
+                    )
+                );
+            return new GroupLag(group, [.. lags]);
+        }
+    }
+
+    private static IEnumerable<TopicPartition> Assigned(GroupDescription group) =>
+        group.Members.SelectMany(member => member.Partitions ?? []);
+
+    private async Task<List<GroupLag>> WithAgesAsync(List<GroupLag> groups, CancellationToken cancellation)
+    {
+        var timestamps = await FetchFirstUnreadAsync(groups.SelectMany(group => group.Partitions), cancellation);
+        var nowMs = cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        return groups.ConvertAll(group => group with { Partitions = [.. group.Partitions.Select(WithAge)] });
+
+        PartitionLag WithAge(PartitionLag lag) =>
+            lag.FirstUnreadOffset is { } offset ? lag.WithAge(timestamps.GetValueOrDefault((lag.Partition, offset), -1), nowMs) : lag;
+    }
+
+    /// <summary>
+    /// The timestamps, in ms, of the first unread records; none where only transaction markers are left. A fetch names one offset of each
+    /// partition, so it serves the groups within a megabyte from there. The next fetch skips to the next group.
+    /// </summary>
+    private async Task<Dictionary<(TopicPartition, long), long>> FetchFirstUnreadAsync(
+        IEnumerable<PartitionLag> lags,
+        CancellationToken cancellation
+    )
+    {
+        var fetcher = new RecordFetcher(cluster, new FetchSettings { PartitionBytesMax = 1 << 20, MaxWaitMs = 0 });
+        var wanted = new Dictionary<TopicPartition, Queue<long>>();
+        foreach (var behind in lags.Where(lag => lag.FirstUnreadOffset is not null).GroupBy(lag => lag.Partition))
+        {
+            wanted[behind.Key] = new(behind.Select(lag => lag.FirstUnreadOffset!.Value).Order());
+            fetcher.Positions[behind.Key] = wanted[behind.Key].Peek();
+            fetcher.Ends[behind.Key] = behind.First().EndOffset!.Value;
+        }
+
+        var timestamps = new Dictionary<(TopicPartition, long), long>();
+        await foreach (var record in fetcher.ReadAsync(cancellation))
+        {
+            var offsets = wanted[record.Partition];
+            while (offsets.Count > 0 && offsets.Peek() <= record.Offset)
+                timestamps[(record.Partition, offsets.Dequeue())] = record.TimestampMs;
+            fetcher.Positions[record.Partition] = offsets.Count > 0 ? offsets.Peek() : fetcher.Ends[record.Partition];
+        }
+
+        return timestamps;
+    }
+}
+
+/// <summary>The lag of groups, and why parts of it are unknown.</summary>
+public sealed record LagReport(IReadOnlyList<GroupLag> Groups, ClusterGaps Gaps);
+
+/// <summary>A group with its lag in every partition of the topics that it reads, in their order.</summary>
+public sealed record GroupLag(GroupDescription Description, IReadOnlyList<PartitionLag> Partitions);

@@ -1,0 +1,92 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Nodes;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>A fact that a health check found: a problem, or a summary of what is in order. Immutable.</summary>
+public abstract record Finding
+{
+    private Finding() { }
+
+    public sealed record NoService : Finding;
+
+    public sealed record NoBroker(AdminException Cause) : Finding;
+
+    public sealed record CheckFailed(Exception Cause) : Finding;
+
+    public sealed record BrokersUnreachable(int Count, int Total) : Finding;
+
+    public sealed record ClientsServed : Finding;
+
+    public sealed record PartitionsUnusable(int Unwritable, int Unreadable, int Total) : Finding;
+
+    public sealed record Leaderless(IReadOnlyList<TopicPartition> Partitions) : Finding;
+
+    public sealed record BelowMinInSync(IReadOnlyList<TopicPartition> Partitions) : Finding;
+
+    public sealed record UnderReplicated(IReadOnlyList<TopicPartition> Partitions) : Finding;
+
+    public sealed record LeadersElected(int Count) : Finding;
+
+    public sealed record CoordinatorsOffline(CoordinatorKind Kind, int Count, int Total) : Finding;
+
+    public sealed record InDoubt(int Count, IReadOnlyList<int> Absent) : Finding;
+
+    public sealed record UncleanElectionPossible(IReadOnlyList<int> Absent) : Finding;
+
+    public sealed record AllInSync : Finding;
+
+    public sealed record ControllersUnknown : Finding;
+
+    public sealed record NoActiveController(int Responding, int Total) : Finding;
+
+    public sealed record ControllerSilent(ControllerStatus Controller) : Finding;
+
+    public sealed record MajorityLost : Finding;
+
+    public sealed record QuorumLed(int Leader, int Epoch, int Voters, IReadOnlyList<Finding> Late) : Finding;
+
+    public sealed record ControllerLate(int Id, double? SilenceSeconds) : Finding;
+
+    public sealed record BrokersInService(int Count) : Finding;
+
+    public sealed record WrongAddress(WrongAdvertisedAddress Address) : Finding;
+
+    public sealed record BrokerOutOfService(BrokerState Broker) : Finding;
+
+    public sealed record BrokerUnregistered(int Id) : Finding;
+
+    public sealed record DiskFailed(LogDirectoryInfo Disk) : Finding;
+
+    public sealed record DiskFull(LogDirectoryInfo Disk) : Finding;
+
+    public sealed record LogDamaged(TopicPartition Partition, NodeId Broker, long Offset, string File) : Finding;
+
+    public sealed record DisksInOrder(int Count, double? FullestPercent) : Finding;
+
+    public sealed record NoInternalTopics : Finding;
+
+    public sealed record InternalTopicsInShape : Finding;
+
+    public sealed record NotCompacted(string Topic, string Policy) : Finding;
+
+    public sealed record TooFewReplicas(string Topic, int Count, string Key, IReadOnlyList<int> Wanted) : Finding;
+
+    public sealed record TransactionsUnknown : Finding;
+
+    public sealed record NoLateTransaction : Finding;
+
+    public sealed record TransactionLate(string Id, double OpenSeconds, long WaitingCount) : Finding;
+
+    public sealed record NoTakeover : Finding;
+
+    public sealed record MayStop(StopSafety Safety) : Finding;
+
+    public sealed record MustNotStop(string Reason) : Finding;
+
+    public sealed record GroupsCounted(int Count, int Active) : Finding;
+
+    public sealed record EndlessRebalance(string Group, double Seconds, NodeId Coordinator) : Finding;
+
+    public sealed record GroupStuck(string Group, IReadOnlyList<PartitionLag> Late) : Finding;
+}

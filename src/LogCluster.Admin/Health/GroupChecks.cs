@@ -1,0 +1,66 @@
+using LogCluster.Admin.Connections;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>
+/// Finds groups that are stuck: their members are there, old records are unread, and no offset moves; or a rebalance does not end. A group
+/// without members is stopped, not stuck.
+/// </summary>
+internal static class GroupChecks
+{
+    /// <summary>A group that is less behind is no suspect.</summary>
+    private const double LateSeconds = 60;
+
+    /// <summary>Twice the default interval in which consumers commit.</summary>
+    private static readonly TimeSpan Observation = TimeSpan.FromSeconds(10);
+
+    private sealed record Suspect(string Group, bool IsRebalancing, IReadOnlyList<PartitionLag> Late);
+
+    public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, CancellationToken cancellation)
+    {
+        var groups = await admin.Groups.ListAsync();
+        var active = groups.Where(group => group.State is not ("Empty" or "Dead")).ToList();
+        var suspects = await FindSuspectsAsync(admin, active.ConvertAll(group => group.Group), cancellation);
+
+        var problems = await PartitionChecks.UncheckedAsync(admin, CoordinatorKind.Group);
+        if (suspects.Count > 0)
+            await Task.Delay(Observation, admin.Cluster.Time, cancellation);
+        foreach (var after in await FindSuspectsAsync(admin, suspects.ConvertAll(suspect => suspect.Group), cancellation))
+        {
+            var coordinator = active.First(group => group.Group == after.Group).Coordinator;
+            if (Compare(suspects.First(before => before.Group == after.Group), after, coordinator) is { } problem)
+                problems.Add(problem);
+        }
+
+        return (new Finding.GroupsCounted(groups.Count, active.Count), problems);
+    }
+
+    private static async Task<List<Suspect>> FindSuspectsAsync(AdminClient admin, List<string> names, CancellationToken cancellation)
+    {
+        var groups = (await admin.Groups.FindManyAsync(names)).ToLookup(group =>
+            group.State.EndsWith("Rebalance", StringComparison.Ordinal)
+        );
+        var suspects = groups[true].Select(group => new Suspect(group.Group, IsRebalancing: true, [])).ToList();
+        foreach (var (group, lags) in await admin.Lag.MeasureAsync([.. groups[false]], cancellation))
+        {
+            // A member that reads only new records has no commit until the first one arrives.
+            var late = lags.Where(lag => lag.Committed is not null && lag.LagSeconds >= LateSeconds).ToList();
+            if (late.Count > 0)
+                suspects.Add(new Suspect(group.Group, IsRebalancing: false, late));
+        }
+
+        return [.. suspects.OrderBy(suspect => suspect.Group, StringComparer.Ordinal)];
+    }
+
+    private static Finding? Compare(Suspect before, Suspect after, NodeId coordinator)
+    {
+        if (before.IsRebalancing || after.IsRebalancing)
+            return before.IsRebalancing && after.IsRebalancing
+                ? new Finding.EndlessRebalance(after.Group, Observation.TotalSeconds, coordinator)
+                : null;
+        var committed = before.Late.ToDictionary(lag => lag.Partition, lag => lag.Committed);
+        if (after.Late.Any(lag => !committed.TryGetValue(lag.Partition, out var old) || old != lag.Committed))
+            return null;
+        return new Finding.GroupStuck(after.Group, after.Late);
+    }
+}

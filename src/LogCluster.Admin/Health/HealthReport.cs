@@ -1,0 +1,60 @@
+using LogCluster.Admin.Connections;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>The result of one check. Without problems, <paramref name="Summary"/> says what is in order.</summary>
+public sealed record HealthCheck(string Area, Finding? Summary, IReadOnlyList<Finding> Problems)
+{
+    public bool IsHealthy => Problems.Count == 0;
+}
+
+/// <summary>All checks of a cluster. Each still shows what it can find out while others fail.</summary>
+public static class HealthReport
+{
+    /// <param name="diskPercentMax">A log directory whose disk is fuller is a problem.</param>
+    public static async Task<IReadOnlyList<HealthCheck>> RunAsync(AdminClient admin, double diskPercentMax, CancellationToken cancellation)
+    {
+        try
+        {
+            await admin.Cluster.AnyAsync();
+        }
+        catch (AdminException e)
+        {
+            return
+            [
+                new HealthCheck("clients", null, [new Finding.NoService()]),
+                new HealthCheck("brokers", null, [new Finding.NoBroker(e)]),
+            ];
+        }
+
+        return
+        [
+            await CheckAsync("clients", () => PartitionChecks.ClientsAsync(admin)),
+            await CheckAsync("controllers", () => NodeChecks.ControllersAsync(admin)),
+            await CheckAsync("brokers", () => NodeChecks.BrokersAsync(admin)),
+            await CheckAsync("leaders", () => PartitionChecks.LeadersAsync(admin)),
+            await CheckAsync("replicas", () => PartitionChecks.ReplicasAsync(admin)),
+            await CheckAsync("internal", () => InternalTopicChecks.RunAsync(admin)),
+            await CheckAsync("disks", () => NodeChecks.DisksAsync(admin, diskPercentMax)),
+            await CheckAsync("transactions", () => TransactionChecks.RunAsync(admin)),
+            await CheckAsync("groups", () => GroupChecks.RunAsync(admin, cancellation)),
+        ];
+    }
+
+    /// <summary>Whether this node may stop now without harm to the cluster.</summary>
+    public static async Task<IReadOnlyList<HealthCheck>> BeforeStopAsync(AdminClient admin, int node) =>
+        [await CheckAsync($"stop of {node}", () => StopCheck.RunAsync(admin, new NodeId(node)))];
+
+    private static async Task<HealthCheck> CheckAsync(string area, Func<Task<(Finding? Summary, List<Finding> Problems)>> check)
+    {
+        try
+        {
+            var (summary, problems) = await check();
+            return new HealthCheck(area, summary, problems);
+        }
+        catch (Exception e) when (e is AdminException or IOException)
+        {
+            return new HealthCheck(area, null, [new Finding.CheckFailed(e)]);
+        }
+    }
+}

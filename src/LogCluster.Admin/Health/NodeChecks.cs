@@ -1,0 +1,98 @@
+using LogCluster.Admin.Connections;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>Checks of controllers, brokers and their disks.</summary>
+public static class NodeChecks
+{
+    /// <summary>
+    /// Controllers fetch the metadata log at least twice a second. One that has missed three fetches does not count as responding.
+    /// </summary>
+    private const double ResponseSecondsMax = 1.5;
+
+    /// <summary>After this time the silence is a problem, also on a busy machine.</summary>
+    public const double SilenceSecondsMax = 3;
+
+    public static async Task<(Finding? Summary, List<Finding> Problems)> ControllersAsync(AdminClient admin)
+    {
+        if (await admin.Cluster.TryDescribeQuorumAsync() is { } quorum)
+            return (Describe(quorum), Silent(quorum));
+        if (!admin.Cluster.Gaps.HasNoController)
+            return (new Finding.ControllersUnknown(), []);
+        var controllers = await admin.Controllers.ProbeAsync();
+        var missing = controllers.Where(controller => !controller.Responds).ToList();
+
+        List<Finding> problems =
+        [
+            new Finding.NoActiveController(controllers.Count - missing.Count, controllers.Count),
+            .. missing.Select(controller => new Finding.ControllerSilent(controller)),
+        ];
+        if (missing.Count * 2 >= controllers.Count)
+            problems.Add(new Finding.MajorityLost());
+        return (null, problems);
+    }
+
+    private static Finding Describe(QuorumInfo quorum)
+    {
+        var late = LaterThan(quorum, ResponseSecondsMax);
+        var count = quorum.Partition.CurrentVoters.Count;
+        return new Finding.QuorumLed(quorum.Partition.LeaderId, quorum.Partition.LeaderEpoch, count, late);
+    }
+
+    private static List<Finding> Silent(QuorumInfo quorum) => LaterThan(quorum, SilenceSecondsMax);
+
+    private static List<Finding> LaterThan(QuorumInfo quorum, double seconds) =>
+        [
+            .. quorum
+                .Partition.CurrentVoters.Select(voter => (Id: voter.ReplicaId, Silence: quorum.SecondsSinceFetch(voter.ReplicaId)))
+                .Where(voter => voter.Id != quorum.Partition.LeaderId && !(voter.Silence <= seconds))
+                .OrderBy(voter => voter.Id)
+                .Select(voter => new Finding.ControllerLate(voter.Id, voter.Silence)),
+        ];
+
+    public static async Task<(Finding? Summary, List<Finding> Problems)> BrokersAsync(AdminClient admin)
+    {
+        var brokers = await admin.Nodes.DescribeBrokersAsync();
+        var known = brokers.Select(broker => broker.Info.Id.Value).ToHashSet();
+        var missing = (await admin.Cluster.DescribeAsync(null))
+            .Topics.Values.SelectMany(topic => topic.Partitions)
+            .SelectMany(partition => partition.Replicas)
+            .Where(id => !known.Contains(id))
+            .Distinct()
+            .Order();
+        return (
+            new Finding.BrokersInService(brokers.Count),
+            [
+                .. brokers
+                    .Where(broker => broker.IsFenced || !broker.Responds)
+                    .Select(broker =>
+                        admin.Cluster.Gaps.WrongAddress is { } wrong && wrong.Broker == broker.Info.Id.Value
+                            ? (Finding)new Finding.WrongAddress(wrong)
+                            : new Finding.BrokerOutOfService(broker)
+                    ),
+                .. missing.Select(id => new Finding.BrokerUnregistered(id)),
+            ]
+        );
+    }
+
+    public static async Task<(Finding? Summary, List<Finding> Problems)> DisksAsync(AdminClient admin, double percentMax)
+    {
+        var directories = await admin.Directories.DescribeAsync();
+        var problems = new List<Finding>();
+        foreach (var directory in directories)
+        {
+            if (directory.HasFailed)
+                problems.Add(new Finding.DiskFailed(directory));
+            else if (directory.UsedPercent > percentMax)
+                problems.Add(new Finding.DiskFull(directory));
+            problems.AddRange(
+                directory
+                    .Logs.Where(log => log.Damage is not null)
+                    .Select(log => new Finding.LogDamaged(log.Partition, directory.Broker, log.Damage!.Value.Offset, log.Damage.Value.File))
+            );
+        }
+
+        var fullest = directories.Max(directory => directory.UsedPercent);
+        return (new Finding.DisksInOrder(directories.Count, fullest), problems);
+    }
+}

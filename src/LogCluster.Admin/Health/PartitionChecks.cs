@@ -1,0 +1,100 @@
+using System.Globalization;
+using LogCluster.Admin.Connections;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>
+/// Checks of leaders and replicas. A broker that does not respond counts as gone, although the controller may not know yet.
+/// </summary>
+internal static class PartitionChecks
+{
+    /// <summary>The effect on clients; the other checks name the causes.</summary>
+    public static async Task<(Finding? Summary, List<Finding> Problems)> ClientsAsync(AdminClient admin)
+    {
+        var (places, _) = await PlacesAsync(admin);
+        // Clients cannot use a wrong advertised address either.
+        var unreachable = await admin.Cluster.FindSilentAsync();
+        var unreadable = places.Where(place => place.Info.IsOfflineWithout(unreachable)).ToList();
+        // Only a controller can remove a silent replica from an ISR, and until then no record with acks=all is committed.
+        var isStuck = unreachable.Count > 0 && !await admin.Cluster.HasControllerAsync();
+        var stuck = places.Where(place => isStuck && place.Info.InSync.Any(unreachable.Contains));
+        var unwritable = unreadable.Union(stuck).Union(await BelowMinimumAsync(admin, places, unreachable)).Count();
+        // Before there are partitions, all that clients need are the brokers.
+        if (places.Count == 0 && unreachable.Count > 0)
+            return (null, [new Finding.BrokersUnreachable(unreachable.Count, (await admin.Cluster.DescribeAsync([])).Brokers.Count)]);
+
+        return (
+            new Finding.ClientsServed(),
+            unwritable == 0 ? [] : [new Finding.PartitionsUnusable(unwritable, unreadable.Count, places.Count)]
+        );
+    }
+
+    public static async Task<(Finding? Summary, List<Finding> Problems)> LeadersAsync(AdminClient admin)
+    {
+        var (places, silent) = await PlacesAsync(admin);
+        var offline = places.Where(place => place.Info.IsOfflineWithout(silent)).ToList();
+        var problems = Problem(offline, ids => new Finding.Leaderless(ids));
+        if (offline.Exists(place => place.Info.InSync.Count == 0))
+            problems.AddRange(await InDoubtAsync(admin, silent));
+        return (new Finding.LeadersElected(places.Count), problems);
+    }
+
+    /// <summary>One problem if coordinators of this kind have no leader: no broker lists what they hold.</summary>
+    public static async Task<List<Finding>> UncheckedAsync(AdminClient admin, CoordinatorKind kind)
+    {
+        var (places, silent) = await PlacesAsync(admin);
+        var all = places.FindAll(place => place.Id.Topic == kind.Topic);
+        var offline = all.Count(place => place.Info.IsOfflineWithout(silent));
+
+        return offline == 0 ? [] : [new Finding.CoordinatorsOffline(kind, offline, all.Count)];
+    }
+
+    /// <summary>Names the absent brokers that partitions in doubt wait for, and the way to go on without them.</summary>
+    private static async Task<List<Finding>> InDoubtAsync(AdminClient admin, IReadOnlySet<int> silent)
+    {
+        // The metadata omits brokers that the controller has fenced.
+        var present = (await admin.Cluster.DescribeAsync([])).Brokers.Keys.Except(silent).ToHashSet();
+        var waiting = (await admin.Topics.DescribeAsync(null))
+            .SelectMany(topic => topic.Partitions)
+            .Where(partition => partition.IsInDoubt && !present.IsSupersetOf(partition.Replicas))
+            .ToList();
+        if (waiting.Count == 0)
+            return [];
+        var absent = waiting.SelectMany(partition => partition.Replicas).Except(present).Order().ToList();
+        return [new Finding.InDoubt(waiting.Count, absent), new Finding.UncleanElectionPossible(absent)];
+    }
+
+    public static async Task<(Finding? Summary, List<Finding> Problems)> ReplicasAsync(AdminClient admin)
+    {
+        var (places, silent) = await PlacesAsync(admin);
+        var lagging = places.Where(place => place.Info.InSyncWithout(silent) < place.Info.Replicas.Count).ToList();
+        var tooFew = await BelowMinimumAsync(admin, lagging, silent);
+        return (
+            new Finding.AllInSync(),
+            [.. Problem(tooFew, ids => new Finding.BelowMinInSync(ids)), .. Problem(lagging, ids => new Finding.UnderReplicated(ids))]
+        );
+    }
+
+    private static async Task<List<PartitionPlace>> BelowMinimumAsync(
+        AdminClient admin,
+        List<PartitionPlace> places,
+        IReadOnlySet<int> silent
+    )
+    {
+        var lagging = places.Where(place => place.Info.InSyncWithout(silent) < place.Info.Replicas.Count).ToList();
+        var minima = await admin.Configs.MinInSyncAsync([.. lagging.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal)]);
+        return [.. lagging.Where(place => place.Info.InSyncWithout(silent) < minima.GetValueOrDefault(place.Id.Topic, 1))];
+    }
+
+    private static async Task<(List<PartitionPlace> Places, IReadOnlySet<int> Silent)> PlacesAsync(AdminClient admin)
+    {
+        var metadata = await admin.Cluster.DescribeAsync(null);
+        var silent = (await admin.Cluster.FindSilentAsync()).ToHashSet();
+        if (admin.Cluster.Gaps.WrongAddress is { } wrong)
+            silent.Remove(wrong.Broker);
+        return ([.. metadata.Topics.Values.OrderBy(topic => topic.IsInternal).SelectMany(topic => topic.Places)], silent);
+    }
+
+    private static List<Finding> Problem(List<PartitionPlace> places, Func<List<TopicPartition>, Finding> finding) =>
+        places.Count == 0 ? [] : [finding(places.ConvertAll(place => place.Id))];
+}

@@ -1,0 +1,264 @@
+using System.Runtime.CompilerServices;
+using LogCluster.Admin.Connections;
+using LogCluster.Networking;
+using LogCluster.Protocol;
+using LogCluster.Records;
+
+namespace LogCluster.Admin.Logs;
+
+/// <summary>
+/// Reads partitions from their leaders, from the given positions up to the given ends or forever. Positions advance with the records that
+/// were returned. Used by one caller at a time.
+/// </summary>
+public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
+{
+    /// <summary>
+    /// The last version that identifies topics by name. A topic that was recreated is then simply read from its new start.
+    /// </summary>
+    private const short VersionMax = 12;
+
+    /// <summary>The next offset of each partition.</summary>
+    public SortedDictionary<TopicPartition, long> Positions { get; } = [];
+
+    /// <summary>The offset after the last requested record. A partition without an entry has no end.</summary>
+    public SortedDictionary<TopicPartition, long> Ends { get; } = [];
+
+    /// <summary>Returns records in order within each partition. Ends when every partition has reached its end.</summary>
+    public async IAsyncEnumerable<ConsumedRecord> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)
+    {
+        var records = new List<ConsumedRecord>();
+        while (Open() is { Count: > 0 })
+        {
+            await FetchAsync(records, cancellation);
+            foreach (var record in records)
+            {
+                // The position advances first with each record, so that a caller that stops early can continue from there.
+                Positions[record.Partition] = record.Offset + 1;
+                yield return record;
+            }
+
+            records.Clear();
+            foreach (var (partition, next) in _readTo)
+                Positions[partition] = Math.Max(Positions[partition], next);
+            _readTo.Clear();
+            if (_damage is not null)
+                throw _damage;
+        }
+    }
+
+    /// <summary>Ends the reading, after the records before the damage were returned.</summary>
+    private AdminException? _damage;
+
+    /// <summary>The offsets after the last batch read, including batches without a visible record.</summary>
+    private readonly SortedDictionary<TopicPartition, long> _readTo = [];
+
+    private List<TopicPartition> Open() =>
+        [
+            .. Positions
+                .Where(position => !Ends.TryGetValue(position.Key, out var end) || position.Value < end)
+                .Select(position => position.Key),
+        ];
+
+    /// <summary>Sends one fetch to each leader, or to the replica of the settings.</summary>
+    private async Task FetchAsync(List<ConsumedRecord> records, CancellationToken cancellation)
+    {
+        if (settings.Replica is not { } replica)
+        {
+            await cluster.Leaders.ForEachAsync(Open(), CallAsync);
+            return;
+        }
+
+        var failed = await CallAsync(await cluster.ConnectAsync(replica), Open());
+        if (failed is [var (partition, error), ..])
+            throw new AdminException($"{partition} on broker {replica}: {error.Describe()}.");
+
+        async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> CallAsync(
+            BrokerConnection broker,
+            IReadOnlyList<TopicPartition> partitions
+        )
+        {
+            cancellation.ThrowIfCancellationRequested();
+            var waiting = broker.SendAsync(
+                Request(partitions),
+                VersionMax,
+                cluster.Timeout + TimeSpan.FromMilliseconds(settings.MaxWaitMs)
+            );
+            using var response = await waiting.WaitAsync(cancellation);
+            return Collect(response, records);
+        }
+    }
+
+    private List<(TopicPartition, ErrorCode)> Collect(BrokerResponse<FetchResponse> response, List<ConsumedRecord> records)
+    {
+        var retries = new List<(TopicPartition, ErrorCode)>();
+        response.Body.ErrorCode.ThrowIfError("Fetch");
+        lock (records)
+        {
+            foreach (var topic in response.Body.Responses)
+            {
+                foreach (var partition in topic.Partitions)
+                {
+                    var id = new TopicPartition(topic.Topic, partition.PartitionIndex);
+                    if (partition.ErrorCode.IsRetriable() && partition.ErrorCode != ErrorCode.CorruptMessage)
+                        retries.Add((id, partition.ErrorCode));
+                    else if (partition.ErrorCode == ErrorCode.OffsetOutOfRange)
+                        throw new AdminException(
+                            $"{id} does not have offset {Positions[id]}: "
+                                + $"its log is from {partition.LogStartOffset} to {partition.HighWatermark} (OFFSET_OUT_OF_RANGE)."
+                        );
+                    else if (partition.ErrorCode == ErrorCode.CorruptMessage)
+                        _damage ??=
+                            partition.OffsetAfterDamage > Positions[id]
+                                ? Damaged(id, Positions[id], "its checksum or its header is wrong", partition.OffsetAfterDamage)
+                                : new AdminException(
+                                    $"{id}: the log of its leader is damaged at offset {Positions[id]}.",
+                                    AdminFault.DamagedRecords
+                                );
+                    else
+                        CollectPartition(id, partition, records);
+                }
+            }
+        }
+
+        return retries;
+    }
+
+    private void CollectPartition(TopicPartition id, FetchResponse.PartitionData partition, List<ConsumedRecord> records)
+    {
+        partition.ErrorCode.ThrowIfError($"{id} at offset {Positions[id]}");
+        // Only leaders say where a log ends.
+        if (settings.Replica is not null)
+            Ends[id] = partition.HighWatermark;
+        if (partition.Records.IsNull)
+            return;
+        var aborted = new AbortedTransactions(settings.IsCommittedOnly ? partition.AbortedTransactions : null);
+        var batches = new RecordBatchEnumerator(partition.Records.Memory.Span);
+        while (batches.MoveNext())
+        {
+            var batch = batches.Current;
+            if (Ends.TryGetValue(id, out var end) && batch.BaseOffset >= end)
+            {
+                _readTo[id] = end;
+                return;
+            }
+
+            if (!batch.IsCrcValid())
+            {
+                // The damage may be in the number of records, so the next batch says better where it starts.
+                var (offset, next) = (batch.BaseOffset, batch.Header.NextOffset);
+                _damage ??= Damaged(id, offset, "its checksum is wrong", batches.MoveNext() ? batches.Current.BaseOffset : next);
+                return;
+            }
+
+            var isAborted = aborted.Hides(batch);
+            if (!isAborted && !batch.Header.IsControl)
+            {
+                var isWhole = TryCollectBatch(id, batch, records);
+                if (!isWhole)
+                    return;
+            }
+
+            _readTo[id] = batch.Header.NextOffset;
+        }
+
+        if (batches.Status is BatchReadStatus.Corrupt or BatchReadStatus.UnsupportedMagic)
+            _damage ??= new AdminException(
+                $"{id}: there is no record batch at offset {_readTo.GetValueOrDefault(id, Positions[id])}.",
+                AdminFault.DamagedRecords
+            );
+    }
+
+    private static AdminException Damaged(TopicPartition id, long offset, string fault, long next) =>
+        new($"{id}: the batch at offset {offset} is damaged: {fault}.", AdminFault.DamagedRecords) { NextReadable = (id, next) };
+
+    /// <summary>False if the batch is damaged.</summary>
+    private bool TryCollectBatch(TopicPartition id, in RecordBatchView batch, List<ConsumedRecord> records)
+    {
+        var end = Ends.GetValueOrDefault(id, long.MaxValue);
+        using var reader = new RecordReader(batch);
+        while (reader.MoveNext())
+        {
+            if (reader.Current.Offset >= Positions[id] && reader.Current.Offset < end)
+                records.Add(ConsumedRecord.From(id, batch.Header, reader.Current));
+        }
+
+        if (reader.Fault != RecordFault.None)
+            _damage ??= Damaged(id, batch.BaseOffset, reader.Fault.Describe().TrimEnd('.'), batch.Header.NextOffset);
+        return reader.Fault == RecordFault.None;
+    }
+
+    private FetchRequest Request(IReadOnlyList<TopicPartition> partitions) =>
+        new()
+        {
+            MaxWaitMs = settings.MaxWaitMs,
+            MinBytes = 1,
+            MaxBytes = settings.ResponseBytesMax,
+            IsolationLevel = (sbyte)(settings.IsCommittedOnly ? 1 : 0),
+            Topics =
+            [
+                .. partitions
+                    .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                    .Select(topic => new FetchRequest.FetchTopic
+                    {
+                        Topic = topic.Key,
+                        Partitions =
+                        [
+                            .. topic.Select(partition => new FetchRequest.FetchPartition
+                            {
+                                Partition = partition.Partition,
+                                FetchOffset = Positions[partition],
+                                PartitionMaxBytes = settings.PartitionBytesMax,
+                            }),
+                        ],
+                    }),
+            ],
+        };
+}
+
+/// <summary>The settings of a fetch.</summary>
+public sealed record FetchSettings
+{
+    /// <summary>How long a broker waits for new records, in ms.</summary>
+    public int MaxWaitMs { get; init; } = 500;
+
+    /// <summary>The limit of one response. A single batch may be larger.</summary>
+    public int ResponseBytesMax { get; init; } = 50 << 20;
+
+    /// <summary>The limit of one partition in one response.</summary>
+    public int PartitionBytesMax { get; init; } = 4 << 20;
+
+    /// <summary>Reads from this broker, also if it only follows; null to read from the leaders.</summary>
+    public NodeId? Replica { get; init; }
+
+    /// <summary>Omits records of open and aborted transactions.</summary>
+    public bool IsCommittedOnly { get; init; }
+}
+
+/// <summary>
+/// Finds the batches of one partition that belong to aborted transactions (KIP-98): those of a producer between the first offset in the
+/// response and the abort marker. The caller passes the batches in order.
+/// </summary>
+internal sealed class AbortedTransactions(IEnumerable<FetchResponse.AbortedTransaction>? reported)
+{
+    private readonly Queue<FetchResponse.AbortedTransaction> _upcoming = new(
+        (reported ?? []).OrderBy(transaction => transaction.FirstOffset)
+    );
+    private readonly HashSet<long> _open = [];
+
+    public bool Hides(in RecordBatchView batch)
+    {
+        while (_upcoming.TryPeek(out var next) && next.FirstOffset <= batch.LastOffset)
+            _open.Add(_upcoming.Dequeue().ProducerId);
+        if (!batch.Header.IsTransactional || !_open.Contains(batch.Header.ProducerId))
+            return false;
+        if (batch.Header.IsControl && IsAbort(batch))
+            _open.Remove(batch.Header.ProducerId);
+        return true;
+    }
+
+    private static bool IsAbort(in RecordBatchView batch)
+    {
+        using var records = new RecordReader(batch);
+        return records.MoveNext() && EndTransactionMarker.TryRead(records.Current, out var marker) && !marker.IsCommit;
+    }
+}

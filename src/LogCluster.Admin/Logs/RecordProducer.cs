@@ -1,0 +1,183 @@
+using System.Buffers.Binary;
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Records.Compression;
+
+namespace LogCluster.Admin.Logs;
+
+/// <summary>
+/// Produces records to one topic. It is idempotent: a batch that is sent again after a broken connection is written once. Appending waits
+/// when too many batches are in flight. Used by one caller at a time, which disposes it.
+/// </summary>
+public sealed class RecordProducer : IDisposable
+{
+    /// <summary>The most batches in flight, over all partitions.</summary>
+    private const int InFlightMax = 16;
+
+    private readonly Cluster _cluster;
+    private readonly ProducerSettings _settings;
+    private readonly ProducerIdentity? _identity;
+    private readonly SortedDictionary<int, PartitionProducer> _partitions = [];
+    private readonly Queue<Task> _inFlight = new();
+    private readonly TopicInfo _topic;
+    private readonly List<int> _withLeader;
+    private int _sticky;
+
+    private RecordProducer(Cluster cluster, TopicInfo topic, ProducerSettings settings, ProducerIdentity? identity)
+    {
+        _withLeader =
+        [
+            .. topic
+                .Partitions.Where(partition => partition.Leader != NodeId.None && !settings.Lost.Contains(partition.Partition))
+                .Select(partition => partition.Partition),
+        ];
+        _cluster = cluster;
+        _topic = topic;
+        _settings = settings;
+        _identity = identity;
+    }
+
+    public IReadOnlyDictionary<int, ProducedRange> Produced => _partitions.ToDictionary(entry => entry.Key, entry => entry.Value.Produced);
+
+    public static async Task<RecordProducer> CreateAsync(Cluster cluster, TopicInfo topic, ProducerSettings settings)
+    {
+        if (CodecSupport.Installed.FindProblem(settings.Codec) is { } problem)
+            throw new AdminException(problem);
+        var identity = settings.Acks == ProducerSettings.AllReplicas ? await ProducerIdentity.RequestAsync(cluster) : null;
+        return new RecordProducer(cluster, topic, settings, identity);
+    }
+
+    /// <summary>Without a partition the key determines it; without a key each batch goes to the next partition that has a leader.</summary>
+    public async ValueTask AppendAsync(int? partition, long timestampMs, byte[]? key, byte[]? value, IReadOnlyList<RecordHeader> headers)
+    {
+        var chosen = partition
+            ?? (
+                key is not null ? Partitioner.ForKey(key, _topic.Partitions.Count)
+                : _withLeader.Count > 0 ? _withLeader[_sticky % _withLeader.Count]
+                : _sticky % _topic.Partitions.Count
+            );
+        if (!_partitions.TryGetValue(chosen, out var producer))
+            _partitions[chosen] = producer = new PartitionProducer(_cluster, new TopicPartition(_topic.Name, chosen), _settings, _identity);
+        if (!producer.IsEmpty && producer.FillingBytes + (key?.Length ?? 0) + (value?.Length ?? 0) > _settings.BatchBytes)
+            await SendAsync(producer);
+        producer.Append(timestampMs, key, value, headers);
+    }
+
+    private async Task SendAsync(PartitionProducer producer)
+    {
+        while (_inFlight.Count >= InFlightMax || (_inFlight.TryPeek(out var oldest) && oldest.IsCompleted))
+            await _inFlight.Dequeue();
+        _inFlight.Enqueue(producer.Send());
+        _sticky++;
+    }
+
+    /// <summary>Completes when all records are acknowledged.</summary>
+    public async Task FlushAsync()
+    {
+        foreach (var producer in _partitions.Values.Where(producer => !producer.IsEmpty))
+            await SendAsync(producer);
+        while (_inFlight.TryDequeue(out var sent))
+            await sent;
+    }
+
+    public void Dispose()
+    {
+        foreach (var producer in _partitions.Values)
+            producer.Dispose();
+    }
+}
+
+/// <summary>The settings of a producer.</summary>
+public sealed record ProducerSettings
+{
+    public CompressionCodec Codec { get; init; }
+
+    public const short AllReplicas = -1;
+
+    /// <summary>-1: all in-sync replicas acknowledge; 1: the leader does; 0: there is no response.</summary>
+    public short Acks { get; init; } = AllReplicas;
+
+    /// <summary>
+    /// The size of a batch before compression. A larger record gets a batch of its own. Half of what topics accept by default.
+    /// </summary>
+    public int BatchBytes { get; init; } = 512 << 10;
+
+    /// <summary>Partitions whose leader does not respond and cannot be replaced. Records without a key go to others.</summary>
+    public IReadOnlyCollection<int> Lost { get; init; } = [];
+}
+
+/// <summary>A producer id with its epoch, assigned by the cluster.</summary>
+internal sealed record ProducerIdentity(long Id, short Epoch)
+{
+    /// <summary>After this time without a response, the caller looks whether there is a controller that could assign the id.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+
+    public static async Task<ProducerIdentity> RequestAsync(Cluster cluster)
+    {
+        var delay = new RetryDelay(cluster.Time, cluster.Timeout);
+        while (true)
+        {
+            var request = cluster.CallAnyAsync(any =>
+                any.SendAsync(
+                    new InitProducerIdRequest
+                    {
+                        TransactionalId = null,
+                        TransactionTimeoutMs = cluster.TimeoutMs,
+                        ProducerEpoch = -1,
+                    }
+                )
+            );
+            if (await Task.WhenAny(request, Task.Delay(Patience, cluster.Time)) != request)
+                await RequireControllerAsync(cluster);
+            using var response = await request;
+            if (response.Body.ErrorCode.IsRetriable() && !delay.IsOver)
+            {
+                await delay.WaitAsync();
+                continue;
+            }
+
+            if (response.Body.ErrorCode.IsRetriable())
+                await RequireControllerAsync(cluster);
+            response.Body.ErrorCode.ThrowIfError("Producer id");
+            return new ProducerIdentity(response.Body.ProducerId, response.Body.ProducerEpoch);
+        }
+    }
+
+    private static async Task RequireControllerAsync(Cluster cluster)
+    {
+        if (!await cluster.WaitForControllerAsync())
+            throw new AdminException("The controllers have no majority, so a new producer gets no id.", AdminFault.NoProducerId);
+    }
+}
+
+/// <summary>Chooses partitions like Kafka's producer: by the murmur2 hash of the key, or another one for each batch without keys.</summary>
+internal static class Partitioner
+{
+    private const uint Seed = 0x9747b28c;
+    private const uint Multiplier = 0x5bd1e995;
+
+    public static int ForKey(ReadOnlySpan<byte> key, int partitionCount) => (int)(Murmur2(key) & 0x7fffffff) % partitionCount;
+
+    private static uint Murmur2(ReadOnlySpan<byte> data)
+    {
+        var hash = Seed ^ (uint)data.Length;
+        while (data.Length >= sizeof(uint))
+        {
+            var word = BinaryPrimitives.ReadUInt32LittleEndian(data) * Multiplier;
+            word = (word ^ (word >> 24)) * Multiplier;
+            hash = (hash * Multiplier) ^ word;
+            data = data[sizeof(uint)..];
+        }
+
+        if (data.Length > 0)
+        {
+            for (var i = data.Length - 1; i >= 0; i--)
+                hash ^= (uint)data[i] << (8 * i);
+            hash *= Multiplier;
+        }
+
+        hash = (hash ^ (hash >> 13)) * Multiplier;
+        return hash ^ (hash >> 15);
+    }
+}

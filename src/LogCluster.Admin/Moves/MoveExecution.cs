@@ -1,0 +1,118 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Moves.Planning;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Admin.Moves;
+
+/// <summary>
+/// Carries out moves, some at a time. The controller lets the old replicas of a partition go only when all new ones are in sync, so a move
+/// never costs redundancy. It goes on without this client, and the next run finds it. Used by one caller.
+/// </summary>
+/// <param name="patience">How long all moves may take; null for any time.</param>
+public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, TimeSpan? patience, CancellationToken cancellation)
+{
+    /// <summary>Enough to keep all brokers busy, and few enough that each move is soon complete.</summary>
+    private const int UnderWayMax = 100;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>A broker that restarts is back within this time.</summary>
+    private static readonly TimeSpan TargetPatience = TimeSpan.FromSeconds(60);
+
+    private readonly long _started = admin.Cluster.Time.GetTimestamp();
+
+    /// <summary>The brokers that were out of service at the last check.</summary>
+    private HashSet<int> _missing = [];
+    private bool _hasBegun;
+    private long _checkedAt = admin.Cluster.Time.GetTimestamp();
+    private long _respondedAt = admin.Cluster.Time.GetTimestamp();
+
+    /// <summary>
+    /// Completes when these moves and the <paramref name="resumed"/> ones of an earlier run are complete. Throws
+    /// <see cref="AdminException"/> when the time is over or the caller cancels it.
+    /// </summary>
+    /// <param name="onProgress">Gets the number of partitions that have moved, and that of all.</param>
+    public async Task RunAsync(IReadOnlyList<ReplicaMove> moves, IEnumerable<TopicPartition> resumed, Action<int, int> onProgress)
+    {
+        var waiting = new Queue<ReplicaMove>(moves);
+        var own = moves.Select(move => move.Partition.Id).Concat(resumed).ToHashSet();
+
+        for (var done = 0; done < own.Count; )
+        {
+            try
+            {
+                var underWay = await admin.Reassignments.ListAsync();
+                _respondedAt = admin.Cluster.Time.GetTimestamp();
+                var movingCount = underWay.Count(move => own.Contains(move.Partition));
+
+                done = own.Count - waiting.Count - movingCount;
+                onProgress(done, own.Count);
+                if (admin.Cluster.Time.GetElapsedTime(_checkedAt) > TargetPatience)
+                    await CheckTargetsAsync(underWay.Where(move => own.Contains(move.Partition)));
+                // However short the wait, the first moves begin.
+                _hasBegun |= movingCount + done > 0;
+                var isOverdue = _hasBegun && admin.Cluster.Time.GetElapsedTime(_started) > patience;
+                if (done < own.Count && (cancellation.IsCancellationRequested || isOverdue))
+                {
+                    throw new AdminException(
+                        $"{done} of {own.Count} partitions have moved, and {movingCount} are moving.",
+                        AdminFault.MovesUnfinished
+                    );
+                }
+
+                if (waiting.Count > 0 && movingCount <= UnderWayMax / 2)
+                    await BeginAsync(waiting, UnderWayMax - movingCount, underWay);
+                else if (done < own.Count)
+                    await Task.Delay(PollInterval, admin.Cluster.Time, CancellationToken.None);
+            }
+            catch (Exception e)
+                when (e is IOException or NoBrokerException && admin.Cluster.Time.GetElapsedTime(_respondedAt) < admin.Cluster.Timeout)
+            {
+                // The broker may have stopped. Another one responds, and a move that began twice is the same move.
+                await Task.Delay(PollInterval, admin.Cluster.Time, CancellationToken.None);
+            }
+        }
+
+        foreach (var some in moves.Select(move => move.Partition.Id).Chunk(UnderWayMax))
+            await admin.Reassignments.ElectLeadersAsync(some);
+    }
+
+    /// <summary>Fails when a broker that is to get replicas stays out of service: the caller would wait without an end.</summary>
+    private async Task CheckTargetsAsync(IEnumerable<MoveUnderWay> moves)
+    {
+        var missing = (await admin.Nodes.DescribeBrokersAsync())
+            .Where(broker => broker.IsFenced || !broker.Responds)
+            .Select(broker => broker.Info.Id.Value)
+            .ToHashSet();
+        admin.Cluster.Gaps.Take();
+        foreach (var move in moves)
+        {
+            if (move.Adding.Where(id => missing.Contains(id) && _missing.Contains(id)).ToList() is [var id, ..])
+                throw new AdminException(
+                    $"Broker {id} is out of service, so {move.Partition} cannot finish its move.",
+                    AdminFault.MoveTargetLost
+                );
+        }
+
+        (_missing, _checkedAt) = (missing, admin.Cluster.Time.GetTimestamp());
+    }
+
+    private async Task BeginAsync(Queue<ReplicaMove> waiting, int count, IReadOnlyList<MoveUnderWay> underWay)
+    {
+        var next = waiting.Take(count).ToList();
+        await throttle.LimitAsync(next, underWay);
+        var failed = await admin.Reassignments.ReassignAsync(
+            next.Select(move => (move.Partition.Id, (IReadOnlyList<int>?)move.Target)),
+            keepsFactor: true
+        );
+        foreach (var (partition, (error, reason)) in failed)
+        {
+            // Somebody has deleted the topic.
+            if (error != ErrorCode.UnknownTopicOrPartition)
+                throw new AdminException($"{partition}: {reason}.");
+        }
+
+        for (var i = 0; i < next.Count; i++)
+            waiting.Dequeue();
+    }
+}

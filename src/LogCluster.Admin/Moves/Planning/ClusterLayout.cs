@@ -1,0 +1,58 @@
+namespace LogCluster.Admin.Moves.Planning;
+
+/// <summary>The brokers of a cluster, and the replicas that they have when the moves under way are complete. Immutable.</summary>
+public sealed record ClusterLayout(IReadOnlyList<BrokerPlace> Brokers, IReadOnlyList<PartitionReplicas> Partitions)
+{
+    /// <summary>The load of each broker, in the order of their ids, once these moves are complete.</summary>
+    public IReadOnlyList<BrokerTotals> TotalsAfter(IEnumerable<ReplicaMove> moves)
+    {
+        var targets = moves.ToDictionary(move => move.Partition.Id, move => move.Target);
+        var totals = new SortedDictionary<int, BrokerTotals>(
+            Brokers.ToDictionary(broker => broker.Id, broker => new BrokerTotals(broker, 0, 0, 0))
+        );
+        foreach (var partition in Partitions)
+        {
+            var replicas = targets.GetValueOrDefault(partition.Id, partition.Replicas);
+            foreach (var id in replicas.Where(totals.ContainsKey))
+                totals[id] = totals[id].With(partition, leads: id == replicas[0]);
+        }
+
+        return [.. totals.Values];
+    }
+}
+
+/// <summary>A registered broker.</summary>
+/// <param name="Rack">Empty without <c>broker.rack</c>.</param>
+/// <param name="IsInService">False for a broker that is fenced or does not respond: a replica there would not become in sync.</param>
+public sealed record BrokerPlace(int Id, string Rack, bool IsInService);
+
+/// <summary>A partition with its replicas, the preferred leader first.</summary>
+/// <param name="Bytes">The size of one replica; 0 if unknown.</param>
+public sealed record PartitionReplicas(TopicPartition Id, IReadOnlyList<int> Replicas, long Bytes)
+{
+    /// <summary>False while no replica can serve the records that a new one would copy.</summary>
+    public bool HasLeader { get; init; } = true;
+}
+
+/// <summary>New replicas for a partition. If they are the old ones in another order, only the preferred leader changes.</summary>
+public sealed record ReplicaMove(PartitionReplicas Partition, IReadOnlyList<int> Target)
+{
+    public IEnumerable<int> Adding => Target.Except(Partition.Replicas);
+
+    public IEnumerable<int> Removing => Partition.Replicas.Except(Target);
+
+    /// <summary>The bytes to copy.</summary>
+    public long Bytes => Adding.Count() * Partition.Bytes;
+}
+
+/// <summary>The load of a broker. It leads the partitions of which it is the preferred leader.</summary>
+public sealed record BrokerTotals(BrokerPlace Broker, int ReplicaCount, int LeaderCount, long Bytes)
+{
+    public BrokerTotals With(PartitionReplicas partition, bool leads) =>
+        this with
+        {
+            ReplicaCount = ReplicaCount + 1,
+            LeaderCount = LeaderCount + (leads ? 1 : 0),
+            Bytes = Bytes + partition.Bytes,
+        };
+}

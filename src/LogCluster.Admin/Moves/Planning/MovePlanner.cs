@@ -1,0 +1,172 @@
+namespace LogCluster.Admin.Moves.Planning;
+
+/// <summary>
+/// Plans moves of replicas: from brokers that leave the cluster, or until all brokers have the same load. No plan puts two replicas of a
+/// partition on one broker, or more of them into one rack than necessary. Pure functions.
+/// </summary>
+public static class MovePlanner
+{
+    /// <summary>Enough partitions to choose a good one from, so that a plan for many partitions takes seconds.</summary>
+    private const int CandidatesMax = 2_000;
+
+    /// <summary>A smaller difference between two disks is not worth the copying.</summary>
+    private const long UnevenBytesMin = 1_000_000_000;
+
+    /// <summary>The same as a part of what a broker has on average.</summary>
+    private const double UnevenShareMin = 0.2;
+
+    /// <summary>Why these brokers cannot leave without a loss, in one sentence; null if they can.</summary>
+    public static string? FaultOfDrain(ClusterLayout layout, IReadOnlySet<int> leaving)
+    {
+        var concerned = layout.Partitions.Where(partition => partition.Replicas.Any(leaving.Contains)).ToList();
+        if (concerned.FindAll(partition => !partition.HasLeader) is { Count: > 0 } offline)
+            return $"{Excerpt.OfNames(offline.ConvertAll(partition => $"{partition.Id}"))} cannot be copied without a leader. "
+                + "Start the brokers that have the records.";
+        var remaining = layout
+            .Brokers.Where(broker => broker.IsInService && !leaving.Contains(broker.Id))
+            .Select(broker => broker.Id)
+            .ToList();
+        var tooLarge = concerned.FindAll(partition =>
+            remaining.Except(partition.Replicas).Count() < partition.Replicas.Count(leaving.Contains)
+        );
+        return tooLarge.Count == 0
+            ? null
+            : $"{remaining.Count} broker{(remaining.Count == 1 ? "" : "s")} would remain, too few for the "
+                + $"{tooLarge.Max(partition => partition.Replicas.Count)} replicas of "
+                + $"{Excerpt.OfNames([.. tooLarge.Select(partition => partition.Id.Topic).Distinct(StringComparer.Ordinal)])}.";
+    }
+
+    /// <summary>Replaces every replica on a leaving broker. The caller has checked <see cref="FaultOfDrain"/>.</summary>
+    public static IReadOnlyList<ReplicaMove> Drain(ClusterLayout layout, IReadOnlySet<int> leaving)
+    {
+        var placement = new Placement(layout, broker => broker.IsInService && !leaving.Contains(broker.Id));
+        var moved = new List<int>();
+        for (var partition = 0; partition < placement.PartitionCount; partition++)
+        {
+            var topic = placement.Partition(partition).Id.Topic;
+            foreach (var from in layout.Partitions[partition].Replicas.Where(leaving.Contains))
+            {
+                placement.Replace(
+                    partition,
+                    from,
+                    placement
+                        .Takers.Where(taker => !taker.Partitions.Contains(partition))
+                        .MinBy(taker =>
+                            (
+                                placement.CountInRack(partition, taker.Broker.Rack, from),
+                                taker.Partitions.Count,
+                                taker.CountOf(topic),
+                                taker.Broker.Id
+                            )
+                        )!
+                );
+                moved.Add(partition);
+            }
+        }
+
+        new LeaderBalance(placement, moved.Distinct()).Even();
+        return placement.Moves();
+    }
+
+    /// <summary>
+    /// Evens out replicas with as few moves as possible, and then leaders. Among the replicas that could move, it takes those that even out
+    /// the bytes. If disks still differ much, brokers exchange replicas.
+    /// </summary>
+    public static IReadOnlyList<ReplicaMove> Rebalance(ClusterLayout layout)
+    {
+        var placement = new Placement(layout, broker => broker.IsInService);
+        for (var hasMoved = true; hasMoved; )
+            hasMoved = TryMoveOne(placement) || TryExchange(placement);
+
+        new LeaderBalance(placement, Enumerable.Range(0, placement.PartitionCount)).Even();
+        return placement.Moves();
+    }
+
+    /// <summary>Moves a replica from the fullest broker to the emptiest one, or between the next pair if racks forbid that.</summary>
+    private static bool TryMoveOne(Placement placement)
+    {
+        var loads = placement.Takers.OrderBy(taker => taker.Partitions.Count).ToList();
+        foreach (var from in Enumerable.Reverse(loads))
+        {
+            foreach (var to in loads.TakeWhile(taker => taker.Partitions.Count <= from.Partitions.Count - 2))
+            {
+                if (ChooseOne(placement, from, to) is not { } partition)
+                    continue;
+                placement.Replace(partition, from.Broker.Id, to);
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private static int? ChooseOne(Placement placement, BrokerLoad from, BrokerLoad to)
+    {
+        // If every move takes this much, the bytes are even when the replicas are.
+        var wantedBytes = (from.Bytes - to.Bytes) / (from.Partitions.Count - to.Partitions.Count);
+        return from
+            .Partitions.Where(partition => MayMove(placement, partition, from, to))
+            .Take(CandidatesMax)
+            .Select(partition => (Partition: partition, Topic: placement.Partition(partition).Id.Topic))
+            .OrderByDescending(candidate => from.CountOf(candidate.Topic) - to.CountOf(candidate.Topic))
+            .ThenBy(candidate => Math.Abs(placement.Partition(candidate.Partition).Bytes - wantedBytes))
+            .Select(candidate => (int?)candidate.Partition)
+            .FirstOrDefault();
+    }
+
+    /// <summary>
+    /// Exchanges two replicas between the fullest and the emptiest disk if that takes away at least a tenth of their difference.
+    /// </summary>
+    private static bool TryExchange(Placement placement)
+    {
+        if (placement.Takers.Count == 0)
+            return false;
+        var (full, empty) = (placement.Takers.MaxBy(taker => taker.Bytes)!, placement.Takers.MinBy(taker => taker.Bytes)!);
+        var gap = full.Bytes - empty.Bytes;
+        if (gap < Math.Max(UnevenBytesMin, UnevenShareMin * placement.Takers.Average(taker => taker.Bytes)))
+            return false;
+        var smaller = Exchangeable(placement, empty, full);
+        var best = Exchangeable(placement, full, empty)
+            .SelectMany(large =>
+                NearestTo(smaller, large.Bytes - (gap / 2))
+                    .Select(small => (Large: large, Small: small, Difference: large.Bytes - small.Bytes))
+            )
+            .Where(pair => pair.Difference >= gap / 20 && pair.Difference <= gap * 3 / 4)
+            .OrderBy(pair => Math.Abs(pair.Difference - (gap / 2)))
+            .Take(1)
+            .ToList();
+        foreach (var (large, small, _) in best)
+        {
+            placement.Replace(large.Partition, full.Broker.Id, empty);
+            placement.Replace(small.Partition, empty.Broker.Id, full);
+        }
+
+        return best.Count > 0;
+    }
+
+    /// <summary>The replicas that may move to the other broker, the smallest first.</summary>
+    private static List<(long Bytes, int Partition)> Exchangeable(Placement placement, BrokerLoad from, BrokerLoad to) =>
+        [
+            .. from
+                .Partitions.Where(partition => MayMove(placement, partition, from, to))
+                .Select(partition => (placement.Partition(partition).Bytes, partition))
+                .Order(),
+        ];
+
+    /// <summary>The one or two replicas whose size comes nearest.</summary>
+    private static IEnumerable<(long Bytes, int Partition)> NearestTo(List<(long Bytes, int Partition)> sorted, long bytes)
+    {
+        var at = sorted.BinarySearch((bytes, 0));
+        at = at < 0 ? ~at : at;
+        return sorted.Skip(at - 1).Take(at == 0 ? 1 : 2);
+    }
+
+    /// <summary>A partition without a leader cannot be copied.</summary>
+    private static bool MayMove(Placement placement, int partition, BrokerLoad from, BrokerLoad to) =>
+        placement.Partition(partition).HasLeader && !to.Partitions.Contains(partition) && KeepsRacks(placement, partition, from, to);
+
+    private static bool KeepsRacks(Placement placement, int partition, BrokerLoad from, BrokerLoad to) =>
+        from.Broker.Rack == to.Broker.Rack
+        || placement.CountInRack(partition, to.Broker.Rack, from.Broker.Id)
+            <= placement.CountInRack(partition, from.Broker.Rack, from.Broker.Id);
+}

@@ -1,0 +1,94 @@
+namespace LogCluster.Admin.Moves.Planning;
+
+/// <summary>
+/// The replicas of all partitions while a planner changes them, with the load of each broker. Partitions go by their place in the layout.
+/// </summary>
+internal sealed class Placement
+{
+    private readonly ClusterLayout _layout;
+    private readonly int[][] _replicas;
+    private readonly SortedDictionary<int, BrokerLoad> _loads = [];
+
+    /// <param name="takesReplicas">The brokers that may get replicas.</param>
+    public Placement(ClusterLayout layout, Func<BrokerPlace, bool> takesReplicas)
+    {
+        _layout = layout;
+        _replicas = [.. layout.Partitions.Select(partition => partition.Replicas.ToArray())];
+        foreach (var broker in layout.Brokers)
+            _loads[broker.Id] = new BrokerLoad(broker);
+        for (var partition = 0; partition < _replicas.Length; partition++)
+        {
+            foreach (var load in _replicas[partition].Where(_loads.ContainsKey).Select(id => _loads[id]))
+                load.Add(partition, layout.Partitions[partition]);
+        }
+
+        Takers = [.. layout.Brokers.Where(takesReplicas).OrderBy(broker => broker.Id).Select(broker => _loads[broker.Id])];
+    }
+
+    /// <summary>The brokers that may get replicas, in the order of their ids.</summary>
+    public IReadOnlyList<BrokerLoad> Takers { get; }
+
+    public int PartitionCount => _replicas.Length;
+
+    public PartitionReplicas Partition(int partition) => _layout.Partitions[partition];
+
+    public IReadOnlyList<int> ReplicasOf(int partition) => _replicas[partition];
+
+    /// <summary>How many replicas the partition has in this rack, without that of one broker.</summary>
+    public int CountInRack(int partition, string rack, int without) =>
+        _replicas[partition].Count(id => id != without && _loads.TryGetValue(id, out var load) && load.Broker.Rack == rack);
+
+    /// <summary>The new replica takes the place of the old one, also as the preferred leader.</summary>
+    public void Replace(int partition, int from, BrokerLoad to)
+    {
+        var replicas = _replicas[partition];
+        replicas[Array.IndexOf(replicas, from)] = to.Broker.Id;
+        if (_loads.TryGetValue(from, out var load))
+            load.Remove(partition, _layout.Partitions[partition]);
+        to.Add(partition, _layout.Partitions[partition]);
+    }
+
+    /// <summary>Makes another replica the preferred leader.</summary>
+    public void Promote(int partition, int leader)
+    {
+        var replicas = _replicas[partition];
+        var place = Array.IndexOf(replicas, leader);
+        (replicas[0], replicas[place]) = (replicas[place], replicas[0]);
+    }
+
+    public IReadOnlyList<ReplicaMove> Moves() =>
+        [
+            .. _layout
+                .Partitions.Select((partition, at) => new ReplicaMove(partition, _replicas[at]))
+                .Where(move => !move.Target.SequenceEqual(move.Partition.Replicas)),
+        ];
+}
+
+/// <summary>The replicas of one broker in a <see cref="Placement"/>.</summary>
+internal sealed class BrokerLoad(BrokerPlace broker)
+{
+    private readonly HashSet<int> _partitions = [];
+    private readonly SortedDictionary<string, int> _countByTopic = new(StringComparer.Ordinal);
+
+    public BrokerPlace Broker => broker;
+
+    public IReadOnlySet<int> Partitions => _partitions;
+
+    public long Bytes { get; private set; }
+
+    public int CountOf(string topic) => _countByTopic.GetValueOrDefault(topic);
+
+    public void Add(int partition, PartitionReplicas replicas)
+    {
+        _partitions.Add(partition);
+        _countByTopic[replicas.Id.Topic] = CountOf(replicas.Id.Topic) + 1;
+        Bytes += replicas.Bytes;
+    }
+
+    public void Remove(int partition, PartitionReplicas replicas)
+    {
+        _partitions.Remove(partition);
+        _countByTopic[replicas.Id.Topic] = CountOf(replicas.Id.Topic) - 1;
+        Bytes -= replicas.Bytes;
+    }
+}

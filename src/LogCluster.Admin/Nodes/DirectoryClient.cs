@@ -1,0 +1,120 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Nodes;
+
+/// <summary>Reads the log directories of brokers with the sizes of their logs (KIP-113, KIP-827).</summary>
+public sealed class DirectoryClient(Cluster cluster)
+{
+    /// <summary>Asks all brokers at the same time. Omits those that do not respond, and notes the gap.</summary>
+    public async Task<IReadOnlyList<LogDirectoryInfo>> DescribeAsync()
+    {
+        var brokers = (await cluster.DescribeAsync([])).Brokers.Values;
+        var silent = await cluster.FindSilentAsync();
+        var directories = await Task.WhenAll(
+            brokers
+                .Where(broker => !silent.Contains(broker.Id.Value))
+                .Select(async broker =>
+                {
+                    var connection = await cluster.ConnectAsync(broker.Id);
+                    using var response = await connection.SendAsync(new DescribeLogDirsRequest { Topics = null });
+                    response.Body.ErrorCode.ThrowIfError($"Log directories of broker {broker.Id}");
+                    return response.Body.Results.Select(result => From(broker.Id, result)).ToList();
+                })
+        );
+        return [.. directories.SelectMany(found => found)];
+    }
+
+    /// <summary>Begins to move replicas of a broker to another of its log directories, and returns the error of each.</summary>
+    public async Task<Dictionary<TopicPartition, ErrorCode>> MoveAsync(NodeId broker, string path, IEnumerable<TopicPartition> partitions)
+    {
+        var connection = await cluster.ConnectAsync(broker);
+        using var response = await connection.SendAsync(
+            new AlterReplicaLogDirsRequest
+            {
+                Dirs =
+                [
+                    new()
+                    {
+                        Path = path,
+                        Topics =
+                        [
+                            .. partitions
+                                .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                                .Select(topic => new AlterReplicaLogDirsRequest.AlterReplicaLogDirTopic
+                                {
+                                    Name = topic.Key,
+                                    Partitions = [.. topic.Select(partition => partition.Partition)],
+                                }),
+                        ],
+                    },
+                ],
+            }
+        );
+        return response
+            .Body.Results.SelectMany(topic =>
+                topic.Partitions.Select(partition =>
+                    (Name: new TopicPartition(topic.TopicName, partition.PartitionIndex), partition.ErrorCode)
+                )
+            )
+            .ToDictionary(result => result.Name, result => result.ErrorCode);
+    }
+
+    private static LogDirectoryInfo From(NodeId broker, DescribeLogDirsResponse.DescribeLogDirsResult result) =>
+        new(
+            broker,
+            result.LogDir,
+            result.ErrorCode,
+            result.TotalBytes < 0 ? null : result.TotalBytes,
+            result.UsableBytes < 0 ? null : result.UsableBytes,
+            [
+                .. result.Topics.SelectMany(topic =>
+                    topic.Partitions.Select(partition => new LogSize(
+                        new TopicPartition(topic.Name, partition.PartitionIndex),
+                        partition.PartitionSize
+                    )
+                    {
+                        Damage = partition.DamagedOffset < 0 ? null : (partition.DamagedOffset, partition.DamagedFile),
+                        IsFuture = partition.IsFutureKey,
+                    })
+                ),
+            ]
+        )
+        {
+            IsCordoned = result.IsCordoned,
+        };
+}
+
+/// <summary>A log directory of a broker. The sizes of the disk are null before Kafka 3.3.</summary>
+public sealed record LogDirectoryInfo(
+    NodeId Broker,
+    string Path,
+    ErrorCode Error,
+    long? TotalBytes,
+    long? FreeBytes,
+    IReadOnlyList<LogSize> Logs
+)
+{
+    public bool HasFailed => Error != ErrorCode.None;
+
+    /// <summary>It gets no new partitions (KIP-1066).</summary>
+    public bool IsCordoned { get; init; }
+
+    public long LogBytes => Logs.Sum(log => log.Bytes);
+
+    /// <summary>From 0 to 100; null if unknown.</summary>
+    public double? UsedPercent =>
+        TotalBytes is > 0 && FreeBytes is { } free ? Math.Round(100.0 * (TotalBytes.Value - free) / TotalBytes.Value, 1) : null;
+}
+
+/// <summary>The size of a replica on disk.</summary>
+public readonly record struct LogSize(TopicPartition Partition, long Bytes)
+{
+    /// <summary>
+    /// The first damaged offset, and the path of its file; null if the broker knows of no damage. Kafka's brokers do not look for it.
+    /// </summary>
+    public (long Offset, string File)? Damage { get; init; }
+
+    /// <summary>The replica moves here from another log directory of its broker.</summary>
+    public bool IsFuture { get; init; }
+}

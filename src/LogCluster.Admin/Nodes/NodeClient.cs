@@ -1,0 +1,69 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Networking;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Nodes;
+
+/// <summary>Describes all registered brokers, also those that Metadata omits because they are fenced (KIP-1073).</summary>
+public sealed class NodeClient(Cluster cluster)
+{
+    private const short FencedBrokersVersion = 2;
+
+    /// <summary>In the order of their ids.</summary>
+    public async Task<IReadOnlyList<BrokerState>> DescribeBrokersAsync()
+    {
+        var brokers = await RegisteredBrokersAsync();
+        var silent = await cluster.FindSilentAsync(brokers.Select(broker => broker.Info));
+        foreach (var (info, _) in brokers.Where(broker => !broker.IsFenced && silent.Contains(broker.Info.Id.Value)))
+            cluster.Gaps.AddBroker(info.Id.Value);
+        return [.. brokers.Select(broker => new BrokerState(broker.Info, broker.IsFenced, !silent.Contains(broker.Info.Id.Value)))];
+    }
+
+    /// <summary>The same without a connection to each of them.</summary>
+    public async Task<IReadOnlyList<(BrokerInfo Info, bool IsFenced)>> RegisteredBrokersAsync()
+    {
+        var any = await cluster.AnyAsync();
+        using var response = await any.SendAsync(
+            new DescribeClusterRequest { IncludeFencedBrokers = any.Negotiate(ApiKey.DescribeCluster) >= FencedBrokersVersion }
+        );
+        response.Body.ErrorCode.ThrowIfError("The cluster", response.Body.ErrorMessage);
+        return
+        [
+            .. response
+                .Body.Brokers.OrderBy(broker => broker.BrokerId)
+                .Select(broker =>
+                    (new BrokerInfo(new NodeId(broker.BrokerId), new PeerAddress(broker.Host, broker.Port), broker.Rack), broker.IsFenced)
+                ),
+        ];
+    }
+
+    /// <summary>Removes a stopped node from the brokers and the voters. False if the cluster does not know the node.</summary>
+    public async Task<bool> ForgetAsync(int node)
+    {
+        var controller = await cluster.ControllerAsync();
+        using var response = await controller.SendAsync(new UnregisterBrokerRequest { BrokerId = node });
+        var isBroker = response.Body.ErrorCode != ErrorCode.BrokerIdNotRegistered;
+        if (isBroker)
+            response.Body.ErrorCode.ThrowIfError($"Broker {node}", response.Body.ErrorMessage);
+        var voters = (await cluster.DescribeQuorumAsync()).Partition.CurrentVoters.FindAll(voter => voter.ReplicaId == node);
+        foreach (var voter in voters)
+        {
+            using var removed = await controller.SendAsync(
+                new RemoveRaftVoterRequest
+                {
+                    ClusterId = null,
+                    VoterId = node,
+                    VoterDirectoryId = voter.ReplicaDirectoryId,
+                }
+            );
+            removed.Body.ErrorCode.ThrowIfError($"Controller {node}", removed.Body.ErrorMessage);
+        }
+
+        return isBroker || voters.Count > 0;
+    }
+}
+
+/// <summary>
+/// A registered broker. A fenced one is out of service for the controller; a silent one does not accept connections from here.
+/// </summary>
+public sealed record BrokerState(BrokerInfo Info, bool IsFenced, bool Responds);

@@ -1,0 +1,128 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Topics;
+
+/// <summary>Sends ListOffsets to the leaders of partitions.</summary>
+public sealed class OffsetClient(Cluster cluster)
+{
+    public const long Latest = -1;
+    public const long Earliest = -2;
+    public const long MaxTimestamp = -3;
+
+    /// <summary>How long a display waits for a partition whose leader is moving.</summary>
+    private static readonly TimeSpan DisplayPatience = TimeSpan.FromSeconds(2);
+
+    public Task<SortedDictionary<TopicPartition, ListedOffset>> FindAsync(
+        IEnumerable<TopicPartition> partitions,
+        long timestamp,
+        bool isCommittedOnly = false
+    ) => FindAsync(partitions.ToDictionary(partition => partition, _ => timestamp), isCommittedOnly);
+
+    /// <summary>
+    /// Finds the first offset of each partition whose record is not older than the timestamp (in ms), or one of the special positions
+    /// above.
+    /// </summary>
+    public async Task<SortedDictionary<TopicPartition, ListedOffset>> FindAsync(
+        IReadOnlyDictionary<TopicPartition, long> timestamps,
+        bool isCommittedOnly = false
+    )
+    {
+        var found = new SortedDictionary<TopicPartition, ListedOffset>();
+        await cluster.Leaders.ForEachAsync([.. timestamps.Keys.Order()], (leader, partitions) =>
+            FindAsync(leader, partitions, timestamps, isCommittedOnly, found)
+        );
+        return found;
+    }
+
+    /// <summary>
+    /// The same for a display: it omits partitions without a leader, and those whose leader does not respond at once, and notes the gap.
+    /// </summary>
+    public async Task<SortedDictionary<TopicPartition, ListedOffset>> FindKnownAsync(
+        IEnumerable<PartitionPlace> places,
+        long timestamp,
+        bool isCommittedOnly = false
+    )
+    {
+        var all = places.ToList();
+        var led = all.Where(place => place.Info.Leader != NodeId.None).ToList();
+        if (led.Count < all.Count)
+            cluster.Gaps.HasLeaderless = true;
+        var timestamps = led.ToDictionary(place => place.Id, _ => timestamp);
+        var found = new SortedDictionary<TopicPartition, ListedOffset>();
+        var left = await cluster.Leaders.TryForEachAsync(
+            [.. timestamps.Keys.Order()],
+            (leader, partitions) => FindAsync(leader, partitions, timestamps, isCommittedOnly, found),
+            DisplayPatience
+        );
+        var unknown = left.Select(entry => entry.Partition).ToHashSet();
+        foreach (var place in led.Where(place => unknown.Contains(place.Id)))
+            cluster.Gaps.AddBroker(place.Info.Leader.Value);
+        return found;
+    }
+
+    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> FindAsync(
+        BrokerConnection leader,
+        IReadOnlyList<TopicPartition> partitions,
+        IReadOnlyDictionary<TopicPartition, long> timestamps,
+        bool isCommittedOnly,
+        SortedDictionary<TopicPartition, ListedOffset> found
+    )
+    {
+        using var response = await leader.SendAsync(Request(partitions, timestamps, isCommittedOnly, cluster.TimeoutMs));
+        var retries = new List<(TopicPartition, ErrorCode)>();
+        foreach (var topic in response.Body.Topics)
+        {
+            foreach (var partition in topic.Partitions)
+            {
+                var id = new TopicPartition(topic.Name, partition.PartitionIndex);
+                if (partition.ErrorCode.IsRetriable())
+                {
+                    retries.Add((id, partition.ErrorCode));
+                    continue;
+                }
+
+                partition.ErrorCode.ThrowIfError($"{id}");
+                lock (found)
+                    found[id] = new ListedOffset(partition.Offset, partition.Timestamp, partition.LeaderEpoch);
+            }
+        }
+
+        return retries;
+    }
+
+    private static ListOffsetsRequest Request(
+        IReadOnlyList<TopicPartition> partitions,
+        IReadOnlyDictionary<TopicPartition, long> timestamps,
+        bool isCommittedOnly,
+        int timeoutMs
+    ) =>
+        new()
+        {
+            ReplicaId = -1,
+            IsolationLevel = (sbyte)(isCommittedOnly ? 1 : 0),
+            TimeoutMs = timeoutMs,
+            Topics =
+            [
+                .. partitions
+                    .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                    .Select(topic => new ListOffsetsRequest.ListOffsetsTopic
+                    {
+                        Name = topic.Key,
+                        Partitions =
+                        [
+                            .. topic.Select(partition => new ListOffsetsRequest.ListOffsetsPartition
+                            {
+                                PartitionIndex = partition.Partition,
+                                Timestamp = timestamps[partition],
+                            }),
+                        ],
+                    }),
+            ],
+        };
+}
+
+/// <summary>
+/// A result of ListOffsets. The offset is -1 if no record is late enough. The timestamp is in ms, or -1 if there is none.
+/// </summary>
+public readonly record struct ListedOffset(long Offset, long TimestampMs, int LeaderEpoch);

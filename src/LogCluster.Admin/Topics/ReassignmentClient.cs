@@ -1,0 +1,125 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Topics;
+
+/// <summary>Moves partitions to other brokers (KIP-455), and elects their leaders.</summary>
+public sealed class ReassignmentClient(Cluster cluster)
+{
+    private const sbyte PreferredElection = 0;
+    private const sbyte UncleanElection = 1;
+
+    /// <summary>
+    /// Starts moves, and returns the partitions that the controller refused, with the errors. Null as the new replicas cancels a move; that
+    /// there is none is no error.
+    /// </summary>
+    /// <param name="keepsFactor">The controller refuses another number of replicas than a partition has, if it can (KIP-860).</param>
+    public async Task<SortedDictionary<TopicPartition, (ErrorCode Error, string Reason)>> ReassignAsync(
+        IEnumerable<(TopicPartition Partition, IReadOnlyList<int>? Replicas)> targets,
+        bool keepsFactor = false
+    )
+    {
+        var controller = await cluster.ControllerAsync();
+        using var response = await controller.SendAsync(
+            new AlterPartitionReassignmentsRequest
+            {
+                TimeoutMs = cluster.TimeoutMs,
+                AllowReplicationFactorChange = !(keepsFactor && controller.Negotiate(ApiKey.AlterPartitionReassignments) >= 1),
+                Topics =
+                [
+                    .. targets
+                        .GroupBy(target => target.Partition.Topic, StringComparer.Ordinal)
+                        .Select(topic => new AlterPartitionReassignmentsRequest.ReassignableTopic
+                        {
+                            Name = topic.Key,
+                            Partitions =
+                            [
+                                .. topic.Select(target => new AlterPartitionReassignmentsRequest.ReassignablePartition
+                                {
+                                    PartitionIndex = target.Partition.Partition,
+                                    Replicas = target.Replicas is null ? null : [.. target.Replicas],
+                                }),
+                            ],
+                        }),
+                ],
+            }
+        );
+        response.Body.ErrorCode.ThrowIfError("The move", response.Body.ErrorMessage);
+        var failed = new SortedDictionary<TopicPartition, (ErrorCode Error, string Reason)>();
+        foreach (var topic in response.Body.Responses)
+        {
+            foreach (
+                var partition in topic.Partitions.Where(partition =>
+                    partition.ErrorCode is not (ErrorCode.None or ErrorCode.NoReassignmentInProgress)
+                )
+            )
+                failed[new TopicPartition(topic.Name, partition.PartitionIndex)] = (
+                    partition.ErrorCode,
+                    partition.ErrorCode.Describe(partition.ErrorMessage)
+                );
+        }
+
+        return failed;
+    }
+
+    /// <summary>The moves under way, in the order of their partitions.</summary>
+    public async Task<IReadOnlyList<MoveUnderWay>> ListAsync()
+    {
+        var controller = await cluster.ControllerAsync();
+        using var response = await controller.SendAsync(
+            new ListPartitionReassignmentsRequest { TimeoutMs = cluster.TimeoutMs, Topics = null }
+        );
+        response.Body.ErrorCode.ThrowIfError("The moves", response.Body.ErrorMessage);
+        return
+        [
+            .. response
+                .Body.Topics.SelectMany(topic =>
+                    topic.Partitions.Select(partition => new MoveUnderWay(
+                        new TopicPartition(topic.Name, partition.PartitionIndex),
+                        partition.Replicas,
+                        partition.AddingReplicas,
+                        partition.RemovingReplicas
+                    ))
+                )
+                .OrderBy(move => move.Partition),
+        ];
+    }
+
+    /// <summary>
+    /// Elects the preferred leaders of these partitions, or of all. With <paramref name="isUnclean"/> any replica may lead, and records may
+    /// be lost.
+    /// </summary>
+    public async Task<ElectLeadersResponse> ElectLeadersAsync(IEnumerable<TopicPartition>? partitions, bool isUnclean = false)
+    {
+        var controller = await cluster.ControllerAsync();
+        using var response = await controller.SendAsync(
+            new ElectLeadersRequest
+            {
+                ElectionType = isUnclean ? UncleanElection : PreferredElection,
+                TimeoutMs = cluster.TimeoutMs,
+                TopicPartitions = partitions is null
+                    ? null
+                    :
+                    [
+                        .. partitions
+                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new ElectLeadersRequest.ElectableTopic
+                            {
+                                Topic = topic.Key,
+                                Partitions = [.. topic.Select(partition => partition.Partition)],
+                            }),
+                    ],
+            }
+        );
+        response.Body.ErrorCode.ThrowIfError("The election");
+        return response.Body;
+    }
+}
+
+/// <summary>A partition with old and new replicas until the new ones are in sync.</summary>
+public sealed record MoveUnderWay(
+    TopicPartition Partition,
+    IReadOnlyList<int> Replicas,
+    IReadOnlyList<int> Adding,
+    IReadOnlyList<int> Removing
+);

@@ -1,0 +1,163 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Topics;
+
+/// <summary>Describes, grows and trims topics.</summary>
+public sealed class TopicClient(Cluster cluster)
+{
+    /// <summary>The most partitions of one page.</summary>
+    private const int PagePartitionsMax = 2000;
+
+    /// <summary>Describes topics, page by page where possible (KIP-966); null for all. An error of any topic throws.</summary>
+    public async Task<IReadOnlyList<TopicInfo>> DescribeAsync(IReadOnlyCollection<string>? names)
+    {
+        var broker = await cluster.AnyAsync();
+        if (!broker.Supports(ApiKey.DescribeTopicPartitions))
+        {
+            var metadata = await cluster.DescribeAsync(names);
+            return names is null ? [.. metadata.Topics.Values] : [.. names.Select(metadata.Require)];
+        }
+
+        var found = new SortedDictionary<string, List<DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic>>(
+            StringComparer.Ordinal
+        );
+        DescribeTopicPartitionsRequest.CursorData? cursor = null;
+        do
+        {
+            var request = new DescribeTopicPartitionsRequest
+            {
+                Topics = [.. (names ?? []).Select(name => new DescribeTopicPartitionsRequest.TopicRequest { Name = name })],
+                ResponsePartitionLimit = PagePartitionsMax,
+                Cursor = cursor,
+            };
+            using var response = await broker.SendAsync(request);
+            foreach (var topic in response.Body.Topics)
+            {
+                if (topic.ErrorCode != ErrorCode.None)
+                    throw UnusableTopicException.For(topic.Name!, topic.ErrorCode);
+                if (!found.TryGetValue(topic.Name!, out var pages))
+                    found[topic.Name!] = pages = [];
+                pages.Add(topic);
+            }
+
+            var next = response.Body.NextCursor;
+            cursor = next is null ? null : new() { TopicName = next.TopicName, PartitionIndex = next.PartitionIndex };
+        } while (cursor is not null);
+        return [.. found.Values.Select(Join)];
+    }
+
+    private static TopicInfo Join(List<DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic> pages) =>
+        new(
+            pages[0].Name!,
+            pages[0].TopicId,
+            pages[0].IsInternal,
+            [
+                .. pages
+                    .SelectMany(page => page.Partitions)
+                    .OrderBy(partition => partition.PartitionIndex)
+                    .Select(partition => new PartitionInfo(
+                        partition.PartitionIndex,
+                        new NodeId(partition.LeaderId),
+                        partition.LeaderEpoch,
+                        partition.ReplicaNodes,
+                        partition.IsrNodes,
+                        partition.OfflineReplicas
+                    )
+                    {
+                        EligibleLeaders = partition.EligibleLeaderReplicas ?? [],
+                        LastKnownEligible = partition.LastKnownElr ?? [],
+                    }),
+            ]
+        );
+
+    /// <summary>Grows a topic to this number of partitions. The assignment has the brokers of each new one.</summary>
+    public async Task AddPartitionsAsync(string topic, int count, List<List<int>>? assignment, bool validateOnly)
+    {
+        var controller = await cluster.ControllerAsync();
+        using var response = await controller.SendAsync(
+            new CreatePartitionsRequest
+            {
+                TimeoutMs = cluster.TimeoutMs,
+                ValidateOnly = validateOnly,
+                Topics =
+                [
+                    new()
+                    {
+                        Name = topic,
+                        Count = count,
+                        Assignments = assignment is null
+                            ? null
+                            :
+                            [
+                                .. assignment.Select(brokers => new CreatePartitionsRequest.CreatePartitionsAssignment
+                                {
+                                    BrokerIds = brokers,
+                                }),
+                            ],
+                    },
+                ],
+            }
+        );
+        response.Body.Results[0].ErrorCode.ThrowIfError($"Topic {topic}", response.Body.Results[0].ErrorMessage);
+    }
+
+    /// <summary>Returns the partitions that could not be trimmed, with the reasons.</summary>
+    public async Task<SortedDictionary<TopicPartition, string>> TrimAsync(SortedDictionary<TopicPartition, long> targets)
+    {
+        var failed = new SortedDictionary<TopicPartition, string>();
+        await cluster.Leaders.ForEachAsync(targets.Keys, (leader, partitions) => TrimAsync(leader, partitions, targets, failed));
+        return failed;
+    }
+
+    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> TrimAsync(
+        BrokerConnection leader,
+        IReadOnlyList<TopicPartition> partitions,
+        SortedDictionary<TopicPartition, long> targets,
+        SortedDictionary<TopicPartition, string> failed
+    )
+    {
+        using var response = await leader.SendAsync(
+            new DeleteRecordsRequest
+            {
+                TimeoutMs = cluster.TimeoutMs,
+                Topics =
+                [
+                    .. partitions
+                        .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                        .Select(topic => new DeleteRecordsRequest.DeleteRecordsTopic
+                        {
+                            Name = topic.Key,
+                            Partitions =
+                            [
+                                .. topic.Select(partition => new DeleteRecordsRequest.DeleteRecordsPartition
+                                {
+                                    PartitionIndex = partition.Partition,
+                                    Offset = targets[partition],
+                                }),
+                            ],
+                        }),
+                ],
+            }
+        );
+        var retries = new List<(TopicPartition, ErrorCode)>();
+        foreach (var topic in response.Body.Topics)
+        {
+            foreach (var partition in topic.Partitions)
+            {
+                var id = new TopicPartition(topic.Name, partition.PartitionIndex);
+                if (partition.ErrorCode.IsRetriable())
+                {
+                    retries.Add((id, partition.ErrorCode));
+                }
+                else if (partition.ErrorCode != ErrorCode.None)
+                {
+                    lock (failed)
+                        failed[id] = partition.ErrorCode.Describe();
+                }
+            }
+        }
+
+        return retries;
+    }
+}

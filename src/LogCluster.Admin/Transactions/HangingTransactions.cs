@@ -1,0 +1,178 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Transactions;
+
+/// <summary>Finds and ends transactions that are open in a partition without a coordinator that would end them.</summary>
+public sealed class HangingTransactions(Cluster cluster, TransactionClient transactionClient)
+{
+    /// <summary>A transaction that moves to another coordinator is unknown for a moment.</summary>
+    public static readonly TimeSpan Confirmation = TimeSpan.FromSeconds(1);
+
+    /// <summary>
+    /// The open transactions of partitions that their coordinator does not know, or that began longer ago than
+    /// <paramref name="longestTimeout"/>. Throws <see cref="AdminException"/> while a coordinator is missing, because it might know them.
+    /// </summary>
+    public async Task<IReadOnlyList<OpenTransaction>> FindHangingAsync(
+        IReadOnlyCollection<TopicPartition> partitions,
+        TimeSpan longestTimeout
+    )
+    {
+        var suspects = await FindSuspectsAsync(partitions, longestTimeout);
+        if (suspects.Count == 0)
+            return [];
+        // A coordinator forgets a partition only after its marker was written. So what is open and unknown twice has no end.
+        await Task.Delay(Confirmation, cluster.Time);
+        var again = await FindSuspectsAsync(suspects.Select(suspect => suspect.Partition).ToHashSet(), longestTimeout);
+        return again.FindAll(transaction => suspects.Exists(suspect => suspect.IsSame(transaction)));
+    }
+
+    private async Task<List<OpenTransaction>> FindSuspectsAsync(IReadOnlyCollection<TopicPartition> partitions, TimeSpan longestTimeout)
+    {
+        var open = await FindAsync(partitions);
+        // The timestamps of records do not tell the age of a transaction: a copy of an old record keeps its timestamp.
+        return open.FindAll(transaction => transaction.Known is not { } known || known.OpenSeconds > longestTimeout.TotalSeconds);
+    }
+
+    /// <summary>The open transactions of partitions, as their leaders know them, with the ids that their coordinators know.</summary>
+    public async Task<List<OpenTransaction>> FindAsync(IReadOnlyCollection<TopicPartition> partitions)
+    {
+        var open = new List<OpenTransaction>();
+        await cluster.Leaders.ForEachAsync(partitions, (leader, led) => DescribeAsync(leader, led, open));
+        if (open.Count == 0)
+            return open;
+        await RequireCoordinatorsAsync();
+        var known = await transactionClient.DescribeManyAsync(openFor: TimeSpan.Zero);
+        return
+        [
+            .. open.OrderBy(transaction => transaction.Partition)
+                .ThenBy(transaction => transaction.StartOffset)
+                .Select(transaction =>
+                    transaction with
+                    {
+                        Known = known.FirstOrDefault(candidate =>
+                            candidate.ProducerId == transaction.ProducerId && candidate.Partitions.Contains(transaction.Partition)
+                        ),
+                    }
+                ),
+        ];
+    }
+
+    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> DescribeAsync(
+        BrokerConnection leader,
+        IReadOnlyList<TopicPartition> partitions,
+        List<OpenTransaction> open
+    )
+    {
+        using var response = await leader.SendAsync(
+            new DescribeProducersRequest
+            {
+                Topics =
+                [
+                    .. partitions
+                        .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                        .Select(topic => new DescribeProducersRequest.TopicRequest
+                        {
+                            Name = topic.Key,
+                            PartitionIndexes = [.. topic.Select(partition => partition.Partition)],
+                        }),
+                ],
+            }
+        );
+        var retries = new List<(TopicPartition, ErrorCode)>();
+        foreach (var topic in response.Body.Topics)
+        {
+            foreach (var described in topic.Partitions)
+            {
+                var partition = new TopicPartition(topic.Name, described.PartitionIndex);
+                if (described.ErrorCode.IsRetriable())
+                {
+                    retries.Add((partition, described.ErrorCode));
+                    continue;
+                }
+
+                described.ErrorCode.ThrowIfError($"{partition}", described.ErrorMessage);
+                lock (open)
+                {
+                    open.AddRange(
+                        described
+                            .ActiveProducers.Where(producer => producer.CurrentTxnStartOffset >= 0)
+                            .Select(producer => new OpenTransaction(
+                                partition,
+                                producer.CurrentTxnStartOffset,
+                                producer.ProducerId,
+                                (short)producer.ProducerEpoch,
+                                producer.CoordinatorEpoch,
+                                Age.SecondsSince(producer.LastTimestamp, cluster.Time)
+                            ))
+                    );
+                }
+            }
+        }
+
+        return retries;
+    }
+
+    private async Task RequireCoordinatorsAsync()
+    {
+        var metadata = await cluster.DescribeAsync([CoordinatorKind.TransactionTopic]);
+        var silent = await cluster.FindSilentAsync();
+        if (
+            metadata
+                .Topics.GetValueOrDefault(CoordinatorKind.TransactionTopic)
+                ?.Partitions.FirstOrDefault(partition => partition.IsOfflineWithout(silent)) is
+            { } lost
+        )
+            throw new AdminException(
+                $"{CoordinatorKind.TransactionTopic}-{lost.Partition} has no leader, "
+                    + "and its transactions are unknown until it has one.",
+                AdminFault.NoTransactionCoordinator
+            );
+    }
+
+    /// <summary>Appends the marker of an abort to the partition alone, as no coordinator will.</summary>
+    public Task AbortAsync(OpenTransaction transaction) => cluster.Leaders.ForEachAsync([transaction.Partition], async (leader, _) =>
+        {
+            using var response = await leader.SendAsync(
+                new WriteTxnMarkersRequest
+                {
+                    Markers =
+                    [
+                        new()
+                        {
+                            ProducerId = transaction.ProducerId,
+                            ProducerEpoch = transaction.ProducerEpoch,
+                            TransactionResult = false,
+                            CoordinatorEpoch = Math.Max(0, transaction.CoordinatorEpoch),
+                            Topics = [new() { Name = transaction.Partition.Topic, PartitionIndexes = [transaction.Partition.Partition] }],
+                        },
+                    ],
+                }
+            );
+            var error = response.Body.Markers[0].Topics[0].Partitions[0].ErrorCode;
+            if (error.IsRetriable())
+                return [(transaction.Partition, error)];
+            error.ThrowIfError($"{transaction.Partition}");
+            return [];
+        });
+}
+
+/// <summary>A transaction that is open in a partition.</summary>
+/// <param name="IdleSeconds">Since the timestamp of the producer's last record there; null if that has none.</param>
+public sealed record OpenTransaction(
+    TopicPartition Partition,
+    long StartOffset,
+    long ProducerId,
+    short ProducerEpoch,
+    int CoordinatorEpoch,
+    double? IdleSeconds
+)
+{
+    /// <summary>Null when its coordinator does not know that it has this partition.</summary>
+    public TransactionInfo? Known { get; init; }
+
+    public string? TransactionalId => Known?.Id;
+
+    public bool IsSame(OpenTransaction other) =>
+        (Partition, StartOffset, ProducerId) == (other.Partition, other.StartOffset, other.ProducerId);
+}

@@ -1,0 +1,208 @@
+using System.CommandLine;
+using System.CommandLine.Help;
+using System.CommandLine.Invocation;
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Output;
+using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
+
+namespace LogCluster.Cli.Commands.Common;
+
+/// <summary>The options, output and cluster of a running command. The cluster is connected when it is first used.</summary>
+internal sealed class CommandContext(ParseResult parsed, CommonOptions common, CancellationToken cancellation) : IDisposable
+{
+    private AdminClient? _admin;
+    private ClusterGaps? _gaps;
+
+    public CancellationToken Cancellation => cancellation;
+
+    public OutputFormat Format => parsed.GetValue(common.Output);
+
+    /// <summary>True when the user set --output.</summary>
+    public bool HasFormat => parsed.GetResult(common.Output) is { Implicit: false };
+
+    /// <summary>Stdout with a buffer, unless another command collects the output.</summary>
+    public TextWriter Output { get; } =
+        ReferenceEquals(parsed.InvocationConfiguration.Output, Console.Out)
+            ? new StreamWriter(Console.OpenStandardOutput(), bufferSize: 1 << 16) { AutoFlush = false }
+            : parsed.InvocationConfiguration.Output;
+
+    public static TextWriter Errors => Console.Error;
+
+    public Cluster Cluster => Admin.Cluster;
+
+    public AdminClient Admin =>
+        _admin ??= Connect(
+            Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), parsed.GetValue(common.Context)),
+            TimeSpan.FromSeconds(parsed.GetValue(common.TimeoutSeconds)),
+            ReferenceEquals(Error, Console.Error) ? awaited => Errors.WriteLine($"Waiting for {awaited}") : null
+        );
+
+    /// <summary>A client on the real network and clock. The caller disposes it.</summary>
+    public static AdminClient Connect(IReadOnlyList<PeerAddress> bootstrap, TimeSpan timeout, Action<string>? onWait = null)
+    {
+        var network = new TcpNetwork(new TcpNetworkOptions { FrameBytesMax = int.MaxValue / 2 });
+        return new AdminClient(new ClusterAccess(network, TimeProvider.System, "logctl", bootstrap, timeout), onWait);
+    }
+
+    /// <summary>Keeps the gaps of the command's result for <see cref="ReportGaps"/>.</summary>
+    public void ShowAfterOutput(ClusterGaps gaps) => _gaps = gaps;
+
+    /// <summary>Stderr, unless another command collects it.</summary>
+    private TextWriter Error => parsed.InvocationConfiguration.Error;
+
+    /// <summary>Runs another command on the same cluster, and collects its output. Returns its exit code. From any thread.</summary>
+    public Task<int> RunAsync(TextWriter output, TextWriter errors, params string[] words)
+    {
+        ParseResult command;
+        lock (parsed)
+            command = parsed.RootCommandResult.Command.Parse([
+                "--bootstrap",
+                string.Join(',', Cluster.Addresses),
+                "--timeout",
+                $"{parsed.GetValue(common.TimeoutSeconds)}",
+                .. words,
+            ]);
+        return command.InvokeAsync(
+            new InvocationConfiguration
+            {
+                Output = output,
+                Error = errors,
+                EnableDefaultExceptionHandler = false,
+                ProcessTerminationTimeout = null,
+            },
+            cancellation
+        );
+    }
+
+    public T? Get<T>(Option<T> option) => parsed.GetValue(option);
+
+    /// <summary>The default of the type for an optional argument that was not typed.</summary>
+    public T Get<T>(Argument<T> argument) =>
+        argument.Arity.MinimumNumberOfValues == 0 ? parsed.GetValue(argument)! : parsed.GetRequiredValue(argument);
+
+    public bool IsGiven(Option option) => parsed.GetResult(option) is { Implicit: false };
+
+    /// <summary>Says in one sentence what the output does not have because part of the cluster is down. False if it is complete.</summary>
+    public bool ReportGaps() => Report("This is incomplete: ");
+
+    /// <summary>The same after a change that is complete.</summary>
+    public void NoteGaps() => Report("Note: ");
+
+    private bool Report(string introduction)
+    {
+        var gaps = _gaps ?? _admin?.Cluster.Gaps.Take();
+        _gaps = null;
+        if (gaps is null || Advice.Explain(gaps, introduction) is not { } sentences)
+            return false;
+        Output.Flush();
+        Error.WriteLine(sentences);
+        return true;
+    }
+
+    /// <summary>The topic that the user may have meant, or how to create this one.</summary>
+    public async Task<string> SuggestTopicAsync(string topic)
+    {
+        var known = (await Cluster.DescribeAsync(null)).Topics.Values.Where(other => !other.IsInternal).Select(other => other.Name);
+        return NearestWord.Suggest(topic, known) is { Length: > 0 } suggestion ? suggestion
+            : parsed.CommandResult.Command.Name == "produce" ? $" To create it: logctl topics create {topic}"
+            : "";
+    }
+
+    public RowWriter Rows(params string[] columns) => RowWriter.Create(Format, Output, columns);
+
+    /// <summary>The rows of a list. If it is empty, a person gets the sentence <paramref name="none"/> on stderr.</summary>
+    public RowWriter List(string none, params string[] columns)
+    {
+        var rows = Rows(columns);
+        rows.WhenEmpty = () => Error.WriteLine(none);
+        return rows;
+    }
+
+    public void Dispose()
+    {
+        _admin?.Dispose();
+        Output.Flush();
+    }
+}
+
+/// <summary>A command with examples for its help.</summary>
+internal sealed class LogctlCommand(string name, string description, params string[] examples) : Command(name, description)
+{
+    public IReadOnlyList<string> Examples { get; } = examples;
+
+    /// <summary>What people often look for when they mistype this command; null for nothing.</summary>
+    public string? Hint { get; set; }
+
+    /// <summary>Runs <paramref name="action"/>, whose result is the exit code. It is 1 if the output is incomplete.</summary>
+    public LogctlCommand WithAction(CommonOptions common, Func<CommandContext, Task<int>> action) => With(common, async context =>
+        {
+            var exitCode = await action(context);
+            var hasGaps = context.ReportGaps();
+            return hasGaps && exitCode == ExitCode.Done ? ExitCode.Failed : exitCode;
+        });
+
+    /// <summary>Runs <paramref name="action"/>. The exit code is 0 unless it fails or its output is incomplete.</summary>
+    public LogctlCommand WithAction(CommonOptions common, Func<CommandContext, Task> action) => WithAction(common, Completing(action));
+
+    /// <summary>
+    /// Runs an <paramref name="action"/> that changes the cluster, whose result is the exit code. A change is complete or fails, so a
+    /// broker that does not respond is only worth a note: after exit code 1 a script would make the change again.
+    /// </summary>
+    public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task<int>> action) => With(common, async context =>
+        {
+            var exitCode = await action(context);
+            context.NoteGaps();
+            return exitCode;
+        });
+
+    /// <summary>Runs an <paramref name="action"/> that changes the cluster. The exit code is 0 unless it fails.</summary>
+    public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task> action) => WithChange(common, Completing(action));
+
+    private LogctlCommand With(CommonOptions common, Func<CommandContext, Task<int>> action)
+    {
+        SetAction(
+            async (parsed, cancellation) =>
+            {
+                using var context = new CommandContext(parsed, common, cancellation);
+                try
+                {
+                    return await action(context);
+                }
+                catch (UnusableTopicException e)
+                {
+                    throw new LogctlException($"{e.Message}{await context.SuggestTopicAsync(e.Topic)}");
+                }
+            }
+        );
+        return this;
+    }
+
+    private static Func<CommandContext, Task<int>> Completing(Func<CommandContext, Task> action) =>
+        async context =>
+        {
+            await action(context);
+            return ExitCode.Done;
+        };
+}
+
+/// <summary>The usual help, followed by the examples of the command and the exit codes.</summary>
+internal sealed class ExamplesHelp(HelpAction usual) : SynchronousCommandLineAction
+{
+    public override int Invoke(ParseResult parseResult)
+    {
+        var result = usual.Invoke(parseResult);
+        var output = parseResult.InvocationConfiguration.Output;
+        if (parseResult.CommandResult.Command is LogctlCommand { Examples.Count: > 0 } command)
+        {
+            output.WriteLine("Examples:");
+            foreach (var example in command.Examples)
+                output.WriteLine($"  {example}");
+            output.WriteLine();
+        }
+
+        output.WriteLine("Exit codes: 0 done, 1 failed, incomplete or damage found, 2 wrong command line.");
+        return result;
+    }
+}

@@ -1,0 +1,131 @@
+using System.CommandLine;
+using System.Globalization;
+using LogCluster.Cli.Output;
+using LogCluster.Networking;
+
+namespace LogCluster.Cli.Commands.Common;
+
+/// <summary>The options that all commands share.</summary>
+internal sealed class CommonOptions
+{
+    public const string BootstrapVariable = "LOGCLUSTER_BOOTSTRAP";
+    public const string ContextVariable = "LOGCLUSTER_CONTEXT";
+
+    public Option<string?> Bootstrap { get; } =
+        new("--bootstrap", "-b")
+        {
+            Description =
+                "Brokers to connect to first: HOST:PORT[,HOST:PORT...]. Default: "
+                + $"{BootstrapVariable}, then the context, then localhost:9092.",
+            HelpName = "HOST:PORT,...",
+            Recursive = true,
+        };
+
+    public Option<string?> Context { get; } =
+        new("--context")
+        {
+            Description =
+                $"A context of logctl context list, or a file with other contexts. Default: {ContextVariable}, then the current one.",
+            HelpName = "NAME|FILE",
+            Recursive = true,
+        };
+
+    public Option<int> TimeoutSeconds { get; } =
+        new("--timeout")
+        {
+            Description = "How many seconds to wait for the cluster.",
+            HelpName = "SECONDS",
+            DefaultValueFactory = _ => 30,
+            Recursive = true,
+        };
+
+    public Option<OutputFormat> Output { get; } =
+        new("--output", "-o")
+        {
+            Description = "The format of the results.",
+            Recursive = true,
+            CustomParser = OutputFormats.Parse,
+        };
+
+    public CommonOptions()
+    {
+        Output.HelpName = OutputFormats.Names;
+        Output.CompletionSources.Add(OutputFormats.Names.Split('|'));
+        TimeoutSeconds.Validators.Add(result =>
+        {
+            if (result.Tokens.Count == 1 && int.TryParse(result.Tokens[0].Value, out var seconds) && seconds is < 1 or > 3600)
+                result.AddError("--timeout must be between 1 and 3600 seconds.");
+        });
+    }
+
+    /// <summary>The file that <c>logctl context</c> reads and writes.</summary>
+    public string ContextPath(CommandContext context) =>
+        (context.Get(Context) ?? Environment.GetEnvironmentVariable(ContextVariable)) is { Length: > 0 } named && ContextFile.IsFile(named)
+            ? named
+            : ContextFile.DefaultPath;
+
+    public void AddTo(Command root)
+    {
+        root.Options.Add(Bootstrap);
+        root.Options.Add(Context);
+        root.Options.Add(TimeoutSeconds);
+        root.Options.Add(Output);
+    }
+}
+
+/// <summary>
+/// Finds the address of the cluster: in an option, in the environment, or in the current context. The default is this machine.
+/// </summary>
+internal static class Bootstrap
+{
+    public const int DefaultPort = 9092;
+
+    public static IReadOnlyList<PeerAddress> Resolve(string? flag, string? contextFlag)
+    {
+        if (flag is not null)
+            return Parse(flag, "--bootstrap", isCommandLine: true);
+        if (contextFlag is null && Environment.GetEnvironmentVariable(CommonOptions.BootstrapVariable) is { Length: > 0 } variable)
+            return Parse(variable, CommonOptions.BootstrapVariable, isCommandLine: false);
+        var named = contextFlag ?? Environment.GetEnvironmentVariable(CommonOptions.ContextVariable);
+        var isFile = named is { Length: > 0 } && ContextFile.IsFile(named);
+        var path = isFile ? named! : ContextFile.DefaultPath;
+        if (File.Exists(path))
+            return Parse(ContextFile.Read(path).AddressesOf(isFile || named is "" ? null : named), path, isCommandLine: false);
+        if (contextFlag is not null)
+            throw new WrongCommandLineException(
+                $"--context {contextFlag}: "
+                    + $"{(isFile ? "no such file" : $"there are no contexts yet. Add one: logctl context set {contextFlag} HOST:PORT")}."
+            );
+        return [new PeerAddress("localhost", DefaultPort)];
+    }
+
+    public static List<PeerAddress> Parse(string text, string source, bool isCommandLine)
+    {
+        var addresses = new List<PeerAddress>();
+        foreach (var entry in text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))
+        {
+            if (TryParse(entry) is not { } address)
+                throw Mistake($"{source}: {entry} is not HOST:PORT.", isCommandLine);
+            addresses.Add(address);
+        }
+
+        return addresses.Count > 0 ? addresses : throw Mistake($"{source} names no broker.", isCommandLine);
+    }
+
+    private static Exception Mistake(string message, bool isCommandLine) =>
+        isCommandLine ? new WrongCommandLineException(message) : new LogctlException(message);
+
+    /// <summary>HOST, HOST:PORT, [IPv6] or [IPv6]:PORT.</summary>
+    private static PeerAddress? TryParse(string entry)
+    {
+        var colon = entry.EndsWith(']') ? -1 : entry.LastIndexOf(':');
+        var port = DefaultPort;
+        if (
+            colon >= 0
+            && (!int.TryParse(entry.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port) || port is < 1 or > 65535)
+        )
+            return null;
+        var host = (colon >= 0 ? entry[..colon] : entry).Trim('[', ']');
+        return host.Length > 0 && !host.Contains('/', StringComparison.Ordinal) ? new PeerAddress(host, port) : null;
+    }
+}

@@ -1,0 +1,64 @@
+using System.CommandLine;
+using System.Globalization;
+using LogCluster.Admin.Configs;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Common;
+
+/// <summary>The options that change configuration.</summary>
+internal sealed class ConfigChangeOptions
+{
+    public Option<string[]> Set { get; } = NamedValues.Option("--set", "Sets the value of a key; repeatable.");
+
+    public Option<string[]> Unset { get; } =
+        new("--unset")
+        {
+            Description = "Resets a key to its default; repeatable.",
+            HelpName = "NAME",
+            DefaultValueFactory = _ => [],
+        };
+
+    public Option<string[]> Append { get; } = NamedValues.Option("--append", "Adds a value to a list; repeatable.");
+
+    public Option<string[]> Subtract { get; } = NamedValues.Option("--subtract", "Removes a value from a list; repeatable.");
+
+    public IReadOnlyList<ConfigChange> Read(CommandContext context)
+    {
+        List<ConfigChange> changes =
+        [
+            .. NamedValues
+                .Parse("--set", context.Get(Set))
+                .Select(entry => new ConfigChange(entry.Key, ConfigChange.SetOperation, entry.Value)),
+            .. (context.Get(Unset) ?? []).Select(name => new ConfigChange(name, ConfigChange.DeleteOperation, null)),
+            .. NamedValues
+                .Parse("--append", context.Get(Append))
+                .Select(entry => new ConfigChange(entry.Key, ConfigChange.AppendOperation, entry.Value)),
+            .. NamedValues
+                .Parse("--subtract", context.Get(Subtract))
+                .Select(entry => new ConfigChange(entry.Key, ConfigChange.SubtractOperation, entry.Value)),
+        ];
+        if (changes.GroupBy(change => change.Name, StringComparer.Ordinal).FirstOrDefault(group => group.Count() > 1) is { } twice)
+            throw new WrongCommandLineException($"{twice.Key} is changed twice.");
+        return changes;
+    }
+}
+
+/// <summary>The argument that names the owner of a configuration.</summary>
+internal static class ResourceArgument
+{
+    public static Argument<string> Create() =>
+        new("resource") { Description = "topic/NAME, broker/ID, broker (the default of all brokers), group/NAME or client-metrics/NAME." };
+
+    public static ResourceName Parse(string text)
+    {
+        var slash = text.IndexOf('/', StringComparison.Ordinal);
+        var (word, name) = slash < 0 ? (text, "") : (text[..slash], text[(slash + 1)..]);
+        if (ResourceName.Find(word, name) is not { } resource || (name.Length == 0 && !resource.IsBroker))
+            throw new WrongCommandLineException(
+                $"{text} is not a resource: use topic/NAME, broker/ID, broker, group/NAME or client-metrics/NAME."
+            );
+        if (resource.IsBroker && name.Length > 0 && !int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out _))
+            throw new WrongCommandLineException($"{name} is not a broker id.");
+        return resource;
+    }
+}

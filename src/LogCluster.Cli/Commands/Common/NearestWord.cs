@@ -1,0 +1,60 @@
+namespace LogCluster.Cli.Commands.Common;
+
+/// <summary>Finds the word that the user may have meant.</summary>
+internal static class NearestWord
+{
+    private static readonly (string Typed, string Meant)[] Synonyms =
+    [
+        ("remove", "delete"),
+        ("rm", "delete"),
+        ("drop", "delete"),
+        ("ls", "list"),
+        ("show", "describe"),
+        ("info", "describe"),
+        ("get", "describe"),
+        ("add", "create"),
+        ("new", "create"),
+        ("set", "alter"),
+        ("update", "alter"),
+        ("status", "health"),
+        ("check", "health"),
+        ("brokers", "cluster"),
+        ("consumers", "groups"),
+        ("transactions", "txn"),
+        ("seek", "reset"),
+        ("trim-prefix", "trim"),
+        ("transfer-leadership", "elect-leader"),
+        ("read", "consume"),
+        ("write", "produce"),
+        ("send", "produce"),
+        ("status", "describe"),
+        ("--tail", "--follow"),
+        ("--limit", "--count"),
+        ("--max", "--count"),
+        ("--json", "--output"),
+        ("--format", "--output"),
+    ];
+
+    /// <summary>The known word that means the same; null if there is none.</summary>
+    public static string? SynonymOf(string typed, IEnumerable<string> known) =>
+        Array.Find(Synonyms, entry => entry.Typed == typed && known.Contains(entry.Meant, StringComparer.Ordinal)).Meant;
+
+    /// <summary>" Did you mean X?", or nothing when no word is near.</summary>
+    public static string Suggest(string typed, IEnumerable<string> known)
+    {
+        var candidates = known.Distinct(StringComparer.Ordinal).ToList();
+        var nearest = SynonymOf(typed, candidates)
+            ?? candidates
+                .Select(word => (Word: word, Distance: Distance(typed, word)))
+                .Where(candidate => candidate.Distance <= Math.Max(1, typed.Trim('-').Length / 3))
+                .OrderBy(candidate => candidate.Distance)
+                .ThenBy(candidate => candidate.Word, StringComparer.Ordinal)
+                .FirstOrDefault()
+                .Word;
+        return nearest is null ? "" : $" Did you mean {nearest}?";
+    }
+
+    /// <summary>A word that goes on after what was typed is near, too.</summary>
+    private static int Distance(string typed, string word) =>
+        typed.Trim('-').Length >= 3 && word.StartsWith(typed, StringComparison.Ordinal) ? 1 : EditDistance.Between(typed, word);
+}

@@ -1,0 +1,135 @@
+using System.CommandLine;
+using System.Globalization;
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Common;
+
+/// <summary>
+/// <c>--topic NAME[:0,1,...]</c>, repeatable: selects topics or some of their partitions. <c>orders-0</c>, as logs and health print it, is
+/// a partition, too, unless a topic has that name.
+/// </summary>
+internal static class TopicSelection
+{
+    public static Option<string[]> Option() =>
+        new("--topic", "-t")
+        {
+            Description = "A topic, or partitions of it (orders:0,1); repeatable.",
+            HelpName = "NAME[:N,...]",
+            DefaultValueFactory = _ => [],
+        };
+
+    /// <summary>Names with their partitions; null stands for all of them. Topic names never contain a colon.</summary>
+    public static IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> Parse(IEnumerable<string> texts) =>
+        [.. texts.Select(Parse)];
+
+    private static (string Topic, IReadOnlyList<int>? Partitions) Parse(string text)
+    {
+        var colon = text.IndexOf(':', StringComparison.Ordinal);
+        if (colon < 0)
+            return (text, null);
+        var partitions = new List<int>();
+        foreach (var number in text[(colon + 1)..].Split(','))
+        {
+            if (!int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out var partition))
+                throw new WrongCommandLineException($"--topic {text}: \"{number}\" is not a partition; use orders or orders:0,1.");
+            partitions.Add(partition);
+        }
+
+        return (text[..colon], partitions);
+    }
+
+    /// <summary>An empty selection contains everything.</summary>
+    public static bool Contains(IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> selected, TopicPartition partition) =>
+        selected.Count == 0
+        || selected.Any(entry =>
+            (entry.Topic == partition.Topic && entry.Partitions?.Contains(partition.Partition) != false)
+            || (entry.Partitions is null && entry.Topic == partition.ToString())
+        );
+
+    /// <summary>Fails the command when a topic or partition does not exist.</summary>
+    public static async Task<SortedSet<TopicPartition>> ResolveAsync(
+        AdminClient admin,
+        IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> selected
+    )
+    {
+        var metadata = await admin.Cluster.DescribeAsync(
+            selected
+                .SelectMany(entry => new[] { entry.Topic, AsPartition(entry.Topic)?.Topic })
+                .OfType<string>()
+                .Distinct(StringComparer.Ordinal)
+        );
+        var found = new SortedSet<TopicPartition>();
+        foreach (var (typed, listed) in selected)
+        {
+            var (name, partitions) = (typed, listed);
+            if (
+                listed is null
+                && !metadata.Topics.ContainsKey(typed)
+                && AsPartition(typed) is { } printed
+                && metadata.Topics.ContainsKey(printed.Topic)
+            )
+                (name, partitions) = (printed.Topic, [printed.Partition]);
+            var topic = metadata.Require(name);
+            foreach (var partition in partitions ?? [.. topic.Partitions.Select(known => known.Partition)])
+            {
+                if (topic.Find(partition) is null)
+                    throw new LogctlException($"Topic {name} has no partition {partition}; it has {topic.Partitions.Count}.");
+                found.Add(new TopicPartition(name, partition));
+            }
+        }
+
+        return found;
+    }
+
+    /// <summary>Null if the text cannot be the name of a partition.</summary>
+    private static TopicPartition? AsPartition(string text) =>
+        text.LastIndexOf('-') is var dash and > 0
+        && int.TryParse(text.AsSpan(dash + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var partition)
+            ? new TopicPartition(text[..dash], partition)
+            : null;
+}
+
+/// <summary><c>--if-exists</c></summary>
+internal static class IfExistsOption
+{
+    public static Option<bool> Create() => new("--if-exists") { Description = "Passes over topics that do not exist." };
+
+    /// <summary>The wanted topics. One that does not exist fails the command unless the option is given.</summary>
+    public static List<TopicInfo> Select(
+        CommandContext context,
+        Option<bool> ifExists,
+        ClusterMetadata metadata,
+        IEnumerable<string> names
+    ) => [.. names.Where(name => !(context.Get(ifExists) && IsMissing(metadata, name))).Select(metadata.Require)];
+
+    public static bool IsMissing(ClusterMetadata metadata, string topic) =>
+        metadata.Errors.GetValueOrDefault(topic) == ErrorCode.UnknownTopicOrPartition;
+}
+
+/// <summary>Repeatable options of the form NAME=VALUE.</summary>
+internal static class NamedValues
+{
+    public static Option<string[]> Option(string name, string description) =>
+        new(name)
+        {
+            Description = description,
+            HelpName = "NAME=VALUE",
+            DefaultValueFactory = _ => [],
+        };
+
+    public static IReadOnlyList<KeyValuePair<string, string>> Parse(string option, IEnumerable<string>? values)
+    {
+        var parsed = new List<KeyValuePair<string, string>>();
+        foreach (var value in values ?? [])
+        {
+            var equals = value.IndexOf('=', StringComparison.Ordinal);
+            if (equals <= 0)
+                throw new WrongCommandLineException($"{option} needs NAME=VALUE, not {value}.");
+            parsed.Add(new(value[..equals].Trim(), value[(equals + 1)..]));
+        }
+
+        return parsed;
+    }
+}

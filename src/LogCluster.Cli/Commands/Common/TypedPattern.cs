@@ -1,0 +1,61 @@
+using System.Buffers;
+using System.Text.RegularExpressions;
+using LogCluster.Admin;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Common;
+
+/// <summary>Regular expressions that match a name as a whole.</summary>
+internal static class TypedPattern
+{
+    /// <summary>Letters that no name of a topic has. Kafka's scripts take a comma between several expressions.</summary>
+    private static readonly SearchValues<char> Marks = SearchValues.Create("*+?|()[]{}^$\\,");
+
+    /// <param name="typed">Begins the sentence about an expression that is none.</param>
+    public static Regex Parse(string text, string typed)
+    {
+        try
+        {
+            return new Regex($@"\A(?:{text})\z", RegexOptions.NonBacktracking | RegexOptions.CultureInvariant);
+        }
+        catch (Exception e) when (e is ArgumentException or NotSupportedException)
+        {
+            throw new WrongCommandLineException($"{typed} is not a regular expression.");
+        }
+    }
+
+    /// <summary>
+    /// Replaces each expression by the topics that it matches, as <c>--topic</c> does in kafka-topics. Internal topics only count if it
+    /// begins with their underscores, so that <c>.*</c> never deletes them. Fails the command if there is no such topic and
+    /// <paramref name="mayBeMissing"/> is false.
+    /// </summary>
+    public static async Task<string[]> FindTopicsAsync(AdminClient admin, string[] typed, bool mayBeMissing = false)
+    {
+        // Partitions have a colon before their commas: orders:0,1.
+        if (!Array.Exists(typed, IsPattern))
+            return typed;
+        var topics = (await admin.Cluster.DescribeAsync(null)).Topics.Values;
+        var found = new List<string>();
+        foreach (var name in typed)
+        {
+            var pattern = IsPattern(name) ? Parse(name.Replace(',', '|'), name) : null;
+            string[] matching = pattern is null
+                ? [name]
+                :
+                [
+                    .. topics
+                        .Where(topic =>
+                            (!topic.IsInternal || name.StartsWith("__", StringComparison.Ordinal)) && pattern.IsMatch(topic.Name)
+                        )
+                        .Select(topic => topic.Name),
+                ];
+            if (matching.Length == 0 && !mayBeMissing)
+                throw new LogctlException($"No topic matches {name}.");
+            found.AddRange(matching);
+        }
+
+        return [.. found.Distinct(StringComparer.Ordinal)];
+    }
+
+    private static bool IsPattern(string name) => !name.Contains(':', StringComparison.Ordinal) && name.AsSpan().ContainsAny(Marks);
+}

@@ -1,0 +1,88 @@
+using System.CommandLine;
+using System.Globalization;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Common;
+
+/// <summary><c>--watch [SECONDS]</c>: repeats the output of a command until Ctrl-C.</summary>
+internal static class WatchOption
+{
+    private const int DefaultSeconds = 2;
+
+    public static Option<int?> Create() =>
+        new("--watch", "-w")
+        {
+            Description = $"Repeats the output every SECONDS ({DefaultSeconds} without a number), until Ctrl-C.",
+            HelpName = "SECONDS",
+            Arity = ArgumentArity.ZeroOrOne,
+            CustomParser = result =>
+            {
+                if (result.Tokens.Count == 0)
+                    return DefaultSeconds;
+                if (int.TryParse(result.Tokens[0].Value, out var seconds) && seconds is >= 1 and <= 86_400)
+                    return seconds;
+                result.AddError($"--watch {result.Tokens[0].Value}: use a number of seconds from 1 to 86400, such as 5.");
+                return null;
+            },
+        };
+
+    public static async Task RunAsync(CommandContext context, Option<int?> watch, Func<Task> show)
+    {
+        var seconds = context.IsGiven(watch) ? context.Get(watch) : null;
+        for (var isFirst = true; ; isFirst = false)
+        {
+            if (seconds is not null && !Console.IsOutputRedirected)
+                await context.Output.WriteAsync("\u001b[2J\u001b[H");
+            try
+            {
+                await show();
+            }
+            catch (Exception e) when (!isFirst && e is AdminException or IOException)
+            {
+                // A watch is most useful while brokers fail.
+                CommandContext.Errors.WriteLine(Advice.Explain(e));
+            }
+
+            await context.Output.FlushAsync();
+            if (seconds is null)
+                return;
+            context.ReportGaps();
+            try
+            {
+                await Task.Delay(TimeSpan.FromSeconds(seconds.Value), context.Cancellation);
+            }
+            catch (OperationCanceledException)
+            {
+                // Ctrl-C is the normal end of a watch.
+                return;
+            }
+        }
+    }
+}
+
+/// <summary><c>--wait DURATION</c></summary>
+internal static class WaitOption
+{
+    /// <summary>A number without a unit means seconds.</summary>
+    public static TimeSpan Parse(string text) =>
+        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var seconds)
+            ? TimeSpan.FromSeconds(seconds)
+            : TimeText.TryParseDuration(text) ?? throw new WrongCommandLineException($"--wait {text}: use a duration such as 90s or 5m.");
+}
+
+/// <summary><c>--execute</c>: commands that cannot be undone only show their effect without it.</summary>
+internal static class ExecuteOption
+{
+    public static Option<bool> Create() =>
+        new("--execute") { Description = "Makes the change. Without it the command only shows what would change." };
+
+    public static string Action(CommandContext context, Option<bool> execute, string verb) => context.Get(execute) ? verb : $"would {verb}";
+
+    public static void Remind(CommandContext context, Option<bool> execute)
+    {
+        context.Output.Flush();
+        if (!context.Get(execute))
+            CommandContext.Errors.WriteLine("Nothing was changed. Use --execute to make the change.");
+    }
+}

@@ -1,0 +1,50 @@
+using System.Formats.Tar;
+using System.IO.Compression;
+using System.Text;
+
+namespace LogCluster.Cli.Commands.Diagnosis;
+
+/// <summary>
+/// The files of a bundle, and a list of what is missing. They stay in memory until all are there, so an interrupted command leaves no half
+/// archive. Thread-safe.
+/// </summary>
+internal sealed class DebugBundle
+{
+    public const string MissingFile = "missing.txt";
+
+    /// <summary>All files lie in one directory, so that unpacking does not litter.</summary>
+    private const string Directory = "logcluster-debug/";
+
+    private readonly SortedDictionary<string, string> _files = new(StringComparer.Ordinal);
+    private readonly SortedSet<string> _missing = new(StringComparer.Ordinal);
+
+    public void Add(string name, string content)
+    {
+        lock (_files)
+            _files[name] = content;
+    }
+
+    public void AddMissing(string what, string why)
+    {
+        lock (_files)
+            _missing.Add($"{what}: {why.Trim().ReplaceLineEndings(" ")}");
+    }
+
+    /// <summary>Writes a .tar.gz, and returns the number of missing things.</summary>
+    public int Write(Stream target)
+    {
+        using var packed = new GZipStream(target, CompressionLevel.Optimal, leaveOpen: true);
+        using var archive = new TarWriter(packed, TarEntryFormat.Pax, leaveOpen: true);
+        lock (_files)
+        {
+            Add(MissingFile, _missing.Count == 0 ? "Nothing is missing.\n" : string.Concat(_missing.Select(line => $"{line}\n")));
+            foreach (var (name, content) in _files)
+            {
+                using var data = new MemoryStream(Encoding.UTF8.GetBytes(content));
+                archive.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, Directory + name) { DataStream = data });
+            }
+
+            return _missing.Count;
+        }
+    }
+}

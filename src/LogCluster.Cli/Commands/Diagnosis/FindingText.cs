@@ -1,0 +1,89 @@
+using System.Diagnostics;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Health;
+using LogCluster.Admin.Nodes;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Diagnosis;
+
+/// <summary>The sentence for each finding of <c>logctl health</c>, with the command that helps.</summary>
+internal static class FindingText
+{
+    public static string Of(Finding? finding) =>
+        finding switch
+        {
+            null => "",
+            Finding.NoService => "Clients cannot read or write",
+            Finding.NoBroker f => Advice.Explain(f.Cause).TrimEnd('.'),
+            Finding.CheckFailed f => $"could not be checked: {Advice.Explain(f.Cause).TrimEnd('.')}",
+            Finding.BrokersUnreachable f => $"Clients cannot reach {f.Count} of {f.Total} brokers at the advertised address",
+            Finding.ClientsServed => "Clients can read and write",
+            Finding.PartitionsUnusable f => $"Clients cannot write to {f.Unwritable} of {f.Total} partitions{AlsoUnreadable(f)}",
+            Finding.Leaderless f => Partitions(f.Partitions, "without a leader"),
+            Finding.BelowMinInSync f => Partitions(f.Partitions, "below min.insync.replicas, so acks=all fails"),
+            Finding.UnderReplicated f => Partitions(f.Partitions, "under-replicated"),
+            Finding.LeadersElected f => f.Count == 0 ? "no partitions yet" : $"{f.Count} partitions have one",
+            Finding.CoordinatorsOffline f => (f.Count == f.Total ? "" : $"some {f.Kind.Noun}s ")
+                + $"could not be checked: no leader for {f.Count} of {f.Total} partitions of {f.Kind.Topic}",
+            Finding.InDoubt f => $"{f.Count} of them wait{(f.Count == 1 ? "s" : "")} for {Brokers(f.Absent)}: "
+                + "after recover-quorum or a restore, any replica may have the most records",
+            Finding.UncleanElectionPossible f => $"to go on without {Brokers(f.Absent)}, and lose the records that no other broker has: "
+                + "logctl partitions elect-leader --all --unclean --execute",
+            Finding.AllInSync => "all are in sync",
+            Finding.ControllersUnknown => "this cluster does not describe its controllers",
+            Finding.NoActiveController f => "no controller leads" + (f.Total == 0 ? "" : $": {f.Responding} of {f.Total} respond"),
+            Finding.ControllerSilent f => $"controller {f.Controller} does not respond",
+            Finding.MajorityLost =>
+                "start the missing controllers; if their data is lost for good, the last resort is logcluster recover-quorum",
+            Finding.QuorumLed f => $"{f.Voters - f.Late.Count} of {f.Voters} respond, controller {f.Leader} leads in epoch {f.Epoch}"
+                + string.Concat(f.Late.Select(late => $"; {Of(late)}")),
+            Finding.ControllerLate f => f.SilenceSeconds is { } seconds
+                ? $"controller {f.Id} last fetched from the leader {Shown.Duration(seconds)} ago"
+                : $"controller {f.Id} has not fetched from the leader",
+            Finding.BrokersInService f => $"{f.Count} in service",
+            Finding.WrongAddress f => f.Address.Sentence.TrimEnd('.'),
+            Finding.BrokerOutOfService f => $"broker {f.Broker.Info.Id} ({f.Broker.Info.Address}) {StateOf(f.Broker)}",
+            Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",
+            Finding.DiskFailed f => $"{f.Disk.Path} of broker {f.Disk.Broker} has failed ({f.Disk.Error.Name()})",
+            Finding.DiskFull f => $"{f.Disk.Path} of broker {f.Disk.Broker} is {f.Disk.UsedPercent:0} % full, "
+                + $"{Shown.Size(f.Disk.FreeBytes ?? 0)} are free",
+            Finding.LogDamaged f => $"{f.Partition} is damaged at offset {f.Offset} on broker {f.Broker}, in {f.File}",
+            Finding.DisksInOrder f => $"{f.Count} log directories"
+                + (f.FullestPercent is null ? "" : $", the fullest disk is {f.FullestPercent:0} % full"),
+            Finding.NoInternalTopics => "none yet",
+            Finding.InternalTopicsInShape => "compacted and replicated",
+            Finding.NotCompacted f => $"{f.Topic} has cleanup.policy={f.Policy}, so retention deletes "
+                + (f.Topic == CoordinatorKind.GroupTopic ? "committed offsets" : "the state of transactions")
+                + $". Run: logctl config alter topic/{f.Topic} --set cleanup.policy=compact",
+            Finding.TooFewReplicas f => $"{f.Topic} has {f.Count} replica(s), but {f.Key} is {f.Wanted.Count}. "
+                + $"Run: logctl partitions move {f.Topic} --to {string.Join(',', f.Wanted)} --execute",
+            Finding.TransactionsUnknown => "this cluster does not list them",
+            Finding.NoLateTransaction => "none is late",
+            Finding.TransactionLate f => $"{f.Id} has been open for {Shown.Duration(f.OpenSeconds)}, "
+                + $"and read_committed consumers cannot read {f.WaitingCount} records behind it",
+            Finding.NoTakeover => "no active controller responds, so no other node could take over",
+            Finding.MayStop f => string.Join(' ', ["It may stop now.", .. f.Safety.Interruptions]),
+            Finding.MustNotStop f => f.Reason,
+            Finding.GroupsCounted f => $"{f.Count} groups, {f.Active} with members",
+            Finding.EndlessRebalance f => $"{f.Group} has been rebalancing for more than {Shown.Duration(f.Seconds)}; "
+                + $"the log of broker {f.Coordinator} names the members that it waits for",
+            Finding.GroupStuck f => $"{f.Group} has members but commits nothing: {PartitionLag.TotalOf(f.Late)} unread records, "
+                + $"{Shown.Duration(f.Late.Max(lag => lag.LagSeconds) ?? 0)} behind",
+            _ => throw new UnreachableException($"{finding} has no sentence."),
+        };
+
+    private static string AlsoUnreadable(Finding.PartitionsUnusable found) =>
+        found.Unreadable == 0 ? ""
+        : found.Unreadable == found.Unwritable ? ", nor read them"
+        : $", nor read {found.Unreadable} of them";
+
+    private static string StateOf(BrokerState broker) =>
+        broker.Responds ? "is fenced"
+        : broker.IsFenced ? "is fenced and does not respond"
+        : "does not respond";
+
+    private static string Brokers(IReadOnlyList<int> ids) => $"broker{(ids.Count == 1 ? "" : "s")} {string.Join(", ", ids)}";
+
+    private static string Partitions(IReadOnlyList<TopicPartition> ids, string state) =>
+        $"{ids.Count} partition{(ids.Count == 1 ? "" : "s")} {state}: {Excerpt.OfNames([.. ids.Select(id => $"{id}")])}";
+}

@@ -1,0 +1,118 @@
+using System.CommandLine;
+using System.Diagnostics;
+using LogCluster.Admin.Health;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Diagnosis;
+
+/// <summary><c>logctl health</c>: one row for each check, and exit code 1 if one of them found a problem.</summary>
+internal static class HealthCommand
+{
+    private const double DiskPercentMax = 95;
+
+    private static readonly TimeSpan WaitInterval = TimeSpan.FromSeconds(1);
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var wait = new Option<string?>("--wait")
+        {
+            Description = "Waits until all is well, at most this long (90s, 5m).",
+            HelpName = "DURATION",
+        };
+        var disk = new Option<double>("--disk-full")
+        {
+            Description = "From which percentage on a disk counts as full.",
+            HelpName = "PERCENT",
+            DefaultValueFactory = _ => DiskPercentMax,
+        };
+        var stop = new Option<int?>("--before-stop")
+        {
+            Description = "Checks only whether this node may stop: partitions and controllers go on without it.",
+            HelpName = "NODE",
+        };
+        var watch = WatchOption.Create();
+        return new LogctlCommand(
+            "health",
+            "Checks controllers, brokers, partitions, disks and groups. The exit code is 1 if something is wrong.",
+            "logctl health",
+            "logctl health --wait 2m && deploy",
+            "logctl health --watch 5",
+            "logctl health --before-stop 2 --wait 60s"
+        )
+        {
+            wait,
+            disk,
+            stop,
+            watch,
+        }.WithAction(common, async context =>
+        {
+            Func<Task<IReadOnlyList<HealthCheck>>> run = () => RunAsync(context, context.Get(stop), context.Get(disk));
+            if (context.Get(wait) is { } text)
+                return Show(context, await WaitAsync(context, WaitOption.Parse(text), run));
+            var exitCode = ExitCode.Done;
+            await WatchOption.RunAsync(context, watch, async () => exitCode = Show(context, await run()));
+            return exitCode;
+        });
+    }
+
+    private static async Task<IReadOnlyList<HealthCheck>> RunAsync(CommandContext context, int? stopping, double diskPercentMax)
+    {
+        var checks = stopping is { } node
+            ? await HealthReport.BeforeStopAsync(context.Admin, node)
+            : await HealthReport.RunAsync(context.Admin, diskPercentMax, context.Cancellation);
+        // The checks name what is missing themselves.
+        context.Cluster.Gaps.Take();
+        return checks;
+    }
+
+    private static async Task<IReadOnlyList<HealthCheck>> WaitAsync(
+        CommandContext context,
+        TimeSpan patience,
+        Func<Task<IReadOnlyList<HealthCheck>>> run
+    )
+    {
+        var started = Stopwatch.GetTimestamp();
+        while (true)
+        {
+            var checks = await run();
+            if (checks.All(check => check.IsHealthy) || Stopwatch.GetElapsedTime(started) + WaitInterval > patience)
+                return checks;
+            await Task.Delay(WaitInterval, context.Cancellation);
+        }
+    }
+
+    private static int Show(CommandContext context, IReadOnlyList<HealthCheck> checks)
+    {
+        using (var rows = context.Rows("area", "healthy|state", "details"))
+        {
+            foreach (var check in checks)
+            {
+                IReadOnlyList<string> details = check.IsHealthy
+                    ? [FindingText.Of(check.Summary)]
+                    : [.. check.Problems.Select(FindingText.Of)];
+                // In a table each problem has a line of its own.
+                foreach (
+                    var (line, isFirst) in context.Format == OutputFormat.Table
+                        ? details.Select((detail, at) => ((object)detail, at == 0))
+                        : [(details, true)]
+                )
+                    rows.Write(
+                        isFirst ? check.Area : "",
+                        new Shown(
+                            check.IsHealthy,
+                            isFirst
+                                ? check.IsHealthy
+                                    ? "ok"
+                                    : "PROBLEM"
+                                : "",
+                            check.IsHealthy ? Tone.Good : Tone.Bad
+                        ),
+                        line
+                    );
+            }
+        }
+
+        return checks.All(check => check.IsHealthy) ? ExitCode.Done : ExitCode.Failed;
+    }
+}

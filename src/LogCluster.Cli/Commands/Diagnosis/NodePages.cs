@@ -1,0 +1,69 @@
+using System.Net;
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+
+namespace LogCluster.Cli.Commands.Diagnosis;
+
+/// <summary>
+/// Adds the pages that a node serves over HTTP to a bundle: the last lines of its log, and its metrics, also of memory and threads. A
+/// loopback address in the configuration of a node means its own machine, where this command may not run. So what responds there must say
+/// that it is this node.
+/// </summary>
+internal sealed class NodePages(DebugBundle bundle, CancellationToken cancellation)
+{
+    private const string ListenerKey = "logcluster.http.listener";
+
+    /// <summary>Every response has the id of the node in it.</summary>
+    private const string NodeHeader = "LogCluster-Node";
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+
+    private static readonly (string File, string Page)[] Pages =
+    [
+        ("log.txt", "log"),
+        ("metrics.txt", "metrics"),
+        ("ready.json", "health/ready"),
+        ("groups.json", "groups"),
+    ];
+
+    /// <param name="host">Reaches the machine of the node from here.</param>
+    public async Task AddAsync(NodeId node, string host, BrokerConnection connection)
+    {
+        var all = $"nodes/{node}/log.txt and metrics.txt, with memory and threads";
+        if (await ConfigClient.ReadAsync(connection, ResourceName.Broker(node), ListenerKey) is not { Length: > 0 } listener)
+        {
+            bundle.AddMissing(all, $"the node has no {ListenerKey}. Set it, for example to 127.0.0.1:9464, and restart the node.");
+            return;
+        }
+
+        var colon = listener.LastIndexOf(':');
+        // A node that listens on all addresses is reached like its other listeners.
+        var target = listener[..Math.Max(colon, 0)] is "" or "0.0.0.0" or "[::]" or "*" ? host : listener[..colon];
+        var isLoopback =
+            target == "localhost" || (IPAddress.TryParse(target.Trim('[', ']'), out var address) && IPAddress.IsLoopback(address));
+        using var http = new HttpClient { Timeout = Patience };
+        foreach (var (file, page) in Pages)
+        {
+            try
+            {
+                // A node that is not ready says why with status 503.
+                using var response = await http.GetAsync(new Uri($"http://{target}:{listener[(colon + 1)..]}/{page}"), cancellation);
+                if (
+                    isLoopback
+                    && !(response.Headers.TryGetValues(NodeHeader, out var ids) && ids.Contains($"{node}", StringComparer.Ordinal))
+                )
+                    throw new HttpRequestException("Another program responds.");
+                bundle.Add($"nodes/{node}/{file}", await response.Content.ReadAsStringAsync(cancellation));
+            }
+            catch (HttpRequestException) when (isLoopback)
+            {
+                bundle.AddMissing(all, $"its {ListenerKey}, {listener}, responds on its own machine only. Run this command there, too.");
+                return;
+            }
+            catch (Exception e) when (e is HttpRequestException or OperationCanceledException or UriFormatException)
+            {
+                bundle.AddMissing($"nodes/{node}/{file}", e.Message);
+            }
+        }
+    }
+}

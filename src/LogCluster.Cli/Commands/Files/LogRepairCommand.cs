@@ -1,0 +1,95 @@
+using System.CommandLine;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Offline;
+using LogCluster.Cli.Output;
+using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Disk;
+using LogCluster.Storage.Journals;
+
+namespace LogCluster.Cli.Commands.Files;
+
+/// <summary>
+/// <c>logctl log repair</c>: repairs what <c>log verify</c> finds, for data that no other node has. It gives up damaged records, so it
+/// repairs only partitions that are named. Exit code 1 while faults are left.
+/// </summary>
+internal static class LogRepairCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var paths = new Argument<string[]>("directory")
+        {
+            Description = "Directories of partitions of a stopped node. Without --execute also data directories (entries of log.dirs).",
+            Arity = ArgumentArity.OneOrMore,
+        };
+        var dryRun = new Option<bool>("--dry-run") { Description = "Only says what it would do and what is lost, as without --execute." };
+        var execute = new Option<bool>("--execute")
+        {
+            Description = "Repairs the partitions. The original of each file stays beside it, with the suffix .damaged.",
+        };
+        return new LogctlCommand(
+            "repair",
+            "Repairs what verify finds. Start the node instead if other replicas are in sync: it gets its records back from them.",
+            "logctl log repair /var/lib/logcluster --dry-run",
+            "logctl log repair /var/lib/logcluster/orders-0 --execute"
+        )
+        {
+            paths,
+            dryRun,
+            execute,
+        }.WithAction(common, context =>
+        {
+            if (context.Get(dryRun) && context.Get(execute))
+                throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
+            return Task.FromResult(Repair(context, context.Get(paths), context.Get(execute)));
+        });
+    }
+
+    private static int Repair(CommandContext context, string[] paths, bool executes)
+    {
+        var steps = new List<RepairStep>();
+        if (executes && Array.Find(paths, path => !DataDirectoryCheck.IsPartition(path)) is { } whole)
+            throw new WrongCommandLineException(
+                $"{whole} is not the directory of a partition. Name each partition to repair: "
+                    + "what is damaged there is lost, unless another replica still has it."
+            );
+        foreach (var path in paths.Select(path => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))))
+        {
+            var isPartition = DataDirectoryCheck.IsPartition(path);
+            var directory = isPartition ? Path.GetDirectoryName(path)! : path;
+            if (!File.Exists(Path.Combine(directory, MetaProperties.FileName)))
+                throw new LogctlException($"{directory} is not a data directory: it has no {MetaProperties.FileName}.");
+            if (DataDirectoryCheck.IsInUse(directory))
+                throw new LogctlException($"A running node uses {directory}. Stop it first.");
+            if (LogJournal.HasFilesIn(PosixDisk.Instance, directory))
+                throw new LogctlException(
+                    $"The journal of {directory} may still have the damaged records. "
+                        + "Start the node, which restores them, and stop it cleanly before a repair."
+                );
+            var report = new VerifyReport(_ => { });
+            var check = new DataDirectoryCheck(directory, report);
+            if (isPartition)
+                check.RunPartition(Path.GetFileName(path), context.Cancellation);
+            else
+                check.Run(context.Cancellation);
+            var repair = new DirectoryRepair(directory, executes);
+            repair.Run(report.Faults, context.Cancellation);
+            steps.AddRange(repair.Steps);
+        }
+
+        using (var rows = context.List("Nothing to repair.", "file", "offset", "lostOffsets|offsets lost", executes ? "done" : "plan"))
+        {
+            foreach (var step in steps)
+                rows.Write(step.FilePath, step.Offset, step.LostCount, step.What);
+        }
+
+        if (steps.Count == 0)
+            return ExitCode.Done;
+        var left = steps.Count(step => step.IsLeft);
+        CommandContext.Errors.WriteLine(
+            $"{steps.Count - left} repair{(steps.Count - left == 1 ? "" : "s")} {(executes ? "done" : "planned")}, "
+                + $"{steps.Sum(step => step.LostCount)} offsets lost, "
+                + $"{left} faults left.{(executes ? "" : " --execute repairs the partitions whose directories are named.")}"
+        );
+        return executes && left == 0 ? ExitCode.Done : ExitCode.Failed;
+    }
+}

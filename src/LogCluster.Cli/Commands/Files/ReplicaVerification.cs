@@ -1,0 +1,53 @@
+using LogCluster.Admin.Health;
+using LogCluster.Admin.Topics;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Files;
+
+/// <summary>
+/// <c>logctl log verify --cluster</c>: shows for each partition what was compared, and the first difference. Exit code 1 if there is one.
+/// </summary>
+internal static class ReplicaVerification
+{
+    private const string PolicyKey = "cleanup.policy";
+
+    public static async Task<int> RunAsync(CommandContext context, string[] topics)
+    {
+        var selected = topics.Length == 0 ? null : await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(topics));
+        var metadata = await context.Cluster.DescribeAsync(null);
+        var places = metadata.Topics.Values.SelectMany(topic => topic.Places).Where(place => selected?.Contains(place.Id) ?? true).ToList();
+        var policies = (
+            await context.Admin.Configs.ReadTopicsAsync(places.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal), PolicyKey)
+        ).ToDictionary(entry => entry.Topic, entry => entry.Value ?? "", StringComparer.Ordinal);
+        var ids = places.Where(place => place.Info.Leader != NodeId.None).Select(place => place.Id).ToList();
+        var starts = await context.Admin.Offsets.FindAsync(ids, OffsetClient.Earliest);
+        var ends = await context.Admin.Offsets.FindAsync(ids, OffsetClient.Latest);
+        var different = 0;
+        using (var rows = context.List("No partitions.", "partition", "replicas", "from", "to", "compared", "result"))
+        {
+            foreach (var place in places)
+            {
+                var isCompacted = policies.GetValueOrDefault(place.Id.Topic, "").Contains("compact", StringComparison.Ordinal);
+                var (start, end) = (starts.GetValueOrDefault(place.Id).Offset, ends.GetValueOrDefault(place.Id).Offset);
+                var comparison = new ReplicaComparison(context.Cluster, place, isCompacted);
+                var fault =
+                    place.Info.Leader == NodeId.None ? "has no leader" : await comparison.RunAsync(start, end, context.Cancellation);
+                different += fault is null ? 0 : 1;
+                rows.Write(
+                    place.Id.ToString(),
+                    place.Info.Replicas.ToList(),
+                    start,
+                    end,
+                    $"{comparison.ComparedCount} {(isCompacted ? "records" : "batches")}",
+                    fault is null ? comparison.Range!.Identical : new Shown(fault, Tone: Tone.Bad)
+                );
+            }
+        }
+
+        if (different == 0)
+            return ExitCode.Done;
+        CommandContext.Errors.WriteLine($"The replicas of {different} of {places.Count} partitions are not identical.");
+        return ExitCode.Failed;
+    }
+}

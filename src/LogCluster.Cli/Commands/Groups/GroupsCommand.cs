@@ -1,0 +1,252 @@
+using System.CommandLine;
+using LogCluster.Admin.Groups;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Groups;
+
+/// <summary><c>logctl groups</c></summary>
+internal static class GroupsCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new("groups", "Lists, describes and deletes consumer groups.", "logctl groups list", "logctl groups describe billing --watch")
+        {
+            GroupsListCommand.Create(common),
+            GroupsDescribeCommand.Create(common),
+            GroupsDeleteCommand.Create(common),
+        };
+}
+
+/// <summary><c>logctl groups list</c>: the groups of all brokers.</summary>
+internal static class GroupsListCommand
+{
+    private static readonly string[] States =
+    [
+        "Stable",
+        "Empty",
+        "PreparingRebalance",
+        "CompletingRebalance",
+        "Dead",
+        "Assigning",
+        "Reconciling",
+        "NotReady",
+    ];
+    private static readonly string[] Types = ["classic", "consumer", "share", "streams"];
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var states = Filter("--state", "Only groups in this state, such as Stable or Empty; repeatable.", "STATE", States);
+        var types = Filter("--type", "Only groups of this type, such as classic or consumer; repeatable.", "TYPE", Types);
+        var watch = WatchOption.Create();
+        return new LogctlCommand(
+            "list",
+            "Lists groups.",
+            "logctl groups list",
+            "logctl groups list --state Stable --state PreparingRebalance"
+        )
+        {
+            states,
+            types,
+            watch,
+        }.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
+            {
+                var (wantedStates, wantedTypes) = (Wanted(states, context.Get(states), States), Wanted(types, context.Get(types), Types));
+                var groups = await context.Admin.Groups.ListAsync();
+                using var rows = context.List(
+                    wantedStates.Length + wantedTypes.Length == 0 ? "No groups." : "No such groups.",
+                    "group",
+                    "state",
+                    "type",
+                    "protocolType",
+                    "coordinator"
+                );
+                foreach (var group in groups.Where(group => IsWanted(wantedStates, group.State) && IsWanted(wantedTypes, group.Type)))
+                    rows.Write(group.Group, group.State, group.Type, group.ProtocolType, group.Coordinator.Value);
+            }));
+    }
+
+    private static Option<string[]> Filter(string name, string description, string helpName, string[] known)
+    {
+        // Without a value it selects all, as in kafka-consumer-groups.
+        var option = new Option<string[]>(name)
+        {
+            Description = description,
+            HelpName = helpName,
+            DefaultValueFactory = _ => [],
+            Arity = ArgumentArity.ZeroOrMore,
+        };
+        option.CompletionSources.Add(known);
+        return option;
+    }
+
+    private static string[] Wanted(Option option, string[]? typed, string[] known)
+    {
+        string[] wanted =
+        [
+            .. (typed ?? []).SelectMany(text => text.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)),
+        ];
+        return Array.Find(wanted, name => !known.Contains(name, StringComparer.OrdinalIgnoreCase)) is { } unknown
+            ? throw new WrongCommandLineException($"{option.Name} {unknown}: use {string.Join(", ", known[..^1])} or {known[^1]}.")
+            : wanted;
+    }
+
+    private static bool IsWanted(string[] wanted, string value) =>
+        wanted.Length == 0 || wanted.Contains(value, StringComparer.OrdinalIgnoreCase);
+}
+
+/// <summary>
+/// <c>logctl groups describe</c>: one row for each partition with its member and lag, or for each member. Members without partitions, and
+/// groups without both, have a row, too.
+/// </summary>
+internal static class GroupsDescribeCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var names = new Argument<string[]>("group")
+        {
+            Description = "Names of the groups. Default: all groups.",
+            Arity = ArgumentArity.ZeroOrMore,
+            DefaultValueFactory = _ => [],
+        };
+        var members = new Option<bool>("--members") { Description = "One row for each member, without the lag." };
+        var watch = WatchOption.Create();
+        return new LogctlCommand(
+            "describe",
+            "Describes groups: which member reads which partition, and how far behind.",
+            "logctl groups describe billing",
+            "logctl groups describe billing --members -o json"
+        )
+        {
+            names,
+            members,
+            watch,
+        }.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
+            {
+                if (context.Get(members))
+                    ShowMembers(context, await context.Admin.Groups.DescribeManyAsync(context.Get(names), context.Cancellation));
+                else
+                    await ShowPartitionsAsync(context, context.Get(names));
+            }));
+    }
+
+    private static async Task ShowPartitionsAsync(CommandContext context, string[] names)
+    {
+        var (lags, gaps) = await context.Admin.Lag.ReportAsync(names, context.Cancellation);
+        context.ShowAfterOutput(gaps);
+
+        using var rows = context.List(
+            "No groups.",
+            "group",
+            "state",
+            "topic",
+            "partition",
+            "committed",
+            "end",
+            "lag",
+            "lagSeconds|behind",
+            "member",
+            "client",
+            "host"
+        );
+        foreach (var (group, partitions) in lags)
+        {
+            foreach (var lag in partitions)
+            {
+                var member = group.Members.FirstOrDefault(member => member.Partitions?.Contains(lag.Partition) == true);
+                rows.Write(
+                    group.Group,
+                    Tinted(group),
+                    lag.Partition.Topic,
+                    lag.Partition.Partition,
+                    lag.Committed,
+                    lag.EndOffset,
+                    lag.Records,
+                    LagCell.ShowSeconds(lag.LagSeconds),
+                    member?.MemberId,
+                    member?.ClientId,
+                    member?.Host
+                );
+            }
+
+            foreach (var idle in group.Members.Where(member => member.Partitions is null or []))
+                rows.Write(group.Group, Tinted(group), null, null, null, null, null, null, idle.MemberId, idle.ClientId, idle.Host);
+            if (partitions.Count == 0 && group.Members.Count == 0)
+                rows.Write(group.Group, Tinted(group), null, null, null, null, null, null, null, null, null);
+        }
+    }
+
+    private static void ShowMembers(CommandContext context, List<GroupDescription> groups)
+    {
+        using var rows = context.List("No groups.", "group", "state", "protocol", "member", "instance", "client", "host", "partitions");
+        foreach (var group in groups)
+        {
+            if (group.Members.Count == 0)
+                rows.Write(group.Group, Tinted(group), group.Protocol, null, null, null, null, null);
+            foreach (var member in group.Members)
+            {
+                rows.Write(
+                    group.Group,
+                    Tinted(group),
+                    group.Protocol,
+                    member.MemberId,
+                    member.InstanceId,
+                    member.ClientId,
+                    member.Host,
+                    member.Partitions?.Select(partition => partition.ToString()).ToList()
+                );
+            }
+        }
+    }
+
+    private static Shown Tinted(GroupDescription group) =>
+        new(
+            group.State,
+            Tone: group.State switch
+            {
+                "Stable" => Tone.Good,
+                "Empty" => Tone.Plain,
+                "NoCoordinator" => Tone.Bad,
+                _ => Tone.Warning,
+            }
+        );
+}
+
+/// <summary>
+/// <c>logctl groups delete</c>: shows what would be deleted, and deletes it with <c>--execute</c>. Fails while the group has members.
+/// </summary>
+internal static class GroupsDeleteCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var names = new Argument<string[]>("group") { Description = "Names of the groups.", Arity = ArgumentArity.OneOrMore };
+        var execute = ExecuteOption.Create();
+        return new LogctlCommand(
+            "delete",
+            "Deletes groups and their committed offsets.",
+            "logctl groups delete billing",
+            "logctl groups delete billing --execute"
+        )
+        {
+            names,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var groups = new List<GroupDescription>();
+            foreach (var name in context.Get(names))
+                groups.Add(await context.Admin.Groups.DescribeAsync(name));
+            groups.ForEach(group => group.RequireInactive());
+            using (var rows = context.Rows("group", "committedPartitions", "action"))
+            {
+                foreach (var group in groups)
+                {
+                    var offsets = await context.Admin.Commits.FetchAsync(group.Group);
+                    rows.Write(group.Group, offsets.Count, ExecuteOption.Action(context, execute, "delete"));
+                    if (context.Get(execute))
+                        await context.Admin.Groups.DeleteAsync(group.Group);
+                }
+            }
+
+            ExecuteOption.Remind(context, execute);
+        });
+    }
+}

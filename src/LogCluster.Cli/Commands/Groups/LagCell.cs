@@ -1,0 +1,19 @@
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Groups;
+
+/// <summary>Shows how far a group is behind, in the colour of its urgency.</summary>
+internal static class LagCell
+{
+    /// <summary>A minute is more than a healthy consumer needs, and an hour is an incident.</summary>
+    private const double LateSeconds = 60;
+    private const double VeryLateSeconds = 3600;
+
+    public static Shown ShowSeconds(double? seconds) =>
+        Shown.Seconds(
+            seconds,
+            seconds is >= VeryLateSeconds ? Tone.Bad
+                : seconds is >= LateSeconds ? Tone.Warning
+                : Tone.Plain
+        );
+}

@@ -1,0 +1,161 @@
+using System.CommandLine;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Groups;
+
+/// <summary><c>logctl offsets</c></summary>
+internal static class OffsetsCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new(
+            "offsets",
+            "Shows and changes the committed offsets and the lag of groups.",
+            "logctl offsets lag billing --watch",
+            "logctl offsets reset billing --topic orders --to 2h",
+            "logctl offsets export billing > billing.csv"
+        )
+        {
+            OffsetsListCommand.Create(common),
+            OffsetsDescribeCommand.Create(common),
+            OffsetsLagCommand.Create(common),
+            OffsetsCommitCommand.Create(common),
+            OffsetsResetCommand.Create(common),
+            OffsetsExportCommand.Create(common),
+            OffsetsImportCommand.Create(common),
+            OffsetsDeleteCommand.Create(common),
+        };
+}
+
+/// <summary><c>logctl offsets list</c>: one row for each committed offset.</summary>
+internal static class OffsetsListCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var groups = new Argument<string[]>("group")
+        {
+            Description = "Names of the groups. Default: all groups.",
+            Arity = ArgumentArity.ZeroOrMore,
+            DefaultValueFactory = _ => [],
+        };
+        var topics = TopicSelection.Option();
+        return new LogctlCommand(
+            "list",
+            "Lists committed offsets.",
+            "logctl offsets list",
+            "logctl offsets list billing --topic orders -o csv"
+        )
+        {
+            groups,
+            topics,
+        }.WithAction(common, async context =>
+        {
+            var selected = TopicSelection.Parse(context.Get(topics) ?? []);
+            var described = await context.Admin.Groups.DescribeManyAsync(context.Get(groups), context.Cancellation);
+            var found = described.Select(group => group.Group).Zip(await context.Admin.Commits.OfAsync(described));
+
+            using var rows = context.List("No committed offsets.", "group", "topic", "partition", "offset");
+            foreach (var (group, offsets) in found)
+            {
+                foreach (var (partition, committed) in offsets)
+                {
+                    if (TopicSelection.Contains(selected, partition))
+                        rows.Write(group, partition.Topic, partition.Partition, committed.Offset);
+                }
+            }
+        });
+    }
+}
+
+/// <summary><c>logctl offsets describe</c>: committed offsets with their metadata, and the member that owns each partition.</summary>
+internal static class OffsetsDescribeCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var name = new Argument<string>("group") { Description = "Name of the group." };
+        var watch = WatchOption.Create();
+        return new LogctlCommand("describe", "Describes the committed offsets of a group.", "logctl offsets describe billing")
+        {
+            name,
+            watch,
+        }.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
+            {
+                var group = (await context.Admin.Groups.DescribeManyAsync([context.Get(name)], context.Cancellation))[0];
+                var offsets = (await context.Admin.Commits.OfAsync([group]))[0];
+                using var rows = context.List(
+                    "No committed offsets.",
+                    "group",
+                    "state",
+                    "topic",
+                    "partition",
+                    "offset",
+                    "leaderEpoch",
+                    "metadata",
+                    "member"
+                );
+                foreach (var (partition, committed) in offsets)
+                {
+                    rows.Write(
+                        group.Group,
+                        group.State,
+                        partition.Topic,
+                        partition.Partition,
+                        committed.Offset,
+                        committed.LeaderEpoch,
+                        committed.Metadata,
+                        group.Members.FirstOrDefault(member => member.Partitions?.Contains(partition) == true)?.MemberId
+                    );
+                }
+            }));
+    }
+}
+
+/// <summary>
+/// <c>logctl offsets delete</c>: deletes the committed offsets of a group for some topics. Fails while the group has members.
+/// </summary>
+internal static class OffsetsDeleteCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var name = new Argument<string>("group") { Description = "Name of the group." };
+        var topics = TopicSelection.Option();
+        topics.Required = true;
+        var execute = ExecuteOption.Create();
+        return new LogctlCommand(
+            "delete",
+            "Deletes committed offsets of a group.",
+            "logctl offsets delete billing --topic orders --execute",
+            "logctl offsets delete billing --topic orders:0,1"
+        )
+        {
+            name,
+            topics,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var selected = TopicSelection.Parse(context.Get(topics) ?? []);
+            var group = await context.Admin.Groups.DescribeAsync(context.Get(name));
+            group.RequireInactive();
+            var offsets = (await context.Admin.Commits.FetchAsync(group.Group))
+                .Where(entry => TopicSelection.Contains(selected, entry.Key))
+                .ToList();
+            if (offsets.Count == 0)
+                throw new LogctlException($"Group {group.Group} has no committed offsets for these topics.");
+            if (context.Get(execute))
+                await context.Admin.Commits.DeleteAsync(group.Group, [.. offsets.Select(entry => entry.Key)]);
+            using (var rows = context.Rows("group", "topic", "partition", "offset", "action"))
+            {
+                foreach (var (partition, committed) in offsets)
+                    rows.Write(
+                        group.Group,
+                        partition.Topic,
+                        partition.Partition,
+                        committed.Offset,
+                        ExecuteOption.Action(context, execute, "delete")
+                    );
+            }
+
+            ExecuteOption.Remind(context, execute);
+        });
+    }
+}

@@ -1,0 +1,244 @@
+using System.CommandLine;
+using System.Diagnostics;
+using LogCluster.Admin.Consumers;
+using LogCluster.Admin.Logs;
+using LogCluster.Admin.Topics;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Messages;
+
+/// <summary><c>logctl consume</c>: prints the records between two positions, or continues forever.</summary>
+internal static class ConsumeCommand
+{
+    /// <summary>How long printed records may stay in the buffer while more arrive.</summary>
+    private static readonly TimeSpan FlushInterval = TimeSpan.FromMilliseconds(100);
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var options = new ConsumeOptions();
+        var command = new LogctlCommand(
+            "consume",
+            "Prints records.",
+            "logctl consume orders",
+            "logctl consume orders --from 2h --to 1h --output jsonl",
+            "logctl consume orders --partition 0 --from -10 --follow --keys",
+            "logctl consume orders -f '%p %o %k %v\\n'",
+            "logctl consume orders --group billing --count 100"
+        );
+        options.AddTo(command);
+        command.Hint = "To wait for new records: --follow";
+        return command.WithAction(common, context => RunAsync(context, options));
+    }
+
+    private static async Task RunAsync(CommandContext context, ConsumeOptions options)
+    {
+        if (context.Get(options.Follow) && context.Get(options.To) is not null)
+            throw new WrongCommandLineException("--follow has no end: omit --to.");
+        if (context.Get(options.Count) is < 1)
+            throw new WrongCommandLineException("--count must be at least 1.");
+        if (
+            context.Get(options.Group) is not null
+            && (context.Get(options.Partitions) is { Length: > 0 } || context.Get(options.To) is not null)
+        )
+            throw new WrongCommandLineException(
+                "With --group the group assigns the partitions and reads to their ends: omit --partition and --to."
+            );
+        var from = TypedPosition.Parse("--from", context.Get(options.From) ?? "earliest");
+        var to = TypedPosition.Parse("--to", context.Get(options.To) ?? "latest");
+        var committedOnly = context.Get(options.Committed);
+        options.CheckFormat(context);
+        if (context.Get(options.Group) is { } group)
+        {
+            await ReadAsMemberAsync(context, options, group, from);
+            return;
+        }
+
+        var partitions = await context.Cluster.Leaders.WithoutLostAsync(await PartitionsAsync(context, options));
+        var fetcher = new RecordFetcher(context.Cluster, new FetchSettings { IsCommittedOnly = committedOnly });
+        // Resolves the end first, so that the start cannot lie after it by accident.
+        if (!context.Get(options.Follow))
+        {
+            foreach (var (partition, end) in await to.ResolveAsync(context.Admin.Offsets, partitions, committedOnly))
+                fetcher.Ends[partition] = end;
+        }
+
+        foreach (var (partition, start) in await from.ResolveAsync(context.Admin.Offsets, partitions, committedOnly))
+            fetcher.Positions[partition] = start;
+        using var printer = options.CreatePrinter(context);
+        await PrintAsync(fetcher.ReadAsync(context.Cancellation), printer, context.Get(options.Count) ?? long.MaxValue);
+    }
+
+    private static async Task ReadAsMemberAsync(CommandContext context, ConsumeOptions options, string group, OffsetPosition start)
+    {
+        var topics = context.Get(options.Topics);
+        var metadata = await context.Cluster.DescribeAsync(topics);
+        foreach (var topic in topics)
+            metadata.Require(topic);
+        var settings = new FetchSettings { IsCommittedOnly = context.Get(options.Committed) };
+        var consumer = new GroupConsumer(context.Admin, group, topics, start, context.Get(options.Follow), settings);
+        using var printer = options.CreatePrinter(context);
+        await PrintAsync(consumer.ReadAsync(context.Cancellation), printer, context.Get(options.Count) ?? long.MaxValue);
+    }
+
+    /// <summary>Prints until the records end, the count is reached, or the user presses Ctrl-C.</summary>
+    public static async Task PrintAsync(IAsyncEnumerable<ConsumedRecord> records, RecordPrinter printer, long count)
+    {
+        using var progress = Console.IsOutputRedirected ? Progress.Start("records read") : null;
+        var flushed = Stopwatch.GetTimestamp();
+        try
+        {
+            await using var reader = records.GetAsyncEnumerator();
+            for (var isFirst = true; count > 0; isFirst = false)
+            {
+                var next = reader.MoveNextAsync();
+                if (!next.IsCompleted || Stopwatch.GetElapsedTime(flushed) > FlushInterval)
+                {
+                    printer.Flush();
+                    flushed = Stopwatch.GetTimestamp();
+                }
+
+                if (!await next)
+                {
+                    if (isFirst)
+                        CommandContext.Errors.WriteLine("No records.");
+                    return;
+                }
+
+                printer.Print(reader.Current);
+                progress?.Add(1);
+                count--;
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // Ctrl-C is a normal end.
+        }
+    }
+
+    private static async Task<List<TopicPartition>> PartitionsAsync(CommandContext context, ConsumeOptions options)
+    {
+        var wanted = context.Get(options.Partitions) ?? [];
+        var partitions = await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(options.Topics)));
+        foreach (var topic in partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal))
+        {
+            if (
+                wanted.FirstOrDefault(partition => !partitions.Contains(new TopicPartition(topic.Key, partition)), -1) is var missing
+                && missing != -1
+            )
+                throw new LogctlException($"Topic {topic.Key} has no partition {missing}; it has {topic.Count()}.");
+        }
+
+        return [.. partitions.Where(partition => wanted.Length == 0 || wanted.Contains(partition.Partition))];
+    }
+}
+
+/// <summary>The options of <c>logctl consume</c>.</summary>
+internal sealed class ConsumeOptions
+{
+    private const string FormatNames = "text|raw|json|jsonl|csv|table";
+
+    public Argument<string[]> Topics { get; } = new("topic") { Description = "The topics to read.", Arity = ArgumentArity.OneOrMore };
+
+    public Option<int[]> Partitions { get; } =
+        new("--partition", "-p")
+        {
+            Description = "Only this partition; repeatable.",
+            HelpName = "N",
+            DefaultValueFactory = _ => [],
+        };
+
+    public Option<string?> From { get; } =
+        new("--from")
+        {
+            Description = $"Where to start: {TypedPosition.Help}. Default: earliest, or the committed offset of the --group.",
+            HelpName = "WHERE",
+        };
+
+    public Option<string?> To { get; } =
+        new("--to")
+        {
+            Description = "Where to stop, exclusive, in the same form as --from. Default: the current end of the log.",
+            HelpName = "WHERE",
+        };
+
+    public Option<long?> Count { get; } = new("--count", "-n") { Description = "Stops after N records.", HelpName = "N" };
+
+    public Option<bool> Follow { get; } = new("--follow") { Description = "Waits for new records until Ctrl-C." };
+
+    public Option<string?> Group { get; } =
+        new("--group", "-g")
+        {
+            Description = "Reads as a member of this group and commits the offsets of printed records.",
+            HelpName = "NAME",
+        };
+
+    public Option<bool> Committed { get; } = new("--committed") { Description = "Omits records of aborted and open transactions." };
+
+    public Option<bool> Keys { get; } = new("--keys") { Description = "In text, prints the key and a tab before the value." };
+
+    public Option<bool> Strings { get; } =
+        new("--strings") { Description = "In JSON, prints all keys and values as text, with replacement characters for other bytes." };
+
+    public Option<bool> Base64 { get; } = new("--base64") { Description = "In JSON, prints every key and value in base64, also text." };
+
+    public Option<string?> Format { get; } =
+        new("--format", "-f")
+        {
+            Description = $"The format of the records, like --output, or a template: {RecordTemplate.Help}.",
+            HelpName = $"{FormatNames}|TEMPLATE",
+        };
+
+    public void AddTo(Command command)
+    {
+        Format.CompletionSources.Add(FormatNames.Split('|'));
+        command.Arguments.Add(Topics);
+        foreach (var option in new Option[] { Partitions, From, To, Count, Follow, Group, Committed, Keys, Strings, Base64, Format })
+            command.Options.Add(option);
+    }
+
+    /// <summary>Fails for an unknown format before anything is read.</summary>
+    public void CheckFormat(CommandContext context)
+    {
+        if (context.Get(Strings) && context.Get(Base64))
+            throw new WrongCommandLineException("Use --strings or --base64, not both.");
+        TemplateOf(context);
+        FormatOf(context);
+    }
+
+    public RecordPrinter CreatePrinter(CommandContext context)
+    {
+        var bytes =
+            context.Get(Strings) ? BytesInJson.Text
+            : context.Get(Base64) ? BytesInJson.Base64
+            : BytesInJson.TextIfPossible;
+        return new RecordPrinter(FormatOf(context), TemplateOf(context), context.Output, context.Get(Keys), bytes);
+    }
+
+    private RecordTemplate? TemplateOf(CommandContext context) =>
+        RecordTemplate.IsTemplate(context.Get(Format)) ? RecordTemplate.Parse(context.Get(Format)!) : null;
+
+    private RecordFormat FormatOf(CommandContext context)
+    {
+        if (context.Get(Format) is { } format)
+        {
+            var at = RecordTemplate.IsTemplate(format) ? 0 : Array.IndexOf(FormatNames.Split('|'), format);
+            return at >= 0
+                ? (RecordFormat)at
+                : throw new WrongCommandLineException(
+                    $"--format {format}: valid formats are {FormatNames.Replace("|", ", ", StringComparison.Ordinal)}, "
+                        + "or a template such as '%k %v\\n'."
+                );
+        }
+
+        if (!context.HasFormat)
+            return RecordFormat.Text;
+        return context.Format switch
+        {
+            OutputFormat.Json => RecordFormat.Json,
+            OutputFormat.Jsonl => RecordFormat.Jsonl,
+            OutputFormat.Csv => RecordFormat.Csv,
+            _ => RecordFormat.Table,
+        };
+    }
+}

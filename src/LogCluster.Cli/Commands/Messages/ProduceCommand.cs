@@ -1,0 +1,206 @@
+using System.CommandLine;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Logs;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Records;
+
+namespace LogCluster.Cli.Commands.Messages;
+
+/// <summary><c>logctl produce</c>: writes each line of stdin or files as a record, and ends when all are acknowledged.</summary>
+internal static class ProduceCommand
+{
+    /// <summary>A receipt is one line; --report has all partitions.</summary>
+    private const int ReceiptPartitionsMax = 3;
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var options = new ProduceOptions();
+        var command = new LogctlCommand(
+            "produce",
+            "Writes one record for each line.",
+            "echo hello | logctl produce greetings",
+            "logctl produce orders --key-separator : --header source=import --codec zstd --file orders.txt",
+            "logctl produce images --whole --file a.png --file b.png --report"
+        );
+        options.AddTo(command);
+        command.Hint = "Records come from stdin or files: echo hello | logctl produce greetings";
+        return command.WithChange(common, context => RunAsync(context, options));
+    }
+
+    private static async Task RunAsync(CommandContext context, ProduceOptions options)
+    {
+        var layout = RecordLayout.From(context, options);
+        var partition = context.Get(options.Partition);
+        var topic = (await context.Cluster.DescribeAsync([context.Get(options.Topic)])).Require(context.Get(options.Topic));
+        if (partition is { } wanted && topic.Find(wanted) is null)
+            throw new LogctlException($"Topic {topic.Name} has no partition {wanted}; it has {topic.Partitions.Count}.");
+        List<TopicPartition> targets =
+        [
+            .. topic.Places.Select(place => place.Id).Where(id => partition is null || id.Partition == partition),
+        ];
+        var reachable = await context.Cluster.Leaders.WithoutLostAsync(targets);
+        if (reachable.Count == 0)
+        {
+            if (!await context.Cluster.WaitForControllerAsync())
+                throw LeaderCalls.NoLeaderEver(targets[0]);
+            // It was only a slow election. Other leaders will come, so nothing is missing.
+            context.Cluster.Gaps.Take();
+            reachable = targets;
+        }
+
+        var settings = new ProducerSettings
+        {
+            Codec = context.Get(options.Codec),
+            Acks = context.Get(options.Acks) ?? ProducerSettings.AllReplicas,
+            Lost = [.. targets.Except(reachable).Select(target => target.Partition)],
+        };
+        using var producer = await RecordProducer.CreateAsync(context.Cluster, topic, settings);
+        using var progress = Progress.Start("records written");
+        var files = context.Get(options.Files) ?? [];
+        var written = 0L;
+        foreach (var file in files.Length == 0 ? ["-"] : files)
+        {
+            await using var input = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
+            var number = 0L;
+            await foreach (var line in ReadRecordsAsync(input, context.Get(options.Whole), producer.FlushAsync, context.Cancellation))
+            {
+                number++;
+                if (!layout.TrySplit(line, out var key, out var value))
+                {
+                    // The records before it arrive, so that the user knows where to go on.
+                    await producer.FlushAsync();
+                    throw new LogctlException(
+                        $"{(file == "-" ? "Line" : $"{file}, line")} {number} has no key separator "
+                            + $"\"{context.Get(options.KeySeparator)}\". The {written} record{(written == 1 ? "" : "s")} before it "
+                            + $"{(written == 1 ? "was" : "were")} written. Add --key-optional to write such lines without a key."
+                    );
+                }
+
+                written++;
+                await producer.AppendAsync(partition, layout.TimestampMs, key, value, layout.Headers);
+                progress.Add(1);
+            }
+        }
+
+        await producer.FlushAsync();
+        progress.Dispose();
+        if (context.Get(options.Report))
+            Report(context, producer);
+        else if (!Console.IsErrorRedirected)
+            CommandContext.Errors.WriteLine(Receipt(topic.Name, producer.Produced));
+    }
+
+    private static async IAsyncEnumerable<byte[]> ReadRecordsAsync(
+        Stream input,
+        bool isWhole,
+        Func<Task> idle,
+        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        if (isWhole)
+        {
+            using var all = new MemoryStream();
+            await input.CopyToAsync(all, cancellation);
+            yield return all.ToArray();
+            yield break;
+        }
+
+        var lines = new LineSource(input, idle);
+        while (await lines.ReadAsync(cancellation) is { } line)
+            yield return line;
+    }
+
+    /// <summary>For a person who wonders whether and where the records arrived.</summary>
+    private static string Receipt(string topic, IReadOnlyDictionary<int, ProducedRange> produced)
+    {
+        var records = produced.Values.Sum(range => range.Records);
+        if (records == 0)
+            return "Wrote nothing: there was no input.";
+        var places = produced
+            .OrderBy(entry => entry.Key)
+            .Select(entry =>
+                entry.Value.FirstOffset < 0 ? $"{topic}-{entry.Key}"
+                : entry.Value.FirstOffset == entry.Value.LastOffset ? $"{topic}-{entry.Key} at offset {entry.Value.FirstOffset}"
+                : $"{topic}-{entry.Key} at offsets {entry.Value.FirstOffset} to {entry.Value.LastOffset}"
+            )
+            .ToList();
+        return $"Wrote {records} record{(records == 1 ? "" : "s")} to "
+            + $"{string.Join(", ", places.Take(ReceiptPartitionsMax))}{(places.Count > ReceiptPartitionsMax ? ", ..." : "")}.";
+    }
+
+    private static void Report(CommandContext context, RecordProducer producer)
+    {
+        using var rows = context.Rows("partition", "records", "firstOffset", "lastOffset");
+        foreach (var (partition, range) in producer.Produced)
+            rows.Write(partition, range.Records, range.FirstOffset, range.LastOffset);
+    }
+}
+
+/// <summary>The options of <c>logctl produce</c>.</summary>
+internal sealed class ProduceOptions
+{
+    public Argument<string> Topic { get; } = new("topic") { Description = "The topic to write to, which must exist." };
+
+    public Option<string[]> Files { get; } =
+        new("--file", "-f")
+        {
+            Description = "Reads lines from the file instead of stdin; repeatable.",
+            HelpName = "FILE",
+            DefaultValueFactory = _ => [],
+        };
+
+    public Option<bool> Whole { get; } = new("--whole") { Description = "Writes each file (or all of stdin) as one record." };
+
+    public Option<string?> KeySeparator { get; } =
+        new("--key-separator", "-K")
+        {
+            Description = "Separates key and value in a line; \\t, \\n, \\0, \\xHH and \\\\ are supported. Without it records have no key.",
+            HelpName = "TEXT",
+        };
+
+    public Option<bool> KeyOptional { get; } =
+        new("--key-optional") { Description = "Writes lines without the --key-separator as values without a key." };
+
+    public Option<string?> Key { get; } = new("--key") { Description = "The key of every record.", HelpName = "TEXT" };
+
+    public Option<string[]> Headers { get; } = NamedValues.Option("--header", "A header for every record; repeatable.");
+
+    public Option<string?> NullText { get; } =
+        new("--null") { Description = "Writes a key or value with exactly this text as null: a tombstone.", HelpName = "TEXT" };
+
+    public Option<int?> Partition { get; } =
+        new("--partition", "-p") { Description = "The partition. Default: chosen by the hash of the key, or in turn.", HelpName = "N" };
+
+    public Option<string?> Timestamp { get; } =
+        new("--timestamp") { Description = "The timestamp of every record: ISO 8601, or ms since 1970. Default: now.", HelpName = "TIME" };
+
+    public Option<CompressionCodec> Codec { get; } = CodecOption.Create();
+
+    public Option<short?> Acks { get; } = AcksOption.Create();
+
+    public Option<bool> Report { get; } = new("--report") { Description = "Prints the offsets of the records at the end." };
+
+    public void AddTo(Command command)
+    {
+        command.Arguments.Add(Topic);
+        foreach (
+            var option in new Option[]
+            {
+                Files,
+                Whole,
+                KeySeparator,
+                KeyOptional,
+                Key,
+                Headers,
+                NullText,
+                Partition,
+                Timestamp,
+                Codec,
+                Acks,
+                Report,
+            }
+        )
+            command.Options.Add(option);
+    }
+}

@@ -1,0 +1,108 @@
+using System.Text;
+using System.Text.Json;
+using LogCluster.Admin.Logs;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Messages;
+
+/// <summary>Prints records one by one. Dispose ends the output. Belongs to one command.</summary>
+internal sealed class RecordPrinter : IDisposable
+{
+    private static readonly string[] Columns = ["topic", "partition", "offset", "time", "key", "value", "headers"];
+
+    private readonly RecordFormat _format;
+    private readonly bool _withKeys;
+    private readonly BytesInJson _bytes;
+    private readonly RecordTemplate? _template;
+    private readonly BufferedStream _stream = new(Console.OpenStandardOutput(), 1 << 16);
+    private readonly RowWriter? _rows;
+    private bool _any;
+
+    /// <param name="template">Replaces the format, if there is one.</param>
+    public RecordPrinter(RecordFormat format, RecordTemplate? template, TextWriter output, bool withKeys, BytesInJson bytes)
+    {
+        _format = format;
+        _template = template;
+        _withKeys = withKeys;
+        _bytes = bytes;
+        if (format is RecordFormat.Csv or RecordFormat.Table)
+            _rows = RowWriter.Create(format == RecordFormat.Csv ? OutputFormat.Csv : OutputFormat.Table, output, Columns);
+    }
+
+    public void Print(ConsumedRecord record)
+    {
+        switch (_format)
+        {
+            case var _ when _template is not null:
+                _template.Write(_stream, record);
+                break;
+            case RecordFormat.Text:
+                if (_withKeys)
+                {
+                    _stream.Write(record.Key);
+                    _stream.WriteByte((byte)'\t');
+                }
+
+                _stream.Write(record.Value);
+                _stream.WriteByte((byte)'\n');
+                break;
+            case RecordFormat.Raw:
+                _stream.Write(record.Value);
+                break;
+            case RecordFormat.Json or RecordFormat.Jsonl:
+                PrintJson(record);
+                break;
+            default:
+                _rows!.Write(
+                    record.Partition.Topic,
+                    record.Partition.Partition,
+                    record.Offset,
+                    TimeText.ToIso(record.TimestampMs),
+                    Text(record.Key),
+                    Text(record.Value),
+                    record.Headers.Select(header => $"{header.Key}={Text(header.Value)}")
+                );
+                break;
+        }
+
+        _any = true;
+    }
+
+    private void PrintJson(ConsumedRecord record)
+    {
+        if (_format == RecordFormat.Json)
+            _stream.Write(_any ? ",\n "u8 : "["u8);
+        using (var json = new Utf8JsonWriter(_stream, JsonText.Options))
+            RecordJson.Write(json, record, _bytes);
+        if (_format == RecordFormat.Jsonl)
+            _stream.WriteByte((byte)'\n');
+    }
+
+    private static string? Text(byte[]? bytes) => bytes is null ? null : Encoding.UTF8.GetString(bytes);
+
+    /// <summary>Flushes the output. A table only appears at the end.</summary>
+    public void Flush() => _stream.Flush();
+
+    public void Dispose()
+    {
+        if (_format == RecordFormat.Json)
+            _stream.Write(_any ? "]\n"u8 : "[]\n"u8);
+        _stream.Dispose();
+        _rows?.Dispose();
+    }
+}
+
+/// <summary>The format of printed records.</summary>
+internal enum RecordFormat
+{
+    /// <summary>The value on a line of its own; with keys, after the key and a tab.</summary>
+    Text,
+
+    /// <summary>Only the bytes of the values.</summary>
+    Raw,
+
+    Json,
+    Jsonl,
+    Csv,
+    Table,
+}

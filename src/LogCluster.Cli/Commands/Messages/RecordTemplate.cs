@@ -1,0 +1,79 @@
+using System.Globalization;
+using System.Text;
+using LogCluster.Admin.Logs;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Messages;
+
+/// <summary>
+/// A format for records such as <c>%k %v\n</c>. The letters are those of kcat and rpk. Keys and values are written as their bytes; null is
+/// empty.
+/// </summary>
+internal sealed class RecordTemplate
+{
+    public const string Help =
+        "%t topic, %p partition, %o offset, %k key, %v value, %K and %V their sizes, %h headers, %T timestamp in ms, %D time, "
+        + "%e leader epoch, %%";
+
+    private const string Letters = "tpokvsKVShTdDe%";
+
+    private readonly List<(byte[]? Text, char Letter)> _parts = [];
+
+    private RecordTemplate() { }
+
+    /// <summary>A text without a percent sign is the name of a format instead.</summary>
+    public static bool IsTemplate(string? text) => text?.Contains('%', StringComparison.Ordinal) == true;
+
+    public static RecordTemplate Parse(string text)
+    {
+        var template = new RecordTemplate();
+        var bytes = Separator.Parse("--format", text);
+        var start = 0;
+        for (var i = 0; i < bytes.Length; i++)
+        {
+            if (bytes[i] != '%')
+                continue;
+            if (i + 1 == bytes.Length || !Letters.Contains((char)bytes[i + 1], StringComparison.Ordinal))
+                throw new WrongCommandLineException($"--format {text}: after % use one of {Help}.");
+            template._parts.Add((bytes[start..i], default));
+            template._parts.Add((null, (char)bytes[i + 1]));
+            start = ++i + 1;
+        }
+
+        template._parts.Add((bytes[start..], default));
+        return template;
+    }
+
+    public void Write(Stream output, ConsumedRecord record)
+    {
+        foreach (var (text, letter) in _parts)
+            output.Write(text ?? Value(record, letter));
+    }
+
+    private static byte[] Value(ConsumedRecord record, char letter) =>
+        letter switch
+        {
+            't' => Encoding.UTF8.GetBytes(record.Partition.Topic),
+            'p' => Number(record.Partition.Partition),
+            'o' => Number(record.Offset),
+            'k' => record.Key ?? [],
+            'v' or 's' => record.Value ?? [],
+            'K' => Number(record.Key?.Length ?? -1),
+            'V' or 'S' => Number(record.Value?.Length ?? -1),
+            'h' => Headers(record),
+            'T' or 'd' => Number(record.TimestampMs),
+            'D' => Encoding.UTF8.GetBytes(TimeText.ToIso(record.TimestampMs)),
+            'e' => Number(record.LeaderEpoch),
+            _ => "%"u8.ToArray(),
+        };
+
+    private static byte[] Number(long value) => Encoding.UTF8.GetBytes(value.ToString(CultureInfo.InvariantCulture));
+
+    private static byte[] Headers(ConsumedRecord record) =>
+        Encoding.UTF8.GetBytes(
+            string.Join(
+                ',',
+                record.Headers.Select(header => $"{header.Key}={(header.Value is null ? "" : Encoding.UTF8.GetString(header.Value))}")
+            )
+        );
+}

@@ -1,0 +1,146 @@
+using System.CommandLine;
+using LogCluster.Admin.Moves;
+using LogCluster.Admin.Moves.Planning;
+using LogCluster.Admin.Topics;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Moves;
+
+/// <summary>The options of commands that plan moves of many partitions, and what these commands share.</summary>
+internal sealed class MoveOptions
+{
+    public Option<bool> Execute { get; } = ExecuteOption.Create();
+
+    public Option<bool> DryRun { get; } = new("--dry-run") { Description = "Only shows the plan, as without --execute." };
+
+    public Option<string?> Throttle { get; } =
+        new("--throttle")
+        {
+            Description = "The most bytes that a broker sends or receives for the moves each second (50MB).",
+            HelpName = "SIZE",
+        };
+
+    public Option<string?> Wait { get; } =
+        new("--wait")
+        {
+            Description =
+                "How long the moves may take (90s, 2h). "
+                + "Without a duration the command waits until they are complete, as it does without this option.",
+            HelpName = "DURATION",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+
+    public Option<bool> Partitions { get; } =
+        new("--partitions") { Description = "One row for each partition that moves, instead of each broker." };
+
+    public void AddTo(Command command)
+    {
+        foreach (var option in new Option[] { Execute, DryRun, Throttle, Wait, Partitions })
+            command.Options.Add(option);
+    }
+
+    /// <summary>Fails if the options contradict each other. Call it before the first request.</summary>
+    public MoveSettings Read(CommandContext context)
+    {
+        if (context.Get(Execute) && context.Get(DryRun))
+            throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
+        var rate = context.Get(Throttle) is { } text
+            ? Shown.ParseSize(text) is > 0 and var size
+                ? size
+                : throw new WrongCommandLineException($"--throttle {text}: use a size such as 50MB.")
+            : (long?)null;
+        return new MoveSettings(context.Get(Execute), rate, context.Get(Wait) is { } wait ? WaitOption.Parse(wait) : null);
+    }
+
+    /// <summary>Shows the effect of a plan.</summary>
+    /// <param name="movingCount">The partitions that are moving already. The layout has their new replicas.</param>
+    public void Show(CommandContext context, ClusterLayout layout, IReadOnlyList<ReplicaMove> moves, int movingCount)
+    {
+        if (context.Get(Partitions))
+            ShowPartitions(context, moves);
+        else
+            ShowBrokers(context, layout, moves);
+        context.Output.Flush();
+        if (movingCount > 0)
+            CommandContext.Errors.WriteLine($"Partitions that are moving already: {movingCount}.");
+        var copied = moves.Count(move => move.Adding.Any());
+        CommandContext.Errors.WriteLine(
+            moves.Count == 0
+                ? $"Nothing {(movingCount > 0 ? "else " : "")}has to move."
+                : $"Partitions that get new replicas: {copied}, with {Shown.Size(moves.Sum(move => move.Bytes))} to copy. "
+                    + $"Those that only get another preferred leader: {moves.Count - copied}."
+        );
+    }
+
+    private static void ShowPartitions(CommandContext context, IReadOnlyList<ReplicaMove> moves)
+    {
+        using var rows = context.Rows("topic", "partition", "replicas", "newReplicas", "bytesToCopy|to copy");
+        foreach (var move in moves)
+            rows.Write(move.Partition.Id.Topic, move.Partition.Id.Partition, move.Partition.Replicas, move.Target, Shown.Bytes(move.Bytes));
+    }
+
+    private static void ShowBrokers(CommandContext context, ClusterLayout layout, IReadOnlyList<ReplicaMove> moves)
+    {
+        using var rows = context.Rows(
+            "broker",
+            "rack",
+            "replicas",
+            "newReplicas",
+            "leaders",
+            "newLeaders",
+            "bytes|size",
+            "newBytes|new size"
+        );
+        foreach (var (before, after) in layout.TotalsAfter([]).Zip(layout.TotalsAfter(moves)))
+        {
+            rows.Write(
+                before.Broker.Id,
+                before.Broker.Rack,
+                before.ReplicaCount,
+                after.ReplicaCount,
+                before.LeaderCount,
+                after.LeaderCount,
+                Shown.Bytes(before.Bytes),
+                Shown.Bytes(after.Bytes)
+            );
+        }
+    }
+}
+
+/// <summary>How to carry out a plan.</summary>
+/// <param name="BytesPerSecond">Null for no limit.</param>
+/// <param name="Patience">Null for any time.</param>
+internal sealed record MoveSettings(bool Execute, long? BytesPerSecond, TimeSpan? Patience)
+{
+    /// <summary>
+    /// Carries out the plan. Then it plans again: topics may have appeared meanwhile. Ends when there is nothing to do, and removes the
+    /// throttle.
+    /// </summary>
+    /// <param name="isResumed">The moves of an earlier run that the command also waits for.</param>
+    public async Task ExecuteAsync(
+        CommandContext context,
+        Func<ClusterLayout, IReadOnlyList<ReplicaMove>> plan,
+        Func<MoveUnderWay, bool> isResumed
+    )
+    {
+        var throttle = new MoveThrottle(context.Admin, BytesPerSecond);
+        var execution = new MoveExecution(context.Admin, throttle, Patience, context.Cancellation);
+        var (layout, underWay) = await LayoutReader.ReadAsync(context.Admin);
+        await throttle.ReplaceLimitsAsync(underWay, underWay.Where(isResumed));
+        if (throttle.HasLiftedLimits)
+            CommandContext.Errors.WriteLine("The moves of the earlier run now go on at full speed, because this run has no --throttle.");
+        while (true)
+        {
+            var moves = plan(layout);
+            var resumed = underWay.Where(isResumed).Select(move => move.Partition).ToList();
+            if (moves.Count + resumed.Count == 0)
+                break;
+            using (var progress = new MoveProgress())
+                await execution.RunAsync(moves, resumed, progress.Show);
+            (layout, underWay) = await LayoutReader.ReadAsync(context.Admin);
+        }
+
+        await throttle.RemoveLimitsAsync(underWay);
+    }
+}

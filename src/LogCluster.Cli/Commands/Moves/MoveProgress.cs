@@ -1,0 +1,27 @@
+using System.Diagnostics;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Moves;
+
+/// <summary>Shows how many partitions have moved: on a terminal all the time, and in the log of a job now and then.</summary>
+internal sealed class MoveProgress : IDisposable
+{
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(10);
+
+    private Progress? _progress;
+    private int _done;
+    private long _reportedAt = Stopwatch.GetTimestamp();
+
+    public void Show(int done, int total)
+    {
+        _progress ??= Progress.Start("partitions moved", total);
+        _progress.Add(done - _done);
+        _done = done;
+        if (!Console.IsErrorRedirected || Stopwatch.GetElapsedTime(_reportedAt) < ReportInterval)
+            return;
+        _reportedAt = Stopwatch.GetTimestamp();
+        Console.Error.WriteLine($"{done} of {total} partitions have moved");
+    }
+
+    public void Dispose() => _progress?.Dispose();
+}

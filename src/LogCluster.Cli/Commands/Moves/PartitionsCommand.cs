@@ -1,0 +1,232 @@
+using System.CommandLine;
+using System.Globalization;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Moves;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Protocol;
+
+namespace LogCluster.Cli.Commands.Moves;
+
+/// <summary><c>logctl partitions</c></summary>
+internal static class PartitionsCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new(
+            "partitions",
+            "Elects leaders, and moves replicas to other brokers.",
+            "logctl partitions elect-leader",
+            "logctl partitions move orders:0 --to 2,3,1 --execute"
+        )
+        {
+            PartitionsElectCommand.Create(common),
+            PartitionsMoveCommand.Create(common),
+            PartitionsMovesCommand.Create(common),
+        };
+
+    public static Argument<string[]> Argument(ArgumentArity arity) =>
+        new("topic")
+        {
+            Description = "Topics, or partitions of them (orders:0,1).",
+            Arity = arity,
+            DefaultValueFactory = _ => [],
+        };
+}
+
+/// <summary>
+/// <c>logctl partitions elect-leader</c>: makes the preferred replicas leaders again, or any replica of a partition without one.
+/// </summary>
+internal static class PartitionsElectCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var names = PartitionsCommand.Argument(ArgumentArity.ZeroOrMore);
+        var all = new Option<bool>("--all") { Description = "All partitions. With --unclean: all that have no leader." };
+        var unclean = new Option<bool>("--unclean")
+        {
+            Description = "Elects a replica that is out of sync where no other is left. Records that it lacks are lost.",
+        };
+        var execute = new Option<bool>("--execute") { Description = "Needed for --unclean, because records may be lost." };
+        return new LogctlCommand(
+            "elect-leader",
+            "Elects the preferred leader, the first replica, of these partitions or of all.",
+            "logctl partitions elect-leader",
+            "logctl partitions elect-leader orders:0,1",
+            "logctl partitions elect-leader orders:0 --unclean --execute",
+            "logctl partitions elect-leader --all --unclean --execute"
+        )
+        {
+            names,
+            all,
+            unclean,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            if (context.Get(all) && context.Get(names).Length > 0)
+                throw new WrongCommandLineException("Name the partitions or use --all, but not both.");
+            if (context.Get(unclean) && context.Get(names).Length == 0 && !context.Get(all))
+                throw new WrongCommandLineException("--unclean may lose records: name the partitions, or use --all.");
+            if (context.Get(unclean) && !context.Get(execute))
+                throw new WrongCommandLineException("--unclean may lose records: confirm it with --execute.");
+            var selected =
+                context.Get(names).Length == 0
+                    ? null
+                    : await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(names)));
+            var response = await context.Admin.Reassignments.ElectLeadersAsync(selected, context.Get(unclean));
+            var state = context.Get(unclean) ? "has a leader" : "is led by its preferred replica";
+            if (response.ReplicaElectionResults.All(topic => topic.PartitionResult.Count == 0))
+                CommandContext.Errors.WriteLine($"Nothing to do: every partition {state}.");
+            return Show(context, response);
+        });
+    }
+
+    private static int Show(CommandContext context, ElectLeadersResponse response)
+    {
+        var exitCode = ExitCode.Done;
+        using var rows = context.Rows("topic", "partition", "result");
+        foreach (var topic in response.ReplicaElectionResults.OrderBy(topic => topic.Topic, StringComparer.Ordinal))
+        {
+            foreach (var partition in topic.PartitionResult.OrderBy(partition => partition.PartitionId))
+            {
+                var isBad = partition.ErrorCode is not (ErrorCode.None or ErrorCode.ElectionNotNeeded);
+                if (isBad)
+                    exitCode = ExitCode.Failed;
+                rows.Write(
+                    topic.Topic,
+                    partition.PartitionId,
+                    partition.ErrorCode switch
+                    {
+                        ErrorCode.None => "elected",
+                        ErrorCode.ElectionNotNeeded => "led already",
+                        _ => new Shown(partition.ErrorCode.Describe(partition.ErrorMessage), Tone: Tone.Bad),
+                    }
+                );
+            }
+        }
+
+        return exitCode;
+    }
+}
+
+/// <summary><c>logctl partitions move</c>: gives partitions other replicas, or stops a move that is under way.</summary>
+internal static class PartitionsMoveCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var names = PartitionsCommand.Argument(ArgumentArity.OneOrMore);
+        var to = new Option<string?>("--to")
+        {
+            Description = "The brokers of the new replicas; the first is the preferred leader.",
+            HelpName = "ID,...",
+        };
+        var directory = DirectoryMove.CreateOption();
+        var cancel = new Option<bool>("--cancel")
+        {
+            Description = "Stops the moves that are under way, and keeps the old replicas. The throttle ends with the last one.",
+        };
+        var execute = ExecuteOption.Create();
+        return new LogctlCommand(
+            "move",
+            "Moves partitions to other brokers. The move goes on after the command; see partitions moves.",
+            "logctl partitions move orders:0 --to 2,3,1",
+            "logctl partitions move orders --to 4,5 --execute",
+            "logctl partitions move orders --log-dir 2:/disk2 --execute",
+            "logctl partitions move orders --cancel --execute"
+        )
+        {
+            names,
+            to,
+            directory,
+            cancel,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            if (
+                new[] { context.Get(to) is not null, context.Get(directory) is not null, context.Get(cancel) }.Count(isGiven => isGiven)
+                != 1
+            )
+                throw new WrongCommandLineException("Specify --to, --log-dir or --cancel.");
+            if (context.Get(directory) is { } place)
+                return await DirectoryMove.RunAsync(
+                    context,
+                    place,
+                    execute,
+                    await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(names)))
+                );
+            var brokers = context.Get(to) is { } text ? Parse(text) : null;
+            var registered = (await context.Admin.Nodes.RegisteredBrokersAsync()).Select(broker => broker.Info.Id.Value).ToHashSet();
+            if (brokers?.Where(id => !registered.Contains(id)).Cast<int?>().FirstOrDefault() is { } unknown)
+                throw new LogctlException($"Broker {unknown} is not part of the cluster.");
+            var selected = await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(names)));
+            var cancelled = brokers is null
+                ? (await context.Admin.Reassignments.ListAsync()).IntersectBy(selected, move => move.Partition).ToList()
+                : null;
+            if (cancelled is not null)
+                selected = [.. selected.Intersect(cancelled.Select(move => move.Partition))];
+            if (selected.Count == 0)
+                throw new LogctlException("None of these partitions is moving.");
+            var metadata = await context.Cluster.DescribeAsync(
+                selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal)
+            );
+            var results = context.Get(execute)
+                ? await context.Admin.Reassignments.ReassignAsync(selected.Select(partition => (partition, (IReadOnlyList<int>?)brokers)))
+                : [];
+            if (context.Get(execute) && cancelled is not null)
+                await new MoveThrottle(context.Admin, bytesPerSecond: null).OnCancelledAsync(cancelled);
+            var exitCode = ExitCode.Done;
+            using (var rows = context.Rows("topic", "partition", "replicas", "newReplicas", "action"))
+            {
+                foreach (var partition in selected)
+                {
+                    var error = results.GetValueOrDefault(partition).Reason;
+                    if (error is not null)
+                        exitCode = ExitCode.Failed;
+                    rows.Write(
+                        partition.Topic,
+                        partition.Partition,
+                        metadata.Require(partition.Topic).Find(partition.Partition)?.Replicas,
+                        brokers,
+                        error is null
+                            ? ExecuteOption.Action(context, execute, brokers is null ? "cancel" : "move")
+                            : new Shown(error, Tone: Tone.Bad)
+                    );
+                }
+            }
+
+            ExecuteOption.Remind(context, execute);
+            return exitCode;
+        });
+    }
+
+    private static List<int> Parse(string text) =>
+        [
+            .. text.Split(',')
+                .Select(id =>
+                    int.TryParse(id, NumberStyles.None, CultureInfo.InvariantCulture, out var broker)
+                        ? broker
+                        : throw new WrongCommandLineException($"--to {text}: \"{id}\" is not a broker id; use ids such as 2,3,1.")
+                ),
+        ];
+}
+
+/// <summary><c>logctl partitions moves</c>: the moves that are under way.</summary>
+internal static class PartitionsMovesCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var watch = WatchOption.Create();
+        return new LogctlCommand("moves", "Lists the moves that are under way.", "logctl partitions moves --watch") { watch }.WithAction(
+            common,
+            context => WatchOption.RunAsync(context, watch, async () =>
+                {
+                    // A display does not wait for controllers that may never come back.
+                    if (!await context.Cluster.HasControllerAsync())
+                        throw new LogctlException("The controllers have no majority, so no move goes on. See: logctl health");
+                    var moves = await context.Admin.Reassignments.ListAsync();
+                    using var rows = context.List("No moves are under way.", "topic", "partition", "replicas", "adding", "removing");
+                    foreach (var move in moves)
+                        rows.Write(move.Partition.Topic, move.Partition.Partition, move.Replicas, move.Adding, move.Removing);
+                })
+        );
+    }
+}

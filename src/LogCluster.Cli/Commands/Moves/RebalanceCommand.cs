@@ -1,0 +1,37 @@
+using LogCluster.Admin.Moves;
+using LogCluster.Admin.Moves.Planning;
+using LogCluster.Cli.Commands.Common;
+
+namespace LogCluster.Cli.Commands.Moves;
+
+/// <summary>
+/// <c>logctl rebalance</c>: gives all brokers the same number of replicas and leaders, after brokers have joined or partitions have grown
+/// apart.
+/// </summary>
+internal static class RebalanceCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var options = new MoveOptions();
+        var command = new LogctlCommand(
+            "rebalance",
+            "Evens out replicas, leaders and bytes over the brokers with as few moves as possible. "
+                + "If interrupted, run it again: it goes on.",
+            "logctl rebalance",
+            "logctl rebalance --dry-run --partitions",
+            "logctl rebalance --execute --throttle 50MB"
+        );
+        options.AddTo(command);
+        return command.WithChange(common, async context =>
+        {
+            var settings = options.Read(context);
+            var (layout, underWay) = await LayoutReader.ReadAsync(context.Admin);
+            options.Show(context, layout, Plan(layout), underWay.Count);
+            if (settings.Execute)
+                await settings.ExecuteAsync(context, Plan, _ => true);
+            ExecuteOption.Remind(context, options.Execute);
+        });
+    }
+
+    private static IReadOnlyList<ReplicaMove> Plan(ClusterLayout layout) => MovePlanner.Rebalance(layout).RequireTargetsInService(layout);
+}

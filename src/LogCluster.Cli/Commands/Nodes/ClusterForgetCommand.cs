@@ -1,0 +1,82 @@
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Nodes;
+
+/// <summary>
+/// <c>logctl cluster forget</c>: removes stopped nodes from the brokers and from the voters. A running controller would register and join
+/// again, so the command waits until the node has stopped. A node that comes back later joins as a new one.
+/// </summary>
+internal static class ClusterForgetCommand
+{
+    /// <summary>Every running node fetches the metadata log at least twice a second.</summary>
+    private const long SilenceMsMin = 3_000;
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var nodes = new NodeSelection("The ids of the stopped nodes.");
+        var command = new LogctlCommand(
+            "forget",
+            "Removes stopped nodes from the cluster. Waits until --timeout for their stop, and refuses if they have partitions.",
+            "logctl cluster forget 4 5",
+            "logctl cluster forget 4- --timeout 300"
+        );
+        nodes.AddTo(command);
+        return command.WithChange(common, async context =>
+        {
+            var stopped = await nodes.ResolveAsync(context);
+            if (stopped.Count == 0)
+                return;
+            // Without one, nothing says which nodes have stopped.
+            await context.Cluster.ControllerAsync();
+            foreach (var node in stopped)
+                await UntilStoppedAsync(context.Admin, node);
+            await CheckReplicasAsync(context.Admin, stopped);
+            using var rows = context.Rows("node", "action");
+            foreach (var node in stopped)
+            {
+                var wasKnown = await context.Admin.Nodes.ForgetAsync(node);
+                rows.Write(node, wasKnown ? "forgotten" : "was not in the cluster");
+            }
+        });
+    }
+
+    private static async Task UntilStoppedAsync(AdminClient admin, int node)
+    {
+        var delay = new RetryDelay(TimeProvider.System, admin.Cluster.Timeout);
+        for (var isFirst = true; await IsRunningAsync(admin, node); isFirst = false)
+        {
+            if (isFirst)
+                CommandContext.Errors.WriteLine($"Waiting until node {node} has stopped");
+            if (delay.IsOver)
+                throw new LogctlException($"Node {node} is running. Stop it first.");
+            await delay.WaitAsync();
+        }
+    }
+
+    private static async Task<bool> IsRunningAsync(AdminClient admin, int node)
+    {
+        var broker = (await admin.Nodes.DescribeBrokersAsync()).FirstOrDefault(broker => broker.Info.Id.Value == node);
+        // The node is meant to be silent.
+        admin.Cluster.Gaps.Take();
+        if (broker is { IsFenced: false } or { Responds: true })
+            return true;
+        var replicas = (await admin.Cluster.DescribeQuorumAsync()).Replicas.Select(replica => replica.Replica).ToList();
+        var nowMs = replicas.Max(replica => replica.LastFetchTimestamp);
+        return replicas.Exists(replica => replica.ReplicaId == node && nowMs - replica.LastFetchTimestamp < SilenceMsMin);
+    }
+
+    private static async Task CheckReplicasAsync(AdminClient admin, IReadOnlySet<int> nodes)
+    {
+        var places = (await admin.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places).ToList();
+        foreach (var node in nodes)
+        {
+            if (places.FindAll(place => place.Info.Replicas.Contains(node)) is { Count: > 0 } left)
+                throw new LogctlException(
+                    $"Node {node} still has replicas, such as {left[0].Id}. Move them first: logctl cluster drain {node} --execute"
+                );
+        }
+    }
+}

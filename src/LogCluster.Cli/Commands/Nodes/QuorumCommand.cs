@@ -1,0 +1,221 @@
+using System.CommandLine;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Protocol;
+
+namespace LogCluster.Cli.Commands.Nodes;
+
+/// <summary><c>logctl quorum</c></summary>
+internal static class QuorumCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new("quorum", "Administers the quorum of controllers.", "logctl quorum describe")
+        {
+            QuorumDescribeCommand.Create(common),
+            QuorumAddCommand.Create(common),
+            QuorumRemoveCommand.Create(common),
+        };
+}
+
+/// <summary><c>logctl quorum describe</c>: one row for each replica of the metadata log, with its lag.</summary>
+internal static class QuorumDescribeCommand
+{
+    private static readonly string[] Columns =
+    [
+        "node",
+        "directory",
+        "role",
+        "leaderEpoch",
+        "highWatermark",
+        "logEnd",
+        "lag",
+        "lastFetchMs",
+        "lastCaughtUpMs",
+        "endpoints",
+    ];
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var watch = WatchOption.Create();
+        return new LogctlCommand(
+            "describe",
+            "Describes the replicas of the metadata log: their roles and offsets.",
+            "logctl quorum describe",
+            "logctl quorum describe --watch 1",
+            "logctl quorum describe -o json"
+        )
+        {
+            watch,
+        }.WithAction(common, context => WatchOption.RunAsync(context, watch, () => ShowAsync(context)));
+    }
+
+    private static async Task ShowAsync(CommandContext context)
+    {
+        if (await context.Cluster.TryDescribeQuorumAsync() is not { } quorum)
+        {
+            await ShowWithoutLeaderAsync(context);
+            return;
+        }
+
+        var end = quorum.Partition.CurrentVoters.Find(voter => voter.ReplicaId == quorum.Partition.LeaderId)?.LogEndOffset;
+        using var rows = context.Rows(Columns);
+        foreach (var (replica, isVoter) in quorum.Replicas)
+        {
+            var role =
+                replica.ReplicaId == quorum.Partition.LeaderId ? "leader"
+                : isVoter ? "voter"
+                : "observer";
+            rows.Write(
+                replica.ReplicaId,
+                replica.ReplicaDirectoryId.IsZero ? null : replica.ReplicaDirectoryId.ToString(),
+                role,
+                quorum.Partition.LeaderEpoch,
+                quorum.Partition.HighWatermark,
+                Known(replica.LogEndOffset),
+                end is null || replica.LogEndOffset < 0 ? null : Math.Max(0, end.Value - replica.LogEndOffset),
+                Known(replica.LastFetchTimestamp),
+                Known(replica.LastCaughtUpTimestamp),
+                quorum.EndpointsOf(replica.ReplicaId)
+            );
+        }
+    }
+
+    /// <summary>Only the leader knows the offsets. Without one, whether each controller responds is the whole story.</summary>
+    private static async Task ShowWithoutLeaderAsync(CommandContext context)
+    {
+        var controllers = await context.Admin.Controllers.ProbeAsync();
+        using var rows = context.Rows(Columns);
+        foreach (var controller in controllers)
+        {
+            var state = controller.Responds ? new Shown("no leader", Tone: Tone.Warning) : new Shown("does not respond", Tone: Tone.Bad);
+            rows.Write(
+                controller.Id == 0 ? null : controller.Id,
+                null,
+                state,
+                null,
+                null,
+                null,
+                null,
+                null,
+                null,
+                new[] { $"{controller.Address}" }
+            );
+        }
+    }
+
+    private static long? Known(long value) => value < 0 ? null : value;
+}
+
+/// <summary><c>logctl quorum add</c>: makes an observer a voter (KIP-853).</summary>
+internal static class QuorumAddCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var id = new Argument<int>("node") { Description = "The id of the controller." };
+        var directory = QuorumDirectory.CreateArgument();
+        var endpoints = new Argument<string[]>("endpoint")
+        {
+            Description = "Its address for other controllers, as LISTENER://HOST:PORT.",
+            Arity = ArgumentArity.OneOrMore,
+        };
+        return new LogctlCommand(
+            "add",
+            "Makes a controller that follows the metadata log a voter.",
+            "logctl quorum add 4 3Db5QLSqSZieL3rJBUUegA CONTROLLER://node4:9093"
+        )
+        {
+            id,
+            directory,
+            endpoints,
+        }.WithChange(common, async context =>
+        {
+            var request = new AddRaftVoterRequest
+            {
+                ClusterId = null,
+                TimeoutMs = context.Cluster.TimeoutMs,
+                VoterId = context.Get(id),
+                VoterDirectoryId = QuorumDirectory.Parse(context.Get(directory)),
+                Listeners = [.. context.Get(endpoints).Select(ParseListener)],
+            };
+            var any = await context.Cluster.AnyAsync();
+            using var response = await any.SendAsync(request);
+            response.Body.ErrorCode.ThrowIfError($"Controller {request.VoterId}", response.Body.ErrorMessage);
+            using var rows = context.Rows("node", "directory", "action");
+            rows.Write(request.VoterId, request.VoterDirectoryId.ToString(), "added");
+        });
+    }
+
+    private static AddRaftVoterRequest.Listener ParseListener(string text)
+    {
+        var afterName = text.IndexOf("://", StringComparison.Ordinal);
+        var beforePort = text.LastIndexOf(':');
+        if (afterName <= 0 || beforePort <= afterName + 3 || !ushort.TryParse(text.AsSpan(beforePort + 1), out var port) || port == 0)
+            throw new WrongCommandLineException($"{text} is not an endpoint: use LISTENER://HOST:PORT.");
+        return new()
+        {
+            Name = text[..afterName],
+            Host = text[(afterName + 3)..beforePort].Trim('[', ']'),
+            Port = port,
+        };
+    }
+}
+
+/// <summary><c>logctl quorum remove</c>: shows which voter would be removed, and removes it with <c>--execute</c> (KIP-853).</summary>
+internal static class QuorumRemoveCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var id = new Argument<int>("node") { Description = "The id of the controller." };
+        var directory = QuorumDirectory.CreateArgument();
+        var execute = ExecuteOption.Create();
+        return new LogctlCommand(
+            "remove",
+            "Removes a voter from the quorum.",
+            "logctl quorum remove 4 3Db5QLSqSZieL3rJBUUegA",
+            "logctl quorum remove 4 3Db5QLSqSZieL3rJBUUegA --execute"
+        )
+        {
+            id,
+            directory,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var request = new RemoveRaftVoterRequest
+            {
+                ClusterId = null,
+                VoterId = context.Get(id),
+                VoterDirectoryId = QuorumDirectory.Parse(context.Get(directory)),
+            };
+            var quorum = await context.Cluster.DescribeQuorumAsync();
+            if (
+                !quorum.Partition.CurrentVoters.Exists(voter =>
+                    voter.ReplicaId == request.VoterId && voter.ReplicaDirectoryId == request.VoterDirectoryId
+                )
+            )
+                throw new LogctlException($"Controller {request.VoterId} with directory {request.VoterDirectoryId} is not a voter.");
+            if (context.Get(execute))
+            {
+                var any = await context.Cluster.AnyAsync();
+                using var response = await any.SendAsync(request);
+                response.Body.ErrorCode.ThrowIfError($"Controller {request.VoterId}", response.Body.ErrorMessage);
+            }
+
+            using (var rows = context.Rows("node", "directory", "action"))
+                rows.Write(request.VoterId, request.VoterDirectoryId.ToString(), ExecuteOption.Action(context, execute, "remove"));
+            ExecuteOption.Remind(context, execute);
+        });
+    }
+}
+
+/// <summary>The id of a controller's directory, from <c>quorum describe</c> or its meta.properties.</summary>
+internal static class QuorumDirectory
+{
+    public static Argument<string> CreateArgument() =>
+        new("directory") { Description = "The id of its directory, from its meta.properties." };
+
+    public static Uuid Parse(string text) =>
+        Uuid.TryParse(text, out var id)
+            ? id
+            : throw new WrongCommandLineException($"{text} is not a directory id, such as 3Db5QLSqSZieL3rJBUUegA.");
+}

@@ -1,0 +1,178 @@
+using System.CommandLine;
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Protocol;
+
+namespace LogCluster.Cli.Commands.Settings;
+
+/// <summary><c>logctl config</c></summary>
+internal static class ConfigCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new(
+            "config",
+            "Shows and changes the configuration of topics, brokers and groups.",
+            "logctl config describe topic/orders",
+            "logctl config alter broker/1 --set log.cleaner.threads=2"
+        )
+        {
+            ConfigDescribeCommand.Create(common),
+            ConfigAlterCommand.Create(common),
+        };
+}
+
+/// <summary><c>logctl config describe</c>: one row for each key, with the source of its value.</summary>
+internal static class ConfigDescribeCommand
+{
+    /// <summary>The number in DescribeConfigs.</summary>
+    private const sbyte DefaultSource = 5;
+
+    private static readonly string[] Sources =
+    [
+        "unknown",
+        "topic",
+        "broker",
+        "default of brokers",
+        "static",
+        "default",
+        "logger",
+        "client metrics",
+        "group",
+    ];
+    private static readonly string[] Types =
+    [
+        "unknown",
+        "boolean",
+        "string",
+        "int",
+        "short",
+        "long",
+        "double",
+        "list",
+        "class",
+        "password",
+    ];
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var resource = ResourceArgument.Create();
+        var keys = new Option<string[]>("--key")
+        {
+            Description = "Only this key; repeatable.",
+            HelpName = "NAME",
+            DefaultValueFactory = _ => [],
+        };
+        var all = new Option<bool>("--all") { Description = "Includes keys with default values." };
+        var documentation = new Option<bool>("--documentation") { Description = "Includes the documentation of each key." };
+        return new LogctlCommand(
+            "describe",
+            "Shows the configuration values that differ from the defaults, or all of them.",
+            "logctl config describe topic/orders",
+            "logctl config describe broker/1 --all --documentation",
+            "logctl config describe topic/orders --key retention.ms -o json"
+        )
+        {
+            resource,
+            keys,
+            all,
+            documentation,
+        }.WithAction(common, async context =>
+        {
+            var name = ResourceArgument.Parse(context.Get(resource));
+            var wanted = context.Get(keys) ?? [];
+            var broker = await context.Admin.Configs.BrokerForAsync(name);
+            using var response = await broker.SendAsync(
+                new DescribeConfigsRequest
+                {
+                    IncludeSynonyms = true,
+                    IncludeDocumentation = context.Get(documentation),
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = name.Type,
+                            ResourceName = name.Name,
+                            ConfigurationKeys = wanted.Length == 0 ? null : [.. wanted],
+                        },
+                    ],
+                }
+            );
+            var result = response.Body.Results[0];
+            result.ErrorCode.ThrowIfError($"{name}", result.ErrorMessage);
+            if (wanted.FirstOrDefault(key => !result.Configs.Exists(config => config.Name == key)) is { } missing)
+                throw new LogctlException($"{name} has no key {missing}.");
+            Show(
+                context,
+                result.Configs.Where(config => context.Get(all) || wanted.Length > 0 || config.ConfigSource != DefaultSource),
+                context.Get(documentation)
+            );
+        });
+    }
+
+    private static void Show(
+        CommandContext context,
+        IEnumerable<DescribeConfigsResponse.DescribeConfigsResourceResult> configs,
+        bool withDocumentation
+    )
+    {
+        string[] columns = ["name", "value", "source", "type", "readOnly", "synonyms"];
+        using var rows = context.List(
+            "Every key has its default value. To see them: --all",
+            withDocumentation ? [.. columns, "documentation"] : columns
+        );
+        foreach (var config in configs.OrderBy(config => config.Name, StringComparer.Ordinal))
+        {
+            object?[] values =
+            [
+                config.Name,
+                config.IsSensitive ? "[hidden]" : config.Value,
+                Name(Sources, config.ConfigSource),
+                Name(Types, config.ConfigType),
+                config.ReadOnly,
+                config
+                    .Synonyms.Select(synonym =>
+                        $"{synonym.Name}={(config.IsSensitive ? "[hidden]" : synonym.Value)} ({Name(Sources, synonym.Source)})"
+                    )
+                    .ToList(),
+            ];
+            rows.Write(withDocumentation ? [.. values, config.Documentation] : values);
+        }
+    }
+
+    private static string Name(string[] names, sbyte number) => number >= 0 && number < names.Length ? names[number] : $"{number}";
+}
+
+/// <summary><c>logctl config alter</c></summary>
+internal static class ConfigAlterCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var resource = ResourceArgument.Create();
+        var changes = new ConfigChangeOptions();
+        var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
+        return new LogctlCommand(
+            "alter",
+            "Changes single keys and keeps the others.",
+            "logctl config alter topic/orders --set retention.ms=86400000 --unset segment.ms",
+            "logctl config alter broker --set log.retention.ms=604800000",
+            "logctl config alter topic/orders --append cleanup.policy=compact --validate-only"
+        )
+        {
+            resource,
+            changes.Set,
+            changes.Unset,
+            changes.Append,
+            changes.Subtract,
+            validate,
+        }.WithChange(common, async context =>
+        {
+            var name = ResourceArgument.Parse(context.Get(resource));
+            var wanted = changes.Read(context);
+            if (wanted.Count == 0)
+                throw new WrongCommandLineException("Specify a change: --set, --unset, --append or --subtract.");
+            await context.Admin.Configs.ApplyAsync(name, wanted, context.Get(validate));
+        });
+    }
+}

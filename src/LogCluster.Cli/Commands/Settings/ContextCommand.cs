@@ -1,0 +1,73 @@
+using System.CommandLine;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Settings;
+
+/// <summary><c>logctl context</c>: names for clusters, so that commands need no address.</summary>
+internal static class ContextCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var name = new Argument<string>("name") { Description = "Name of the context." };
+        var addresses = new Argument<string>("brokers") { Description = "Brokers to connect to first: HOST:PORT[,HOST:PORT...]." };
+        return new LogctlCommand(
+            "context",
+            "Names clusters and chooses one of them.",
+            "logctl context set prod kafka1:9092,kafka2:9092",
+            "logctl context use prod",
+            "logctl topics list --context prod"
+        )
+        {
+            new LogctlCommand("list", "Lists the contexts.", "logctl context list").WithAction(common, context =>
+            {
+                var file = ContextFile.Read(common.ContextPath(context));
+                using var rows = context.List("No contexts. Add one: logctl context set NAME HOST:PORT", "name", "bootstrap", "current");
+                foreach (var (known, bootstrap) in file.Contexts)
+                    rows.Write(known, bootstrap, new Shown(known == file.Current, Tone: known == file.Current ? Tone.Good : Tone.Plain));
+                return Task.CompletedTask;
+            }),
+            new LogctlCommand("use", "Chooses the context for the next commands.", "logctl context use prod") { name }.WithAction(
+                common,
+                context =>
+                {
+                    var file = ContextFile.Read(common.ContextPath(context));
+                    file.AddressesOf(context.Get(name));
+                    file.Current = context.Get(name);
+                    file.Write();
+                    return Task.CompletedTask;
+                }
+            ),
+            new LogctlCommand("set", "Adds or changes a context. The first one is used at once.", "logctl context set local localhost:9092")
+            {
+                name,
+                addresses,
+            }.WithAction(common, context =>
+            {
+                if (context.Get(name).AsSpan().IndexOfAny("/=# ") >= 0)
+                    throw new WrongCommandLineException(
+                        $"{context.Get(name)} is not a name for a context: omit spaces and the characters / = #."
+                    );
+                Bootstrap.Parse(context.Get(addresses), "The context", isCommandLine: true);
+                var file = ContextFile.Read(common.ContextPath(context));
+                file.Contexts[context.Get(name)] = context.Get(addresses);
+                file.Current ??= context.Get(name);
+                file.Write();
+                return Task.CompletedTask;
+            }),
+            new LogctlCommand("delete", "Deletes a context. The cluster itself stays as it is.", "logctl context delete local")
+            {
+                name,
+            }.WithAction(common, context =>
+            {
+                var file = ContextFile.Read(common.ContextPath(context));
+                file.AddressesOf(context.Get(name));
+                file.Contexts.Remove(context.Get(name));
+                if (file.Current == context.Get(name))
+                    file.Current = null;
+                file.Write();
+                return Task.CompletedTask;
+            }),
+        };
+    }
+}

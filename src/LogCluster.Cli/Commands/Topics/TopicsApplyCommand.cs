@@ -1,0 +1,216 @@
+using System.CommandLine;
+using System.Text.Json;
+using LogCluster.Admin;
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Protocol;
+
+namespace LogCluster.Cli.Commands.Topics;
+
+/// <summary>
+/// <c>logctl topics apply</c>: creates and changes topics until they are as a file describes them. It deletes nothing, so a topic that the
+/// file no longer has remains. With <c>--wait</c> it is patient with a cluster that has just been installed.
+/// </summary>
+internal static class TopicsApplyCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var file = new Argument<FileInfo>("file")
+        {
+            Description =
+                "JSON: [{\"name\": \"orders\", \"partitions\": 12, \"replicas\": 3, \"config\": {\"retention.ms\": 86400000}}]. "
+                + "Only the name is required.",
+        };
+        var wait = new Option<string?>("--wait")
+        {
+            Description = "How long to wait for brokers that are still starting (90s, 5m).",
+            HelpName = "DURATION",
+        };
+        return new LogctlCommand(
+            "apply",
+            "Creates and changes topics as a file describes them, and deletes none.",
+            "logctl topics apply topics.json",
+            "logctl topics apply topics.json --wait 2m"
+        )
+        {
+            file,
+            wait,
+        }.WithChange(common, async context =>
+        {
+            var wanted = WantedTopic.Read(context.Get(file));
+            var delay = new RetryDelay(TimeProvider.System, context.Get(wait) is { } text ? WaitOption.Parse(text) : TimeSpan.Zero);
+            using var rows = context.Rows("topic", "action", "changes");
+            foreach (var topic in wanted)
+            {
+                var (action, changes) = await ApplyAsync(context.Admin, topic, delay);
+                rows.Write(topic.Name, action, changes);
+            }
+        });
+    }
+
+    private static async Task<(string Action, List<string> Changes)> ApplyAsync(AdminClient admin, WantedTopic topic, RetryDelay delay)
+    {
+        for (var isFirst = true; ; isFirst = false)
+        {
+            try
+            {
+                return await ApplyAsync(admin, topic);
+            }
+            catch (Exception e) when (e is IOException or NoBrokerException or TooFewBrokersException)
+            {
+                if (delay.IsOver)
+                    throw;
+                await delay.WaitAsync();
+                if (isFirst)
+                    CommandContext.Errors.WriteLine($"Waiting for brokers. {e.Message}");
+            }
+        }
+    }
+
+    private static async Task<(string Action, List<string> Changes)> ApplyAsync(AdminClient admin, WantedTopic topic)
+    {
+        if ((await admin.Cluster.DescribeAsync([topic.Name])).Topics.TryGetValue(topic.Name, out var found))
+        {
+            var changes = await ChangeAsync(admin, topic, found);
+            return (changes.Count > 0 ? "changed" : "unchanged", changes);
+        }
+
+        await CreateAsync(admin, topic);
+        return ("created", []);
+    }
+
+    private static async Task CreateAsync(AdminClient admin, WantedTopic topic)
+    {
+        var controller = await admin.Cluster.ControllerAsync();
+        using var response = await controller.SendAsync(
+            new CreateTopicsRequest
+            {
+                TimeoutMs = admin.Cluster.TimeoutMs,
+                Topics =
+                [
+                    new()
+                    {
+                        Name = topic.Name,
+                        NumPartitions = topic.Partitions ?? TopicsCreateCommand.BrokerDefault,
+                        ReplicationFactor = topic.Replicas ?? TopicsCreateCommand.BrokerDefault,
+                        Configs =
+                        [
+                            .. topic.Config.Select(setting => new CreateTopicsRequest.CreatableTopicConfig
+                            {
+                                Name = setting.Key,
+                                Value = setting.Value,
+                            }),
+                        ],
+                    },
+                ],
+            }
+        );
+        var created = response.Body.Topics[0];
+        if (created.ErrorCode == ErrorCode.InvalidReplicationFactor)
+            throw new TooFewBrokersException($"Topic {topic.Name}: {created.ErrorCode.Describe(created.ErrorMessage)}.");
+        created.ErrorCode.ThrowIfError($"Topic {topic.Name}", created.ErrorMessage);
+    }
+
+    /// <summary>The replicas of each partition, without those that a move adds for a while.</summary>
+    private static async Task<int> CountReplicasAsync(AdminClient admin, WantedTopic topic, TopicInfo found)
+    {
+        var count = found.Partitions.Min(partition => partition.Replicas.Count);
+        if (topic.Replicas is null || topic.Replicas == count)
+            return count;
+        var adding = (await admin.Reassignments.ListAsync())
+            .Where(move => move.Partition.Topic == topic.Name)
+            .ToDictionary(move => move.Partition.Partition, move => move.Adding.Count);
+        return found.Partitions.Min(partition => partition.Replicas.Count - adding.GetValueOrDefault(partition.Partition));
+    }
+
+    /// <summary>Returns what changed. Throws before any change if the topic cannot become as it is wanted.</summary>
+    private static async Task<List<string>> ChangeAsync(AdminClient admin, WantedTopic topic, TopicInfo found)
+    {
+        var replicas = await CountReplicasAsync(admin, topic, found);
+        if (topic.Partitions < found.Partitions.Count)
+            throw new LogctlException(
+                $"Topic {topic.Name} has {found.Partitions.Count} partitions. It cannot have fewer without losing records."
+            );
+        if (topic.Replicas is { } factor && factor != replicas)
+            throw new LogctlException(
+                $"Topic {topic.Name} has {replicas} replicas of each partition, and the file wants {factor}. See: "
+                    + "logctl partitions move --help"
+            );
+        var changes = new List<string>();
+        var settings = new List<ConfigChange>();
+        foreach (var (key, value) in topic.Config)
+        {
+            if (await admin.Configs.ReadAsync(ResourceName.Topic(topic.Name), key) != value)
+                settings.Add(new ConfigChange(key, ConfigChange.SetOperation, value));
+        }
+
+        if (topic.Partitions is { } count && count > found.Partitions.Count)
+        {
+            await admin.Topics.AddPartitionsAsync(topic.Name, count, assignment: null, validateOnly: false);
+            changes.Add($"partitions={count}");
+        }
+
+        if (settings.Count > 0)
+            await admin.Configs.ApplyAsync(ResourceName.Topic(topic.Name), settings, validateOnly: false);
+        changes.AddRange(settings.Select(setting => $"{setting.Name}={setting.Value}"));
+        return changes;
+    }
+}
+
+/// <summary>More brokers may register soon.</summary>
+internal sealed class TooFewBrokersException(string message) : LogctlException(message);
+
+/// <summary>A topic as a file describes it. Null stands for the default of the cluster.</summary>
+internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas, SortedDictionary<string, string> Config)
+{
+    /// <summary>Throws <see cref="LogctlException"/> with one plain sentence.</summary>
+    public static IReadOnlyList<WantedTopic> Read(FileInfo file)
+    {
+        try
+        {
+            using var content = JsonDocument.Parse(File.ReadAllBytes(file.FullName));
+            return [.. content.RootElement.EnumerateArray().Select(Parse)];
+        }
+        catch (IOException e)
+        {
+            throw new LogctlException($"Cannot read {file}: {e.Message}");
+        }
+        catch (Exception e) when (e is JsonException or InvalidOperationException or FormatException)
+        {
+            throw new LogctlException($"{file} does not describe topics: {e.Message}");
+        }
+    }
+
+    private static WantedTopic Parse(JsonElement topic)
+    {
+        var config = new SortedDictionary<string, string>(StringComparer.Ordinal);
+        var (name, partitions, replicas) = ("", (int?)null, (short?)null);
+        foreach (var field in topic.EnumerateObject())
+        {
+            switch (field.Name)
+            {
+                case "name":
+                    name = field.Value.GetString();
+                    break;
+                case "partitions":
+                    partitions = field.Value.GetInt32();
+                    break;
+                case "replicas":
+                    replicas = field.Value.GetInt16();
+                    break;
+                case "config":
+                    foreach (var setting in field.Value.EnumerateObject())
+                        config[setting.Name] = setting.Value.ToString();
+                    break;
+                default:
+                    throw new FormatException($"a topic has a name, partitions, replicas and a config, but no {field.Name}.");
+            }
+        }
+
+        return string.IsNullOrEmpty(name)
+            ? throw new FormatException("a topic has no name.")
+            : new WantedTopic(name, partitions, replicas, config);
+    }
+}

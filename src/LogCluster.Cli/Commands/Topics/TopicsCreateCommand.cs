@@ -1,0 +1,208 @@
+using System.CommandLine;
+using System.Globalization;
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Protocol;
+
+namespace LogCluster.Cli.Commands.Topics;
+
+/// <summary><c>logctl topics create</c>: shows the new topics with the cluster's defaults.</summary>
+internal static class TopicsCreateCommand
+{
+    /// <summary>Leaves the number of partitions or replicas to the cluster.</summary>
+    public const short BrokerDefault = -1;
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var names = new Argument<string[]>("topic") { Description = "Names of the topics.", Arity = ArgumentArity.OneOrMore };
+        var partitions = new Option<int?>("--partitions", "-p")
+        {
+            Description = "Number of partitions. Default: that of the cluster.",
+            HelpName = "N",
+        };
+        var replicas = new Option<short?>("--replicas", "-r")
+        {
+            Description = "Replicas of each partition. Default: that of the cluster.",
+            HelpName = "N",
+        };
+        var configs = NamedValues.Option("--config", "A configuration value of the topic; repeatable.");
+        var assignment = AssignmentOption.Option();
+        var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
+        var ifAbsent = new Option<bool>("--if-absent") { Description = "Accepts topics that already exist." };
+        return new LogctlCommand(
+            "create",
+            "Creates topics.",
+            "logctl topics create orders --partitions 12 --replicas 3",
+            "logctl topics create audit --config retention.ms=-1 --config cleanup.policy=compact",
+            "logctl topics create pinned --assignment 1:2,2:1 --validate-only"
+        )
+        {
+            names,
+            partitions,
+            replicas,
+            configs,
+            assignment,
+            validate,
+            ifAbsent,
+        }.WithChange(common, async context =>
+        {
+            var assigned = context.Get(assignment) is { } text ? AssignmentOption.Parse(text) : null;
+            if (assigned is not null && (context.IsGiven(partitions) || context.IsGiven(replicas)))
+                throw new WrongCommandLineException(
+                    "--assignment determines the partitions and replicas: omit --partitions and --replicas."
+                );
+            var settings = NamedValues.Parse("--config", context.Get(configs));
+            var request = new CreateTopicsRequest
+            {
+                TimeoutMs = context.Cluster.TimeoutMs,
+                ValidateOnly = context.Get(validate),
+                Topics =
+                [
+                    .. context
+                        .Get(names)
+                        .Select(name => new CreateTopicsRequest.CreatableTopic
+                        {
+                            Name = name,
+                            NumPartitions = assigned is null ? context.Get(partitions) ?? BrokerDefault : BrokerDefault,
+                            ReplicationFactor = assigned is null ? context.Get(replicas) ?? BrokerDefault : BrokerDefault,
+                            Assignments =
+                            [
+                                .. (assigned ?? []).Select(
+                                    (brokers, index) =>
+                                        new CreateTopicsRequest.CreatableReplicaAssignment { PartitionIndex = index, BrokerIds = brokers }
+                                ),
+                            ],
+                            Configs =
+                            [
+                                .. settings.Select(setting => new CreateTopicsRequest.CreatableTopicConfig
+                                {
+                                    Name = setting.Key,
+                                    Value = setting.Value,
+                                }),
+                            ],
+                        }),
+                ],
+            };
+            var controller = await context.Cluster.ControllerAsync();
+            using var response = await controller.SendAsync(request);
+            return Show(context, response.Body, context.Get(ifAbsent));
+        });
+    }
+
+    private static int Show(CommandContext context, CreateTopicsResponse response, bool mayExist)
+    {
+        var exitCode = ExitCode.Done;
+        using var rows = context.Rows("topic", "partitions", "replicas", "id");
+        foreach (var topic in response.Topics)
+        {
+            if (topic.ErrorCode == ErrorCode.TopicAlreadyExists && mayExist)
+                continue;
+            if (topic.ErrorCode != ErrorCode.None)
+            {
+                CommandContext.Errors.WriteLine($"Topic {topic.Name}: {topic.ErrorCode.Describe(topic.ErrorMessage)}.");
+                exitCode = ExitCode.Failed;
+                continue;
+            }
+
+            rows.Write(topic.Name, topic.NumPartitions, (int)topic.ReplicationFactor, topic.TopicId.ToString());
+        }
+
+        return exitCode;
+    }
+}
+
+/// <summary><c>logctl topics alter</c>: adds partitions or changes the configuration.</summary>
+internal static class TopicsAlterCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var typed = new Argument<string>("topic") { Description = "Name of the topic, or a regular expression." };
+        var partitions = new Option<int?>("--partitions", "-p") { Description = "The new number of partitions.", HelpName = "N" };
+        var assignment = AssignmentOption.Option();
+        var changes = new ConfigChangeOptions();
+        var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
+        var ifExists = IfExistsOption.Create();
+        var command = new LogctlCommand(
+            "alter",
+            "Changes a topic.",
+            "logctl topics alter orders --partitions 24",
+            "logctl topics alter orders --set retention.ms=86400000 --unset segment.ms --append cleanup.policy=compact"
+        )
+        {
+            typed,
+            partitions,
+            assignment,
+            changes.Set,
+            changes.Unset,
+            changes.Append,
+            changes.Subtract,
+            validate,
+            ifExists,
+        };
+        command.Hint = "To change the replicas of a topic: logctl partitions move --help";
+        return command.WithChange(common, async context =>
+        {
+            var configs = changes.Read(context);
+            if (context.Get(partitions) is null && configs.Count == 0)
+                throw new WrongCommandLineException("Specify a change: --partitions, --set, --unset, --append or --subtract.");
+            foreach (
+                var name in (
+                    await TypedPattern.FindTopicsAsync(context.Admin, [context.Get(typed)], context.Get(ifExists))
+                ).DefaultIfEmpty()
+            )
+            {
+                if (name is null || (context.Get(ifExists) && IfExistsOption.IsMissing(await context.Cluster.DescribeAsync([name]), name)))
+                {
+                    CommandContext.Errors.WriteLine("There is no such topic, so nothing was changed.");
+                    return;
+                }
+
+                if (context.Get(partitions) is { } count)
+                {
+                    var assigned = context.Get(assignment) is { } text ? AssignmentOption.Parse(text) : null;
+                    await context.Admin.Topics.AddPartitionsAsync(name, count, assigned, context.Get(validate));
+                }
+
+                if (configs.Count > 0)
+                    await context.Admin.Configs.ApplyAsync(ResourceName.Topic(name), configs, context.Get(validate));
+            }
+        });
+    }
+}
+
+/// <summary>
+/// <c>--assignment</c>: the brokers of each partition separated by ':', the partitions by ','. The first broker of each is the preferred
+/// leader.
+/// </summary>
+internal static class AssignmentOption
+{
+    public static Option<string?> Option() =>
+        new("--assignment")
+        {
+            Description = "The replicas of each partition: brokers separated by ':', partitions by ','.",
+            HelpName = "1:2,2:1",
+        };
+
+    public static List<List<int>> Parse(string text)
+    {
+        var partitions = new List<List<int>>();
+        foreach (var partition in text.Split(','))
+        {
+            var replicas = new List<int>();
+            foreach (var broker in partition.Split(':'))
+            {
+                if (!int.TryParse(broker, NumberStyles.None, CultureInfo.InvariantCulture, out var id))
+                    throw new WrongCommandLineException(
+                        $"--assignment {text}: \"{broker}\" is not a broker id; use 1:2,2:1 for two partitions with two replicas."
+                    );
+                replicas.Add(id);
+            }
+
+            partitions.Add(replicas);
+        }
+
+        return partitions;
+    }
+}

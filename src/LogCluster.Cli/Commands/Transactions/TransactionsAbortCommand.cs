@@ -1,0 +1,226 @@
+using System.CommandLine;
+using LogCluster.Admin.Transactions;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Transactions;
+
+/// <summary>
+/// <c>logctl txn abort</c>: has the coordinator abort the transaction of an id, or ends one that hangs in a single partition. Shows what it
+/// would abort without <c>--execute</c>.
+/// </summary>
+internal static class TransactionsAbortCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var ids = new Argument<string[]>("transactional-id")
+        {
+            Description = "Transactional ids. Their producers are fenced.",
+            Arity = ArgumentArity.ZeroOrMore,
+            DefaultValueFactory = _ => [],
+        };
+        var partitions = new TransactionPartitions("The partition of a transaction that no coordinator knows; see txn find-hanging.");
+        var startOffset = new Option<long?>("--start-offset")
+        {
+            Description = "The first offset of that transaction.",
+            HelpName = "OFFSET",
+        };
+        var producerId = new Option<long?>("--producer-id") { Description = "The producer of that transaction.", HelpName = "ID" };
+        var execute = ExecuteOption.Create();
+        return new LogctlCommand(
+            "abort",
+            "Aborts transactions, so that consumers can read on.",
+            "logctl txn abort copier-1",
+            "logctl txn abort copier-1 --execute",
+            "logctl txn abort --topic orders --partition 0 --start-offset 42 --execute"
+        )
+        {
+            ids,
+            partitions.Topic,
+            partitions.Partition,
+            startOffset,
+            producerId,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var hasPlace = context.Get(startOffset) is not null || context.Get(producerId) is not null;
+            if (context.Get(ids).Length > 0 == hasPlace || hasPlace != partitions.IsGiven(context))
+                throw new WrongCommandLineException(
+                    "Name the transactional ids, or --topic and --partition with --start-offset or --producer-id."
+                );
+            if (hasPlace)
+                await AbortHangingAsync(
+                    context,
+                    await partitions.ResolveAsync(context),
+                    context.Get(startOffset),
+                    context.Get(producerId),
+                    execute
+                );
+            else
+                await AbortAsync(context, context.Get(ids), execute);
+            ExecuteOption.Remind(context, execute);
+        });
+    }
+
+    private static async Task AbortAsync(CommandContext context, string[] ids, Option<bool> execute)
+    {
+        var transactions = new List<TransactionInfo>();
+        foreach (var id in ids)
+            transactions.Add(await context.Admin.Transactions.DescribeAsync(id));
+        if (transactions.Find(transaction => transaction.State != TransactionInfo.Ongoing) is { } ended)
+            throw new LogctlException($"Transaction {ended.Id} is not open: its state is {ended.State}.");
+        using var rows = context.Rows("transactionalId", "openSeconds|open", "partitions", "producerId", "action");
+        foreach (var transaction in transactions)
+        {
+            if (context.Get(execute))
+                await context.Admin.Transactions.AbortAsync(transaction);
+            rows.Write(
+                transaction.Id,
+                TransactionsCommand.ShowAge(transaction),
+                transaction.Partitions.Select(partition => partition.ToString()).ToList(),
+                transaction.ProducerId,
+                ExecuteOption.Action(context, execute, "abort")
+            );
+        }
+    }
+
+    private static async Task AbortHangingAsync(
+        CommandContext context,
+        IReadOnlyCollection<TopicPartition> partitions,
+        long? startOffset,
+        long? producerId,
+        Option<bool> execute
+    )
+    {
+        await FindHangingAsync();
+        await Task.Delay(HangingTransactions.Confirmation);
+        var hanging = await FindHangingAsync();
+        using var rows = context.Rows("topic", "partition", "startOffset", "producerId", "action");
+        foreach (var transaction in hanging)
+        {
+            if (context.Get(execute))
+                await context.Admin.OpenTransactions.AbortAsync(transaction);
+            rows.Write(
+                transaction.Partition.Topic,
+                transaction.Partition.Partition,
+                transaction.StartOffset,
+                transaction.ProducerId,
+                ExecuteOption.Action(context, execute, "abort")
+            );
+        }
+
+        async Task<List<OpenTransaction>> FindHangingAsync()
+        {
+            var open = await context.Admin.OpenTransactions.FindAsync(partitions);
+            var named = open.FindAll(transaction =>
+                (startOffset ?? transaction.StartOffset) == transaction.StartOffset
+                && (producerId ?? transaction.ProducerId) == transaction.ProducerId
+            );
+            if (named.Count == 0)
+                throw new LogctlException($"No such transaction is open in {string.Join(", ", partitions)}.");
+            // Its other partitions could still be committed.
+            return named.Find(transaction => transaction.TransactionalId is not null) is { } known
+                ? throw new LogctlException(
+                    $"The coordinator can end this transaction in all its partitions: logctl txn abort {known.TransactionalId}"
+                )
+                : named;
+        }
+    }
+}
+
+/// <summary><c>logctl txn find-hanging</c>: transactions that block consumers and will not end by themselves.</summary>
+internal static class TransactionsFindHangingCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var partitions = new TransactionPartitions("Only this topic, or partitions of it (orders:0,1); repeatable.");
+        var broker = new Option<int?>("--broker-id") { Description = "Only partitions that this broker leads.", HelpName = "ID" };
+        var longest = new Option<int>("--max-transaction-timeout")
+        {
+            Description = "The longest timeout of producers, in minutes. A transaction that has been open for longer hangs, too.",
+            HelpName = "MINUTES",
+            DefaultValueFactory = _ => 15,
+        };
+        return new LogctlCommand(
+            "find-hanging",
+            "Finds transactions that are open in a partition, but unknown to their coordinator or open for too long.",
+            "logctl txn find-hanging",
+            "logctl txn find-hanging --topic orders"
+        )
+        {
+            partitions.Topic,
+            partitions.Partition,
+            broker,
+            longest,
+        }.WithAction(common, async context =>
+        {
+            var selected = await partitions.ResolveAsync(context);
+            if (context.Get(broker) is { } id)
+            {
+                var metadata = await context.Cluster.DescribeCachedAsync([
+                    .. selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal),
+                ]);
+                if (!metadata.Brokers.ContainsKey(id))
+                    throw new LogctlException($"The cluster has no active broker {id}. See: logctl cluster describe");
+                selected.RemoveWhere(partition => metadata.Require(partition.Topic).Find(partition.Partition)?.Leader.Value != id);
+            }
+
+            var hanging = await context.Admin.OpenTransactions.FindHangingAsync(selected, TimeSpan.FromMinutes(context.Get(longest)));
+            var waiting = await context.Admin.Transactions.FindWaitingAsync(hanging.Select(transaction => transaction.Partition));
+            using var rows = context.List(
+                "No transaction hangs.",
+                "topic",
+                "partition",
+                "startOffset",
+                "producerId",
+                "epoch",
+                "idleSeconds|idle",
+                "waitingRecords",
+                "transactionalId"
+            );
+            foreach (var transaction in hanging)
+            {
+                rows.Write(
+                    transaction.Partition.Topic,
+                    transaction.Partition.Partition,
+                    transaction.StartOffset,
+                    transaction.ProducerId,
+                    transaction.ProducerEpoch,
+                    Shown.Seconds(transaction.IdleSeconds),
+                    waiting.TryGetValue(transaction.Partition, out var records) ? records.Count : null,
+                    transaction.TransactionalId
+                );
+            }
+        });
+    }
+}
+
+/// <summary><c>--topic</c> and <c>--partition</c>, as in kafka-transactions.</summary>
+internal sealed class TransactionPartitions(string description)
+{
+    public Option<string[]> Topic { get; } =
+        new("--topic", "-t")
+        {
+            Description = description,
+            HelpName = "NAME[:N,...]",
+            DefaultValueFactory = _ => [],
+        };
+
+    public Option<int?> Partition { get; } =
+        new("--partition") { Description = "The partition of the topic, if --topic does not name it.", HelpName = "N" };
+
+    public bool IsGiven(CommandContext context) => context.IsGiven(Topic);
+
+    /// <summary>All partitions of the cluster if no topic was typed.</summary>
+    public async Task<SortedSet<TopicPartition>> ResolveAsync(CommandContext context)
+    {
+        var topics = context.Get(Topic) ?? [];
+        if (context.Get(Partition) is { } partition)
+            topics = topics is [var topic]
+                ? [$"{topic}:{partition}"]
+                : throw new WrongCommandLineException("--partition needs one --topic.");
+        return topics.Length > 0
+            ? await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(topics))
+            : [.. (await context.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places).Select(place => place.Id)];
+    }
+}

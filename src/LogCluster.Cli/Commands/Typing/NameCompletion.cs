@@ -1,0 +1,72 @@
+using System.CommandLine;
+using System.CommandLine.Completions;
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Typing;
+
+/// <summary>
+/// Suggests the names of topics, groups and transactions of the cluster. A cluster that does not respond at once suggests nothing.
+/// </summary>
+internal sealed class NameCompletion(CommonOptions common)
+{
+    /// <summary>The shell waits this long after the Tab key.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+
+    public void AddTo(Command command)
+    {
+        foreach (var argument in command.Arguments)
+        {
+            // Otherwise the help would ask the cluster, and show the names of its topics.
+            argument.HelpName ??= argument.Name;
+            Add(argument.Name, argument.CompletionSources);
+        }
+
+        foreach (var option in command.Options)
+            Add(option.Name.Trim('-'), option.CompletionSources);
+        foreach (var subcommand in command.Subcommands)
+            AddTo(subcommand);
+    }
+
+    private void Add(string name, List<Func<CompletionContext, IEnumerable<CompletionItem>>> sources)
+    {
+        if (name is "topic")
+            sources.Add(context =>
+                Suggest(context, async admin =>
+                    (await admin.Cluster.DescribeAsync(null)).Topics.Values.Where(topic => !topic.IsInternal).Select(topic => topic.Name)
+                )
+            );
+        else if (name is "group")
+            sources.Add(context => Suggest(context, async admin => (await admin.Groups.ListAsync()).Select(group => group.Group)));
+        else if (name is "transactional-id")
+            sources.Add(context =>
+                Suggest(context, async admin => (await admin.Transactions.DescribeManyAsync()).Select(transaction => transaction.Id))
+            );
+    }
+
+    private IEnumerable<CompletionItem> Suggest(CompletionContext context, Func<AdminClient, Task<IEnumerable<string>>> find)
+    {
+        try
+        {
+            using var admin = CommandContext.Connect(
+                Bootstrap.Resolve(context.ParseResult.GetValue(common.Bootstrap), context.ParseResult.GetValue(common.Context)),
+                Patience
+            );
+            return
+            [
+                .. find(admin)
+                    .WaitAsync(Patience)
+                    .GetAwaiter()
+                    .GetResult()
+                    .Where(name => name.StartsWith(context.WordToComplete, StringComparison.Ordinal))
+                    .Select(name => new CompletionItem(name)),
+            ];
+        }
+        catch (Exception e) when (e is IOException or TimeoutException or AdminException or WrongCommandLineException)
+        {
+            return [];
+        }
+    }
+}

@@ -1,0 +1,44 @@
+using LogCluster.Admin.Connections;
+
+namespace LogCluster.Cli.Output;
+
+/// <summary>Puts failures and gaps into words, with the command or option that helps.</summary>
+internal static class Advice
+{
+    public static string Explain(Exception failure) =>
+        failure is not AdminException e
+            ? failure.Message
+            : e.Fault switch
+            {
+                AdminFault.NoController or AdminFault.NoTransactionCoordinator => $"{e.Message} See: logctl health",
+                AdminFault.NoProducerId => $"{e.Message.TrimEnd('.')}; --acks 1 needs none. See: logctl health",
+                AdminFault.InSyncReplicaLost => $"{e.Message} With --acks 1 it is enough.",
+                AdminFault.DamagedRecords when e.NextReadable is var (id, offset) =>
+                    $"{e.Message} To read what follows: --partition {id.Partition} --from {offset}",
+                AdminFault.DamagedRecords => $"{e.Message} To read what follows, use a higher --from.",
+                AdminFault.MovesUnfinished =>
+                    $"{e.Message} To go on, run the same command again. Running moves continue and stay throttled: "
+                        + "logctl partitions moves lists them, and logctl partitions move --cancel stops them.",
+                AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the move: logctl partitions move --help",
+                _ => e.Message,
+            };
+
+    /// <summary>Null if nothing is missing.</summary>
+    /// <param name="introduction">Begins the sentence about brokers, controllers and leaders.</param>
+    public static string? Explain(ClusterGaps gaps, string introduction)
+    {
+        var sentences = gaps
+            .CopiedGroups.Select(group => $"{group.Cause.Message} The committed offsets are those that broker {group.Replica} has copied.")
+            .Distinct(StringComparer.Ordinal)
+            .Order(StringComparer.Ordinal)
+            .ToList();
+        if (gaps.WrongAddress is { } wrong)
+            sentences.Insert(0, wrong.Sentence);
+        var headless = gaps.HasNoController ? "the controllers have no majority" : null;
+        var leaderless = gaps.HasLeaderless ? "some partitions have no leader" : null;
+        var missing = new[] { ClusterGaps.Silence(gaps.SilentBrokers), headless, leaderless }.OfType<string>().ToList();
+        if (missing.Count > 0)
+            sentences.Add($"{introduction}{string.Join(", and ", missing)}.");
+        return sentences.Count == 0 ? null : string.Join(' ', sentences);
+    }
+}
