@@ -93,7 +93,7 @@ internal sealed partial class FolderReferences
     )]
     private static partial Regex Declaration();
 
-    /// <summary>Not behind a dot, where a member stands.</summary>
-    [GeneratedRegex(@"(?<![\w.])[A-Z]\w*")]
+    /// <summary>Not behind a dot or before an assignment, where a member stands.</summary>
+    [GeneratedRegex(@"(?<![\w.])[A-Z]\w*\b(?! = )")]
     private static partial Regex Identifier();
 }

@@ -1,5 +1,3 @@
-using LogCluster.Admin.Health;
-
 namespace LogCluster.Admin.Connections;
 
 /// <summary>The reasons why a result is incomplete: the parts of the cluster that are down. Immutable.</summary>

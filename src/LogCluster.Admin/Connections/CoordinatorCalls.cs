@@ -5,7 +5,7 @@ namespace LogCluster.Admin.Connections;
 /// <summary>Sends requests to the coordinator of a group or transaction, and retries while it moves or is being loaded.</summary>
 public sealed class CoordinatorCalls(Cluster cluster)
 {
-    /// <summary>While there is no response, the caller looks this often whether the coordinator can store anything.</summary>
+    /// <summary>While there is no response, the client looks this often whether the coordinator can store anything.</summary>
     private static readonly TimeSpan StoragePatience = TimeSpan.FromSeconds(2);
 
     /// <summary>The first version that looks up several keys at once.</summary>

@@ -1,4 +1,3 @@
-using LogCluster.Admin.Configs;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 

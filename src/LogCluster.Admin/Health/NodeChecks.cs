@@ -32,7 +32,7 @@ public static class NodeChecks
         return (null, problems);
     }
 
-    private static Finding Describe(QuorumInfo quorum)
+    private static Finding.QuorumLed Describe(QuorumInfo quorum)
     {
         var late = LaterThan(quorum, ResponseSecondsMax);
         var count = quorum.Partition.CurrentVoters.Count;

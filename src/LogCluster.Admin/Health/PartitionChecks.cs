@@ -1,4 +1,3 @@
-using System.Globalization;
 using LogCluster.Admin.Connections;
 
 namespace LogCluster.Admin.Health;

@@ -15,7 +15,7 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
     /// <summary>The last version that identifies topics by name.</summary>
     private const short VersionMax = 12;
 
-    /// <summary>While there is no acknowledgement, the caller looks this often whether there can be one.</summary>
+    /// <summary>While there is no acknowledgement, the client looks this often whether there can be one.</summary>
     private static readonly TimeSpan AcknowledgementPatience = TimeSpan.FromSeconds(2);
 
     private readonly RecordBatchBuilder _filling = new()

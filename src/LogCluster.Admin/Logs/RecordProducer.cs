@@ -110,7 +110,7 @@ public sealed record ProducerSettings
 /// <summary>A producer id with its epoch, assigned by the cluster.</summary>
 internal sealed record ProducerIdentity(long Id, short Epoch)
 {
-    /// <summary>After this time without a response, the caller looks whether there is a controller that could assign the id.</summary>
+    /// <summary>After this time without a response, the client looks whether there is a controller that could assign the id.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
     public static async Task<ProducerIdentity> RequestAsync(Cluster cluster)

@@ -7,7 +7,7 @@ namespace LogCluster.Admin.Moves;
 
 /// <summary>
 /// Limits how fast brokers copy the replicas that move (KIP-73): a rate for each broker, and a list of replicas for each topic. Replicas
-/// that are in sync are never slowed down. An interrupted caller leaves its limits, and the next one replaces or removes them.
+/// that are in sync are never slowed down. An interrupted run leaves its limits, and the next one replaces or removes them.
 /// </summary>
 /// <param name="bytesPerSecond">For each broker and direction; null for no limit.</param>
 public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
@@ -18,11 +18,11 @@ public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
 
     private static readonly string[] RateKeys = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 
-    /// <summary>True if this caller removed the limits of moves that it resumed.</summary>
+    /// <summary>True if this run removed the limits of moves that it resumed.</summary>
     public bool HasLiftedLimits { get; private set; }
 
     /// <param name="resumed">
-    /// The moves under way that this caller waits for. Without a rate they lose their limits, and the other moves keep theirs.
+    /// The moves under way that this run waits for. Without a rate they lose their limits, and the other moves keep theirs.
     /// </param>
     public async Task ReplaceLimitsAsync(IReadOnlyList<MoveUnderWay> underWay, IEnumerable<MoveUnderWay> resumed)
     {
@@ -108,8 +108,8 @@ public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
         );
 
     /// <summary>
-    /// Removes every limit of single replicas, unless another caller still moves some: it removes them at its end. Somebody else's limit
-    /// of all replicas of a topic stays, and so do the rates if this caller set none.
+    /// Removes every limit of single replicas, unless another run still moves some: it removes them at its end. Somebody else's limit
+    /// of all replicas of a topic stays, and so do the rates if this run set none.
     /// </summary>
     public async Task RemoveLimitsAsync(IReadOnlyList<MoveUnderWay> underWay)
     {

@@ -1,5 +1,4 @@
 using System.Globalization;
-using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Networking;
 using LogCluster.Protocol;

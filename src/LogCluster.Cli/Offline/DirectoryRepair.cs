@@ -1,4 +1,3 @@
-using LogCluster.Admin.Health;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;

@@ -1,5 +1,3 @@
-using LogCluster.Admin.Health;
-
 namespace LogCluster.Cli.Offline;
 
 /// <summary>The counts and findings of a verification, which owns it.</summary>

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;

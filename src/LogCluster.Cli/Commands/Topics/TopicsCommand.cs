@@ -1,6 +1,5 @@
 using System.CommandLine;
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.Health;
 using LogCluster.Admin.Topics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;

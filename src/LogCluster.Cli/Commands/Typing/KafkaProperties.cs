@@ -1,6 +1,5 @@
 using System.CommandLine;
 using LogCluster.Cli.Commands.Common;
-using LogCluster.Cli.Commands.Messages;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Typing;
