@@ -56,7 +56,7 @@ internal sealed class BrokerService : IDisposable
         _server = runtime.Serve(table, runtime.Budgets.ClientLimits(environment.Config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter);
-        Groups = new GroupReports(replicas.Groups.Coordinator, replicas.Partitions, ends, runtime.Time);
+        Groups = new GroupReports(replicas.Groups.Coordinator, replicas.Partitions, environment.Metadata, ends, runtime.Time);
     }
 
     public GroupReports Groups { get; }
