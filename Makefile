@@ -38,7 +38,7 @@ server: setup-link ## builds the node as one native program, in artifacts/server
 	@$(if $(BUILT),,$(PUBLISH) src/LogCluster.Server -c $(CONFIGURATION) -r linux-x64 -o artifacts/server -v quiet)
 
 logctl: setup-link ## builds the command-line tool logctl as one native program, in artifacts/logctl
-	@$(PUBLISH) src/LogCluster.Cli -c $(CONFIGURATION) -r linux-x64 -o artifacts/logctl -v quiet
+	@$(if $(BUILT),,$(PUBLISH) src/LogCluster.Cli -c $(CONFIGURATION) -r linux-x64 -o artifacts/logctl -v quiet)
 
 setup-link:
 	@src/packaging/install link
@@ -96,7 +96,7 @@ docs: ## generates the references in docs/reference from the code
 chart-values: ## writes the table of all values of the chart to its README
 	@src/packaging/chart-values helm/logcluster >artifacts/values.md && mv artifacts/values.md helm/logcluster/README.md
 
-test: setup-test setup-helm server ## runs the tests, including those with real clients
+test: setup-test setup-helm server logctl ## runs the tests, including those with real clients
 	@BUILT=$(BUILT) tests/setup/run-tests $(CONFIGURATION)
 
 golden: ## compares our code with bytes that Apache Kafka wrote; LOGCLUSTER_GOLDEN=DIR for another directory of the same layout

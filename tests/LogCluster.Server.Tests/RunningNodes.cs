@@ -15,7 +15,7 @@ internal sealed class RunningNodes(string directory, string line) : IDisposable
     private readonly Process _process = Process.Start(
         new ProcessStartInfo(
             "setsid",
-            ["env", "--default-signal=INT", "bash", "-c", $"logcluster() {{ exec '{ServerExecutable.Path}' \"$@\" 2>&1; }}; {line}"]
+            ["env", "--default-signal=INT", "bash", "-c", $"logcluster() {{ exec '{Executables.Server}' \"$@\" 2>&1; }}; {line}"]
         )
         {
             UseShellExecute = false,

@@ -23,10 +23,10 @@ internal abstract class Product(string name, string readyText, int stopExitCode)
 
 internal sealed class OwnProduct() : Product("LogCluster", " is ready on ", stopExitCode: 0)
 {
-    private static readonly string Executable = Environment.GetEnvironmentVariable("CHAOS_SERVER") ?? ServerExecutable.Path;
+    private static readonly string Executable = Environment.GetEnvironmentVariable("CHAOS_SERVER") ?? Executables.Server;
 
     public override string[] Format(string directory, string[] settings, string[] options) =>
-        [ServerExecutable.Path, "format", .. options, .. Set(settings)];
+        [Executables.Server, "format", .. options, .. Set(settings)];
 
     public override string[] Serve(string directory, string[] settings) => [Executable, .. Set(settings)];
 

@@ -5,6 +5,7 @@ using Confluent.Kafka;
 using LogCluster.Chaos.Clients;
 using LogCluster.Chaos.Histories;
 using LogCluster.Chaos.Nodes;
+using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Processes;
 using Node = LogCluster.Chaos.Nodes.Node;
@@ -67,12 +68,7 @@ internal static class FinalState
     /// <summary>Stops all nodes and checks their files. Whatever the faults did, recovery and repair must have left them sound.</summary>
     public static async Task VerifyFilesAsync(Cluster cluster, HistoryWriter history)
     {
-        var logctl = Path.Combine(
-            Repository.Root,
-            "artifacts/bin/LogCluster.Cli",
-            new DirectoryInfo(AppContext.BaseDirectory).Name,
-            "logctl"
-        );
+        var logctl = Executables.Logctl;
         await Task.WhenAll(
             cluster.Nodes.Select(async node =>
             {

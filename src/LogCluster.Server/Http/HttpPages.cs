@@ -42,7 +42,8 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
                 "/health/ready" => Health("ready", ("reasons", node.ReasonsNotReady)),
                 _ => HttpPage.Json(
                     404,
-                    """{"error":"There are /health/live, /health/ready, /health/safe-to-stop, /metrics, /log, /groups and /groups/NAME/lag."}"""
+                    """{"error":"There are /health/live, /health/ready, /health/safe-to-stop, /metrics, """
+                        + """/log, /groups and /groups/NAME/lag."}"""
                 ),
             }
         );

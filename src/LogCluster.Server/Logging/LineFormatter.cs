@@ -51,8 +51,13 @@ internal sealed class LineFormatter() : ConsoleFormatter("logcluster")
                     logEntry.State as IReadOnlyList<KeyValuePair<string, object?>>,
                     logEntry.Exception
                 ),
-                "systemd" =>
-                    $"<{PriorityOf(logEntry.LogLevel)}>{LogLine.Of(logEntry.LogLevel, logEntry.Category, logEntry.EventId, logEntry.Exception is { } exception ? $"{message} {exception}" : message)}",
+                "systemd" => $"<{PriorityOf(logEntry.LogLevel)}>"
+                    + LogLine.Of(
+                        logEntry.LogLevel,
+                        logEntry.Category,
+                        logEntry.EventId,
+                        logEntry.Exception is { } exception ? $"{message} {exception}" : message
+                    ),
                 _ => text,
             }
         );

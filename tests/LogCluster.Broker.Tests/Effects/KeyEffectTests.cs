@@ -100,7 +100,7 @@ public sealed class KeyEffectTests
         AssertEffect(effect, before, created);
     }
 
-    /// <summary>The rows write anew after the restart. Here the state must outlive the start.</summary>
+    /// <summary>The rows write again after the restart. Here the state must outlive the start.</summary>
     [Fact]
     public void A_restart_keeps_a_producer_that_only_the_default_would_expire()
     {

@@ -104,7 +104,7 @@ public sealed partial class PageCommandsTests : IDisposable
     {
         Assert.NotEmpty(UserPages.Blocks("properties"));
         foreach (var block in UserPages.Blocks("properties"))
-            await new Tool(ServerExecutable.Path, "config", _directory.Write("server.properties", block)).RunAsync();
+            await new Tool(Executables.Server, "config", _directory.Write("server.properties", block)).RunAsync();
     }
 
     /// <summary>The targets take minutes, and one of them runs this test. So make only prints what it would do.</summary>

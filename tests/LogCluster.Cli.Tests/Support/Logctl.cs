@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
+using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests.Support;
@@ -10,8 +11,7 @@ internal sealed class Logctl
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(90);
 
-    public static string Executable { get; } =
-        Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Cli", new DirectoryInfo(AppContext.BaseDirectory).Name, "logctl");
+    public static string Executable { get; } = Executables.Logctl;
 
     private string _directory = "";
     private readonly SortedDictionary<string, string> _environment = new(StringComparer.Ordinal)

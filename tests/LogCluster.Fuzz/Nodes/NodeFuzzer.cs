@@ -205,7 +205,10 @@ internal static class NodeRuns
         var (findings, requests) = (0, 0L);
         for (var seed = options.Seed; clock.Elapsed < time; seed = unchecked(seed + 1))
         {
+            // On a busy machine the start alone could use up a short run.
+            clock.Stop();
             var nodes = await NodeProcess.StartAsync(options.Nodes, options.Port ?? NodeProcess.FreePorts(options.Nodes));
+            clock.Start();
             try
             {
                 using var fuzzer = new NodeFuzzer(nodes, seed);

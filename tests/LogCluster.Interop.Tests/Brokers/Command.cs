@@ -10,7 +10,7 @@ internal sealed record Command(int ExitCode, string Output, string Errors)
 
     public static async Task<Command> RunAsync(string[] args, params (string Name, string Value)[] environment)
     {
-        var start = new ProcessStartInfo(ServerExecutable.Path, args)
+        var start = new ProcessStartInfo(Executables.Server, args)
         {
             UseShellExecute = false,
             RedirectStandardOutput = true,
@@ -31,8 +31,8 @@ internal sealed record Command(int ExitCode, string Output, string Errors)
     /// <param name="through">A command that runs the node with other limits or variables, such as <c>prlimit --nofile=1024</c>.</param>
     public static ProcessStartInfo StartInfo(IEnumerable<string> settings, params string[] through) =>
         new(
-            through.Append(ServerExecutable.Path).First(),
-            [.. through.Append(ServerExecutable.Path).Skip(1), .. settings.SelectMany(setting => new[] { "--set", setting })]
+            through.Append(Executables.Server).First(),
+            [.. through.Append(Executables.Server).Skip(1), .. settings.SelectMany(setting => new[] { "--set", setting })]
         )
         {
             UseShellExecute = false,

@@ -20,7 +20,7 @@ public sealed class KafkaComparisonTests
     {
         var configuration = new DirectoryInfo(AppContext.BaseDirectory).Name;
         var program = Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Comparison", configuration, "LogCluster.Comparison");
-        var start = new ProcessStartInfo(program, [.. options, ServerExecutable.Path, KafkaClusterFactAttribute.Directory!])
+        var start = new ProcessStartInfo(program, [.. options, Executables.Server, KafkaClusterFactAttribute.Directory!])
         {
             UseShellExecute = false,
             RedirectStandardOutput = true,

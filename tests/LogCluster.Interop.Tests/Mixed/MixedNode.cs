@@ -91,7 +91,7 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
         var start =
             program == NodeProgram.Kafka
                 ? KafkaTools.Server(PropertiesFile)
-                : new ProcessStartInfo(ServerExecutable.Path, ["--config", PropertiesFile])
+                : new ProcessStartInfo(Executables.Server, ["--config", PropertiesFile])
                 {
                     UseShellExecute = false,
                     RedirectStandardOutput = true,

@@ -11,11 +11,7 @@ internal static class QuorumText
 
     public static Tool Logctl(BrokerCluster cluster, params string[] args) => Logctl(cluster.Bootstrap, args);
 
-    public static Tool Logctl(string bootstrap, params string[] args) =>
-        new(
-            Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Cli", new DirectoryInfo(AppContext.BaseDirectory).Name, "logctl"),
-            ["--bootstrap", bootstrap, .. args]
-        );
+    public static Tool Logctl(string bootstrap, params string[] args) => new(Executables.Logctl, ["--bootstrap", bootstrap, .. args]);
 
     /// <summary>The node and role (leader, voter, observer) of each replica that the leader knows.</summary>
     public static async Task<SortedDictionary<int, string>> RolesAsync(BrokerCluster cluster) =>
