@@ -21,9 +21,30 @@ image:
   # Names of secrets for a private registry.
   pullSecrets: []
 
-# The ways in, as a list. Each has a name, a port and a type: internal, nodePort, loadBalancer or ingress. See "Listeners" below.
+# The ways in, as a list. Each has a name, a port and a type: internal, nodePort, loadBalancer or ingress. It may have tls: true, and an authentication: scram, certificate or oauth. See "Listeners" and "Security" below.
 listeners:
   - {name: internal, port: 9092, type: internal}
+
+security:
+  # plain, or tls for mutual TLS between the nodes. A cluster that runs gets there in three upgrades: tlsOffered, tlsPreferred, tls.
+  betweenNodes: plain
+  # Allows only what an ACL allows.
+  acls: false
+  # Principals that may do everything, such as User:admin. The nodes always may.
+  superUsers: []
+
+tls:
+  # Your own Secret with tls.crt, tls.key and ca.crt. Without it and without an issuer, the chart generates a certificate once and keeps it.
+  secret: ""
+  # The subject of that certificate, such as CN=kafka,O=example; needed with security.acls.
+  subject: ""
+  # The issuerRef with which cert-manager issues and renews the certificate, such as {name: company-ca, kind: ClusterIssuer}.
+  issuer: {}
+  # More names and addresses for the certificate, such as those of the machines for a nodePort listener.
+  hosts: []
+
+# Users with their ACLs, as a list: {name: shop, acls: [{resource: topic/orders, operations: [read, write]}]}. None is ever deleted. See "Security" below.
+users: []
 
 # Kafka's own broker properties, such as log.retention.hours: 72. They are checked before any pod restarts.
 config: {}

@@ -43,12 +43,12 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{/* The addresses of all controllers. */}}
 {{- define "logcluster.quorum" -}}
 {{- if eq (include "logcluster.isAlone" .) "true" -}}
-localhost:9093
+localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- else -}}
 {{- $addresses := list -}}
 {{- range splitList " " (include "logcluster.ids" .) -}}
 {{- if eq (include "logcluster.isController" (list $ .)) "true" -}}
-{{- $addresses = append $addresses (printf "%s:9093" (include "logcluster.host" (list $ .))) -}}
+{{- $addresses = append $addresses (printf "%s:%s" (include "logcluster.host" (list $ .)) (include "logcluster.dialed" (list $ "controller"))) -}}
 {{- end -}}
 {{- end -}}
 {{- join "," $addresses -}}
@@ -90,21 +90,32 @@ localhost:9093
 {{- $isBroker := lt $id (int (include "logcluster.firstController" $root)) -}}
 {{- $listeners := list -}}
 {{- $advertised := list -}}
-{{- $protocols := list "CONTROLLER:PLAINTEXT" "REPLICATION:PLAINTEXT" -}}
+{{- $host := include "logcluster.host" . -}}
+{{- $links := include "logcluster.links" $root | fromJsonArray -}}
+{{- $protocols := list -}}
+{{- $controllerNames := list -}}
+{{- range $links -}}
+{{- $protocols = concat $protocols (list (print .prefix "CONTROLLER:" .protocol) (print .prefix "REPLICATION:" .protocol)) -}}
+{{- $controllerNames = append $controllerNames (print .prefix "CONTROLLER") -}}
+{{- end -}}
 {{- if $isBroker -}}
 {{- /* Nodes replicate through a listener of their own, so those of the clients can change. */ -}}
-{{- $listeners = append $listeners "REPLICATION://:9091" -}}
-{{- $advertised = append $advertised (printf "REPLICATION://%s:9091" (include "logcluster.host" .)) -}}
+{{- range $links -}}
+{{- $listeners = append $listeners (printf "%sREPLICATION://:%v" .prefix .replication) -}}
+{{- $advertised = append $advertised (printf "%sREPLICATION://%s:%v" .prefix $host .replication) -}}
+{{- end -}}
 {{- range $root.Values.listeners -}}
 {{- $name := upper .name -}}
 {{- $listeners = append $listeners (printf "%s://:%v" $name .port) -}}
 {{- $advertised = append $advertised (printf "%s://%s" $name (include "logcluster.advertised" (list $root . $id))) -}}
-{{- $protocols = append $protocols (printf "%s:PLAINTEXT" $name) -}}
+{{- $protocols = append $protocols (printf "%s:%s" $name (include "logcluster.protocol" .)) -}}
 {{- end -}}
 {{- end -}}
 {{- if $isController -}}
-{{- $listeners = append $listeners "CONTROLLER://:9093" -}}
-{{- $advertised = append $advertised (printf "CONTROLLER://%s:9093" (include "logcluster.host" .)) -}}
+{{- range $links -}}
+{{- $listeners = append $listeners (printf "%sCONTROLLER://:%v" .prefix .controller) -}}
+{{- $advertised = append $advertised (printf "%sCONTROLLER://%s:%v" .prefix $host .controller) -}}
+{{- end -}}
 {{- end -}}
 {{- $copies := min 3 $root.Values.replicas -}}
 {{- $defaults := dict "default.replication.factor" $copies "offsets.topic.replication.factor" $copies "min.insync.replicas" (max 1 (sub $copies 1)) -}}
@@ -115,12 +126,13 @@ localhost:9093
   "listeners" (join "," $listeners)
   "advertised.listeners" (join "," $advertised)
   "listener.security.protocol.map" (join "," $protocols)
-  "controller.listener.names" "CONTROLLER"
-  "inter.broker.listener.name" "REPLICATION"
+  "controller.listener.names" (join "," $controllerNames)
+  "inter.broker.listener.name" (print (first $links).prefix "REPLICATION")
   "logcluster.http.listener" ":9464"
   "config.providers" "env"
   "config.providers.env.class" "org.apache.kafka.common.config.provider.EnvVarConfigProvider"
 -}}
+{{- $own = merge $own (include "logcluster.securityProperties" (list $root $isBroker) | fromYaml) -}}
 {{- if and $isController (ne (include "logcluster.isAlone" $root) "true") -}}
 {{- $_ := set $own "controller.quorum.auto.join.enable" "true" -}}
 {{- end -}}
@@ -129,7 +141,7 @@ localhost:9093
 {{- fail (printf `config.%s is a map, but the dots are part of a property's name. Write --set 'config.log\.retention\.hours=72', or "log.retention.hours: 72" in a file.` $key) -}}
 {{- end -}}
 {{- if or (hasKey $own $key) (has $key (list "controller.quorum.bootstrap.servers" "controller.quorum.voters" "broker.rack" "broker.id" "log.dir" "metadata.log.dir" "logcluster.restore.from.controller")) -}}
-{{- fail (printf "config has %s, which the chart sets itself. See the values listeners, controllers, persistence and topologySpread." $key) -}}
+{{- fail (printf "config has %s, which the chart sets itself. See the values listeners, security, controllers, persistence and topologySpread." $key) -}}
 {{- end -}}
 {{- end -}}
 {{- range $key, $value := merge $own $root.Values.config $defaults -}}
@@ -165,6 +177,9 @@ capabilities: {drop: [ALL]}
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
 - name: NODE_IP
   valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+{{- if include "logcluster.clientAnnotation" . }}
+- {name: LOGCLUSTER_COMMAND_CONFIG, value: /etc/logcluster-tls/client.properties}
+{{- end }}
 {{- with .Values.env }}
 {{ toYaml . }}
 {{- end }}
@@ -174,7 +189,7 @@ capabilities: {drop: [ALL]}
 {{- define "logcluster.bootstrap" -}}
 {{- $addresses := list -}}
 {{- range $id := until (int (min 3 .Values.replicas)) -}}
-{{- $addresses = append $addresses (printf "%s:9091" (include "logcluster.host" (list $ $id))) -}}
+{{- $addresses = append $addresses (printf "%s:%s" (include "logcluster.host" (list $ $id)) (include "logcluster.dialed" (list $ "replication"))) -}}
 {{- end -}}
 {{- join "," $addresses -}}
 {{- end }}
@@ -200,7 +215,7 @@ priorityClassName: {{ . }}
 {{- end }}
 {{- end }}
 
-{{/* The spec of a pod that runs a program until it ends: (dict "root" $ "name" "..." "command" (list ...) "files" "CONFIGMAP"). "before" is a list of {name, command} that run first. */}}
+{{/* The spec of a pod that runs a program until it ends: (dict "root" $ "name" "..." "command" (list ...) "files" "CONFIGMAP"). "before" is a list of {name, command} that run first. The pod gets the passwords of "users". */}}
 {{- define "logcluster.task" -}}
 restartPolicy: Never
 {{ include "logcluster.placement" .root }}
@@ -212,9 +227,21 @@ initContainers:
 {{- end }}
 containers:
   - {{- include "logcluster.program" . | nindent 4 }}
-{{- with .files }}
-volumes: [{name: files, configMap: {name: {{ . }}}}]
-{{- end }}
+volumes:
+  {{- include "logcluster.tlsVolume" .root | nindent 2 }}
+  {{- with .files }}
+  - {name: files, configMap: {name: {{ . }}}}
+  {{- end }}
+  {{- with .users }}
+  - name: users
+    projected:
+      sources:
+        {{- range . }}
+        {{- if not .external }}
+        - secret: {name: {{ include "logcluster.userSecret" (list $.root .) }}, items: [{key: password, path: {{ quote .name }}}]}
+        {{- end }}
+        {{- end }}
+  {{- end }}
 {{- end }}
 
 {{- define "logcluster.program" -}}
@@ -227,9 +254,14 @@ env: {{- include "logcluster.env" .root | nindent 2 }}
     value: {{ include "logcluster.bootstrap" .root }}
 securityContext: {{- include "logcluster.containerSecurity" .root | nindent 2 }}
 resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 256Mi}}
-{{- if .files }}
-volumeMounts: [{name: files, mountPath: /etc/logcluster, readOnly: true}]
-{{- end }}
+volumeMounts:
+  {{- include "logcluster.tlsMount" .root | nindent 2 }}
+  {{- if .files }}
+  - {name: files, mountPath: /etc/logcluster, readOnly: true}
+  {{- end }}
+  {{- if .users }}
+  - {name: users, mountPath: /etc/logcluster-users, readOnly: true}
+  {{- end }}
 {{- end }}
 
 {{/* A job that runs before or after a change: that of logcluster.task, with "when" it runs, such as "pre-upgrade", and a "weight". */}}
@@ -251,6 +283,7 @@ spec:
       labels:
         app.kubernetes.io/name: logcluster-{{ .name }}
         app.kubernetes.io/instance: {{ .root.Release.Name }}
+      annotations: { {{- include "logcluster.clientAnnotation" .root -}} }
     spec: {{- include "logcluster.task" . | nindent 6 }}
 {{- end }}
 

@@ -6,3 +6,9 @@ metadata:
 data:
   {{- include "logcluster.files" . | nindent 2 }}
   topics.json: {{ toJson .Values.topics | quote }}
+  {{- $users := list }}
+  {{- range .Values.users }}
+  {{- $password := ternary (dict) (dict "passwordFile" (print "/etc/logcluster-users/" .name)) (not (not .external)) }}
+  {{- $users = append $users (merge $password (dict "name" .name "acls" (.acls | default list))) }}
+  {{- end }}
+  users.json: {{ toJson $users | quote }}

@@ -25,3 +25,8 @@ data:
 {{ include "logcluster.job" (dict "root" . "name" "topics" "when" "post-install,post-upgrade" "weight" "5" "files" $name
   "command" (list "logctl" "topics" "apply" "/etc/logcluster/topics.json" "--wait" "2m")) }}
 {{- end }}
+{{- if .Values.users }}
+---
+{{ include "logcluster.job" (dict "root" . "name" "users" "when" "post-install,post-upgrade,post-rollback" "weight" "4" "files" $name "users" .Values.users
+  "command" (list "logctl" "users" "apply" "/etc/logcluster/users.json" "--wait" "2m")) }}
+{{- end }}

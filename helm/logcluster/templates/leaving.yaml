@@ -41,4 +41,5 @@ spec:
       labels:
         app.kubernetes.io/name: logcluster-forget
         app.kubernetes.io/instance: {{ .Release.Name }}
+      annotations: { {{- include "logcluster.clientAnnotation" . -}} }
     spec: {{- $spec | nindent 6 }}

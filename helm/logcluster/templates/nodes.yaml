@@ -12,6 +12,7 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}{{ .suffix }}
   labels: {{- include "logcluster.labels" $ | nindent 4 }}
+  annotations: {logcluster/between-nodes: {{ $.Values.security.betweenNodes }}}
 spec:
   replicas: {{ .replicas }}
   serviceName: {{ $name }}-nodes
@@ -29,6 +30,7 @@ spec:
       annotations:
         # A changed configuration restarts the nodes.
         logcluster/config: {{ include "logcluster.properties" (list $ .id) | sha256sum | trunc 16 | quote }}
+        {{- include "logcluster.clientAnnotation" $ | nindent 8 }}
         {{- with $.Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       terminationGracePeriodSeconds: {{ $.Values.terminationGracePeriodSeconds }}
@@ -52,7 +54,7 @@ spec:
           args: [/etc/logcluster/$(POD_NAME).properties]
           env: {{- include "logcluster.env" $ | nindent 12 }}
             # For "kubectl exec", which then needs no address.
-            - {name: LOGCLUSTER_BOOTSTRAP, value: "{{ $name }}-nodes.{{ $.Release.Namespace }}.svc:9091"}
+            - {name: LOGCLUSTER_BOOTSTRAP, value: "{{ $name }}-nodes.{{ $.Release.Namespace }}.svc:{{ include "logcluster.dialed" (list $ "replication") }}"}
             {{- if has $.Values.topologySpread.key (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region") }}
             # Kubernetes copies the label from the machine since 1.35; before that the rack stays empty.
             - name: LOGCLUSTER_BROKER_RACK
@@ -60,12 +62,16 @@ spec:
             {{- end }}
           ports:
             {{- if lt (int .id) $first }}
-            - {name: replication, containerPort: 9091}
+            {{- range include "logcluster.links" $ | fromJsonArray }}
+            - {name: {{ lower .prefix }}replication, containerPort: {{ .replication }}}
+            {{- end }}
             {{- range $.Values.listeners }}
             - {name: {{ lower .name }}, containerPort: {{ .port }}}
             {{- end }}
             {{- end }}
-            - {name: controller, containerPort: 9093}
+            {{- range include "logcluster.links" $ | fromJsonArray }}
+            - {name: {{ lower .prefix }}controller, containerPort: {{ .controller }}}
+            {{- end }}
             - {name: http, containerPort: 9464}
           livenessProbe:
             httpGet: {path: /health/live, port: http}
@@ -83,7 +89,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/logcluster}
             - {name: config, mountPath: /etc/logcluster, readOnly: true}
+            {{- include "logcluster.tlsMount" $ | nindent 12 }}
       volumes:
+        {{- include "logcluster.tlsVolume" $ | nindent 8 }}
         - {name: config, configMap: {name: {{ $name }}}}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   volumeClaimTemplates:

@@ -98,3 +98,37 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- $stages := dict "plain" 0 "tlsOffered" 1 "tlsPreferred" 2 "tls" 3 }}
+{{- $stage := .Values.security.betweenNodes }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "logcluster.name" .) }}
+{{- $former := dig "metadata" "annotations" "logcluster/between-nodes" "plain" . }}
+{{- $steps := sub (get $stages $stage) (get $stages $former) }}
+{{- if gt (mul $steps $steps) 1 }}
+{{- fail (printf "security.betweenNodes is %s, and restarted nodes with %s could not reach the others. Go one step with each upgrade: plain, tlsOffered, tlsPreferred, tls." $former $stage) }}
+{{- end }}
+{{- end }}
+{{- if and .Values.security.acls (ne $stage "tls") }}
+{{- fail "security.acls needs security.betweenNodes=tls: the nodes prove with their certificate that they may do everything." }}
+{{- end }}
+{{- if and .Values.tls.secret .Values.tls.issuer }}
+{{- fail "tls.secret and tls.issuer are both set. Choose one source for the certificate." }}
+{{- end }}
+{{- if and .Values.security.acls .Values.tls.secret (not .Values.tls.subject) }}
+{{- fail "security.acls needs tls.subject, the subject of the certificate in tls.secret, such as CN=kafka,O=example. It becomes a super user." }}
+{{- end }}
+{{- range .Values.listeners }}
+{{- if and .authentication (eq $stage "plain") }}
+{{- fail (printf "Listener %s asks for a login, but port 9091 of the nodes would stay open to everybody. Set security.betweenNodes=tls, or tlsOffered on a cluster that runs." .name) }}
+{{- end }}
+{{- if and (eq (toString .authentication) "certificate") (not .tls) }}
+{{- fail (printf "Listener %s asks for a certificate, so it needs tls: true." .name) }}
+{{- end }}
+{{- if or (has (int .port) (list 9191 9193)) (has .name (list "tlsreplication" "tlscontroller")) }}
+{{- fail (printf "Listener %s needs another name or port: the nodes use tlsreplication on 9191 and tlscontroller on 9193." .name) }}
+{{- end }}
+{{- end }}
+{{- range $key, $value := .Values.config }}
+{{- if and (regexMatch `(password|jaas\.config|secret|secret\.key|keystore\.key)$` $key) (not (contains "${env:" (toString $value))) }}
+{{- fail (printf "config has the secret %s, which would stand in a ConfigMap. Take it from a Secret with env, and write ${env:NAME} here." $key) }}
+{{- end }}
+{{- end }}

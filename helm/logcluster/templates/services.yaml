@@ -10,8 +10,10 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "logcluster.selector" . | nindent 4 }}
   ports:
-    - {name: replication, port: 9091}
-    - {name: controller, port: 9093}
+    {{- range include "logcluster.links" $ | fromJsonArray }}
+    - {name: {{ lower .prefix }}replication, port: {{ .replication }}}
+    - {name: {{ lower .prefix }}controller, port: {{ .controller }}}
+    {{- end }}
     - {name: http, port: 9464}
 ---
 # The address that clients within the Kubernetes cluster connect to first.

@@ -1,7 +1,8 @@
-{{- /* "helm test" writes a record and reads it again, as an application would: through the service and an internal listener. */}}
-{{- $bootstrap := "" }}
+{{- /* "helm test" writes a record and reads it again, as an application would: through the service and an internal listener.
+       Where that needs TLS or a login, it connects as the nodes do. */}}
+{{- $bootstrap := include "logcluster.bootstrap" . }}
 {{- range reverse .Values.listeners }}
-{{- if eq .type "internal" }}
+{{- if and (eq .type "internal") (not (or .tls .authentication (include "logcluster.clientAnnotation" $))) }}
 {{- $bootstrap = printf "%s.%s.svc:%v" (include "logcluster.name" $) $.Release.Namespace .port }}
 {{- end }}
 {{- end }}
@@ -14,6 +15,7 @@ metadata:
     app.kubernetes.io/instance: {{ .Release.Name }}
   annotations:
     helm.sh/hook: test
+    {{- include "logcluster.clientAnnotation" . | nindent 4 }}
     helm.sh/hook-delete-policy: before-hook-creation
 spec:
   {{- include "logcluster.task" (dict "root" . "name" "consume" "files" (include "logcluster.name" .)
