@@ -129,7 +129,9 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
         if (Command == "config" && Key is null && !word.StartsWith('-') && !IsFile(word))
             return this with { Key = word };
         throw new FormatException(
-            $"Unknown argument {word}. Without a command the node runs, and each setting is --set NAME=VALUE. See logcluster help."
+            Command == "dev"
+                ? $"Unknown argument {word}. The options of dev are --nodes N, --port PORT, --dir DIR and --set NAME=VALUE."
+                : $"Unknown argument {word}. Without a command the node runs, and each setting is --set NAME=VALUE. See logcluster help."
         );
     }
 
