@@ -15,7 +15,7 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
         committed.Concat(assigned).Select(partition => partition.Topic).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
 
     /// <summary>
-    /// Deleted records are no lag, and neither is a commit above the end. Without a commit every record counts, because only the members
+    /// Deleted records do not count, and a commit above the end gives 0. Without a commit every record counts, because only the members
     /// know their <c>auto.offset.reset</c>. The offsets of the log are null if its leader does not respond.
     /// </summary>
     public static PartitionLag Of(TopicPartition partition, long? committed, long? logStartOffset, long? highWatermark)
@@ -26,7 +26,7 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
         return new(partition, committed, end, records, records == 0 ? 0 : null);
     }
 
-    /// <summary>The sum of the records; null if one lag is unknown, because a part of the sum would look healthy.</summary>
+    /// <summary>The sum of the records; null if one lag is unknown, because a partial sum would look healthy.</summary>
     public static long? TotalOf(IEnumerable<PartitionLag> lags) => lags.Aggregate((long?)0, (sum, lag) => sum + lag.Records);
 
     /// <summary>Adds the seconds, which are never negative, although clocks differ.</summary>

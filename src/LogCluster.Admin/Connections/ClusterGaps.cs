@@ -44,7 +44,7 @@ public sealed class GapCollector
         set => _hasLeaderless = value;
     }
 
-    /// <summary>A broker that only seems silent.</summary>
+    /// <summary>A broker that runs, but is unreachable at its advertised address.</summary>
     public WrongAdvertisedAddress? WrongAddress { get; set; }
 
     public void AddBroker(int id)

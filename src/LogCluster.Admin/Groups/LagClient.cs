@@ -15,7 +15,7 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
         return new LagReport(lags, cluster.Gaps.Take());
     }
 
-    /// <summary>Reads the commits before the high watermarks, so records that arrive in between count. Deleted topics do not.</summary>
+    /// <summary>Reads commits before high watermarks, so records that arrive in between count as lag. Skips deleted topics.</summary>
     public async Task<List<GroupLag>> MeasureAsync(IReadOnlyList<GroupDescription> groups, CancellationToken cancellation)
     {
         var commits = await commitClient.OfAsync(groups);

@@ -8,10 +8,10 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Coordination;
 
 /// <summary>
-/// Brings a call to the leaders of partitions: directly where this node leads, otherwise as a request. Each router has connections of its
+/// Routes a call to the leaders of partitions: directly where this node leads, otherwise as a request. Each router has connections of its
 /// own, so the slow calls of one purpose do not delay another. Thread-safe.
 /// </summary>
-/// <param name="purpose">Begins the client id.</param>
+/// <param name="purpose">The prefix of the client id.</param>
 /// <param name="timeout">How long a leader may take to respond.</param>
 internal sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, NodeReplication replication, NodeRuntime runtime)
     : IDisposable
@@ -32,7 +32,7 @@ internal sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout
             : null;
 
     /// <summary>
-    /// Calls each leader once with its partitions, side by side, and returns all their results. Partitions whose leader is unknown or does
+    /// Calls each leader once with its partitions, concurrently, and returns all their results. Partitions whose leader is unknown or does
     /// not respond add none.
     /// </summary>
     /// <param name="here">Runs for the partitions that this node leads.</param>
@@ -58,7 +58,7 @@ internal sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout
             }
             catch (IOException)
             {
-                // The outcome is unknown. The caller sees the gap.
+                // The outcome is unknown. The caller gets no result for these partitions.
             }
         }
 

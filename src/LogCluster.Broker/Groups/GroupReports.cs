@@ -31,7 +31,7 @@ public sealed class GroupReports
 
     /// <summary>
     /// The lag of a group by partition. It reads committed offsets before high watermarks, so no lag is negative. Only partitions that this
-    /// node leads have a lag in seconds, and those whose leader does not respond have none.
+    /// node leads have a lag in seconds, and the lag is unknown where the leader does not respond.
     /// </summary>
     public async Task<(ErrorCode Error, IReadOnlyList<PartitionLag> Lags)> LagAsync(string group)
     {

@@ -9,7 +9,7 @@ namespace LogCluster.Broker.Handlers;
 
 /// <summary>
 /// Produce 3-13: appends one batch for each partition, straight from the request's memory. All appends happen before the first wait, so
-/// several acks=all requests of a connection wait for their replicas side by side. Only the first batch of a transaction waits before: its
+/// several acks=all requests of a connection wait for their replicas side by side. Only the first batch of a transaction waits earlier: its
 /// coordinator has to verify the partition, or from version 12 on adds it (KIP-890). From version 10 on errors name the current leader
 /// (KIP-951). Only coordinators write to the cluster's own topics. With acks=0 there is no response; a failure closes the connection, as in
 /// Kafka, so that the client refreshes its metadata.
@@ -212,7 +212,7 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
         foreach (var (partition, appended, response) in pending)
         {
             var left = timeout - broker.Time.GetElapsedTime(started);
-            response.ErrorCode = OutcomeOf(
+            response.ErrorCode = ErrorAfterAppend(
                 await partition.Producing.WaitAsync(appended, acks, left > TimeSpan.Zero ? left : TimeSpan.Zero)
             );
             if (response.ErrorCode == ErrorCode.None)
@@ -225,10 +225,10 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
     }
 
     /// <summary>
-    /// The next leader may have this batch. After NOT_LEADER_OR_FOLLOWER librdkafka takes it for unwritten and joins it with later records.
-    /// The next leader refuses such a batch, and librdkafka then writes the records again under another epoch.
+    /// The next leader may have this batch. After NOT_LEADER_OR_FOLLOWER librdkafka treats it as unwritten and merges it with later
+    /// records. The next leader refuses such a batch, and librdkafka then writes the records again under another epoch.
     /// </summary>
-    private static ErrorCode OutcomeOf(ErrorCode error) =>
+    private static ErrorCode ErrorAfterAppend(ErrorCode error) =>
         error is ErrorCode.NotLeaderOrFollower or ErrorCode.KafkaStorageError ? ErrorCode.NotEnoughReplicasAfterAppend : error;
 
     private readonly record struct Pending(Partition Partition, ProduceResult Appended, ProduceResponse.PartitionProduceResponse Response);

@@ -12,7 +12,7 @@ namespace LogCluster.Broker.Handlers;
 
 /// <summary>
 /// The transaction of a Produce request. Its coordinator has to verify the partitions that do not know it yet; otherwise a batch that
-/// comes late would begin a transaction without an end. Belongs to one request.
+/// arrives late would begin a hanging transaction. Belongs to one request.
 /// </summary>
 internal sealed class ProducedTransaction
 {

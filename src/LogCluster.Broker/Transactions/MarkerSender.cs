@@ -62,21 +62,21 @@ internal sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, Nod
         });
     }
 
-    /// <summary>Returns the partitions that need no more marker.</summary>
+    /// <summary>Returns the partitions that have their marker, or no longer need one.</summary>
     private async Task<List<TopicPartition>> WriteAsync(PendingMarkers pending, IReadOnlyList<TopicPartition> partitions)
     {
         var deleted = partitions.Where(partition => router.LeaderOf(partition) is null).ToList();
         var results = await router.CallAsync(
             partitions,
-            led => ReportingAsync(WriteHereAsync(pending, led)),
-            (leader, led) => ReportingAsync(WriteThereAsync(leader, pending, led))
+            led => ReportFailureAsync(WriteHereAsync(pending, led)),
+            (leader, led) => ReportFailureAsync(WriteThereAsync(leader, pending, led))
         );
         // With a newer epoch in its log, a partition has nothing left of this transaction.
         var written = results.Where(result => result.Error is ErrorCode.None or ErrorCode.InvalidProducerEpoch);
         return [.. deleted, .. written.Select(result => result.Partition)];
 
         // An unexpected failure at one leader must not hide the markers that the others have written.
-        async Task<List<TResult>> ReportingAsync<TResult>(Task<List<TResult>> writing)
+        async Task<List<TResult>> ReportFailureAsync<TResult>(Task<List<TResult>> writing)
         {
             try
             {

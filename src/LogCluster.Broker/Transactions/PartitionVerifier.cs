@@ -7,14 +7,14 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Transactions;
 
 /// <summary>
-/// Has the coordinator of a transaction verify that partitions belong to it, before their leader appends the first batch (KIP-890).
+/// Asks the coordinator of a transaction to verify that partitions belong to it, before their leader appends the first batch (KIP-890).
 /// Thread-safe.
 /// </summary>
 internal sealed class PartitionVerifier(TransactionCoordinator coordinator, LeaderRouter router, TimeProvider time)
 {
     private const short AddPartitionsVersion = 5;
 
-    /// <summary>How long a request waits for the end of the producer's last transaction.</summary>
+    /// <summary>How long a request waits for the end of the producer's previous transaction.</summary>
     private static readonly TimeSpan EndTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>The markers of a transaction need a millisecond or two.</summary>
@@ -27,8 +27,8 @@ internal sealed class PartitionVerifier(TransactionCoordinator coordinator, Lead
     /// TRANSACTION_ABORTABLE. The result has an error for each partition.
     /// </summary>
     /// <param name="renewGuards">
-    /// Takes new guards, and says whether one of them changed. While the last transaction of the producer ends, its markers arrive, and
-    /// earlier guards would refuse the new one.
+    /// Takes new guards, and says whether one of them changed. While the producer's previous transaction ends, its markers arrive, and
+    /// earlier guards would refuse the new transaction.
     /// </param>
     public async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> VerifyAsync(
         TransactionalProducer producer,
@@ -53,7 +53,7 @@ internal sealed class PartitionVerifier(TransactionCoordinator coordinator, Lead
             results = All(partitions, ErrorCode.CoordinatorNotAvailable);
             foreach (var (partition, error) in verified)
                 results[partition] = error;
-            // A marker that arrived after the request ended the last transaction, or this one.
+            // A marker that arrived after the request ended the previous transaction, or this one.
             var hasMarkerArrived = renewGuards();
             if (hasMarkerArrived)
                 results = All(partitions, ErrorCode.ConcurrentTransactions);
