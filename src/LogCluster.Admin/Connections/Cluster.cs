@@ -29,6 +29,8 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     private static readonly TimeSpan ChangePatience = TimeSpan.FromSeconds(10);
 
     private readonly Dictionary<(string Address, bool ForMetadata), Task<BrokerConnection>> _connections = [];
+    private readonly GapCollector _gaps = new();
+    private readonly AsyncLocal<GapCollector?> _gapsOfCall = new();
     private BrokerConnection? _any;
 
     /// <summary>The bootstrap list. A broker that fails a call moves to the end.</summary>
@@ -54,7 +56,28 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
 
     public CoordinatorCalls Coordinators => new(this);
 
-    public GapCollector Gaps { get; } = new();
+    public GapCollector Gaps => _gapsOfCall.Value ?? _gaps;
+
+    /// <summary>
+    /// Runs calls, and returns their result with the gaps that they met, and those that the caller had not taken yet. Several such runs at
+    /// once keep their gaps apart.
+    /// </summary>
+    public async Task<(TResult Result, ClusterGaps Gaps)> WithGapsAsync<TResult>(Func<Task<TResult>> calls)
+    {
+        var (outer, own) = (Gaps, new GapCollector());
+        outer.MoveTo(own);
+        _gapsOfCall.Value = own;
+        try
+        {
+            return (await calls(), own.Take());
+        }
+        catch
+        {
+            // They may explain the failure.
+            own.MoveTo(outer);
+            throw;
+        }
+    }
 
     public WaitNotices Waits { get; } = new(onWait, access.Time);
 

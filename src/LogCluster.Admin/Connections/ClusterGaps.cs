@@ -6,7 +6,7 @@ public sealed record ClusterGaps(
     bool HasNoController,
     bool HasLeaderless,
     WrongAdvertisedAddress? WrongAddress,
-    IReadOnlyList<CopiedGroup> CopiedGroups
+    IReadOnlyList<GroupReadFromReplica> GroupsReadFromReplicas
 )
 {
     /// <summary><c>brokers 2 and 3 do not respond</c>; null without brokers.</summary>
@@ -20,13 +20,13 @@ public sealed record ClusterGaps(
 }
 
 /// <summary>A group without a coordinator. Its offsets come from a replica, which may lack the last commits.</summary>
-public sealed record CopiedGroup(string Group, NodeId Replica, NoCoordinatorException Cause);
+public sealed record GroupReadFromReplica(string Group, NodeId Replica, NoCoordinatorException Cause);
 
 /// <summary>Collects the gaps that the calls of one client meet, until a report or the caller takes them. Thread-safe.</summary>
 public sealed class GapCollector
 {
     private readonly SortedSet<int> _brokers = [];
-    private readonly List<CopiedGroup> _copied = [];
+    private readonly List<GroupReadFromReplica> _copied = [];
     private volatile bool _hasNoController;
     private volatile bool _hasLeaderless;
 
@@ -56,10 +56,23 @@ public sealed class GapCollector
         }
     }
 
-    public void Add(CopiedGroup group)
+    public void Add(GroupReadFromReplica group)
     {
         lock (_brokers)
             _copied.Add(group);
+    }
+
+    internal void MoveTo(GapCollector other)
+    {
+        var gaps = Take();
+        lock (other._brokers)
+        {
+            other._brokers.UnionWith(gaps.SilentBrokers);
+            other._copied.AddRange(gaps.GroupsReadFromReplicas);
+            other.HasNoController |= gaps.HasNoController;
+            other.HasLeaderless |= gaps.HasLeaderless;
+            other.WrongAddress ??= gaps.WrongAddress;
+        }
     }
 
     /// <summary>Returns the gaps and forgets them.</summary>

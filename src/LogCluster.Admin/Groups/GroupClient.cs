@@ -87,7 +87,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
             var offsets = await commitClient.ReadFromReplicaAsync(replica, e.Lost.Partition, group, cancellation);
             if (offsets.Count == 0)
                 throw;
-            cluster.Gaps.Add(new CopiedGroup(group, replica, e));
+            cluster.Gaps.Add(new GroupReadFromReplica(group, replica, e));
             return new GroupDescription(group, "NoCoordinator", "", "", []) { CopiedOffsets = offsets };
         }
     }

@@ -10,9 +10,10 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     /// <summary>The lag of these groups, or of all if none is named. Throws <see cref="AdminException"/> for an unknown group.</summary>
     public async Task<LagReport> ReportAsync(IReadOnlyList<string> names, CancellationToken cancellation)
     {
-        var groups = await groupClient.DescribeManyAsync(names, cancellation);
-        var lags = await MeasureAsync(groups, cancellation);
-        return new LagReport(lags, cluster.Gaps.Take());
+        var (lags, gaps) = await cluster.WithGapsAsync(async () =>
+            await MeasureAsync(await groupClient.DescribeManyAsync(names, cancellation), cancellation)
+        );
+        return new LagReport(lags, gaps);
     }
 
     /// <summary>Reads commits before high watermarks, so records that arrive in between count as lag. Skips deleted topics.</summary>

@@ -83,7 +83,7 @@ internal sealed class ProducedTransaction
     {
         Invariant.Check(MustVerify && Refusal is null);
         var asked = _first.Select(first => first.Partition.TopicPartition).Distinct().Order().ToList();
-        foreach (var (partition, error) in await verifier.VerifyAsync(_producer, asked, adds: _version >= AddingVersion, RenewGuards))
+        foreach (var (partition, error) in await verifier.AddOrVerifyAsync(_producer, asked, adds: _version >= AddingVersion, RenewGuards))
             _verifications[partition] = _verifications[partition].With(error, _version >= AbortableVersion);
         if (_version < AddingVersion)
             return;

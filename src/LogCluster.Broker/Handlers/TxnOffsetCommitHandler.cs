@@ -71,7 +71,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
             return ErrorCode.NotCoordinator;
         var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
-        return (await broker.Verifier.VerifyAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[partition] switch
+        return (await broker.Verifier.AddOrVerifyAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[partition] switch
         {
             // Clients retry this without looking for another coordinator.
             ErrorCode.ConcurrentTransactions

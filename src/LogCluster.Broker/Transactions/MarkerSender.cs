@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Collections.Immutable;
 using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Runtime;
 using LogCluster.Coordinators.Transactions;
@@ -50,7 +51,7 @@ internal sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, Nod
 
     private Task SendAsync(PendingMarkers pending, TransactionCoordinator coordinator)
     {
-        var marked = pending.Partitions.Clear();
+        var marked = ImmutableSortedSet<TopicPartition>.Empty;
         return router.RetryAsync(FirstPause, PauseMax, async () =>
         {
             marked = marked.Union(await WriteAsync(pending, pending.Partitions.Except(marked)));

@@ -30,7 +30,7 @@ internal sealed class PartitionVerifier(TransactionCoordinator coordinator, Lead
     /// Takes new guards, and says whether one of them changed. While the producer's previous transaction ends, its markers arrive, and
     /// earlier guards would refuse the new transaction.
     /// </param>
-    public async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> VerifyAsync(
+    public async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AddOrVerifyAsync(
         TransactionalProducer producer,
         IReadOnlyCollection<TopicPartition> partitions,
         bool adds,

@@ -28,7 +28,9 @@ internal static class Advice
     public static string? Explain(ClusterGaps gaps, string introduction)
     {
         var sentences = gaps
-            .CopiedGroups.Select(group => $"{group.Cause.Message} The committed offsets are those that broker {group.Replica} has copied.")
+            .GroupsReadFromReplicas.Select(group =>
+                $"{group.Cause.Message} The committed offsets are those that broker {group.Replica} has copied."
+            )
             .Distinct(StringComparer.Ordinal)
             .Order(StringComparer.Ordinal)
             .ToList();
