@@ -53,16 +53,14 @@ if (logging is not null)
 if (dev is not null)
 {
     using var signals = new StopSignals();
-    return await DevCluster.RunAsync(dev, commandLine.ConfigArguments, signals.First, signals.Second);
+    var layout = dev with { HttpListener = config.Text("logcluster.http.listener") };
+    return await DevCluster.RunAsync(layout, commandLine.ConfigArguments, signals.First, signals.Second);
 }
 
 if (commandLine.Key is { } name)
     return OfflineCommand.Run(() =>
         ConfigReference.Explain(name, config)
-        ?? throw new BrokerConfigurationException(
-            $"No key is called {name}. The nearest are {ConfigTable.Nearest(ConfigScope.Broker, name)} for nodes, "
-                + $"and {ConfigTable.Nearest(ConfigScope.Topic, name)} for topics."
-        )
+        ?? throw new BrokerConfigurationException($"No key is called {name}. {ConfigReference.Suggest(name)}")
     );
 
 if (commandLine.Format is { } format)

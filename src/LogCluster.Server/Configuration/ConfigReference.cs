@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Server.Configuration;
@@ -7,6 +8,8 @@ namespace LogCluster.Server.Configuration;
 /// </summary>
 internal static class ConfigReference
 {
+    private const int SuggestionsMax = 6;
+
     /// <summary>The first entry whose words are in the name of a numeric key gives its unit.</summary>
     private static readonly (string Unit, string[] Words)[] Units =
     [
@@ -40,6 +43,19 @@ internal static class ConfigReference
             .Select(key => $"{name}, a key of {OwnersOf(key.Scope)}\n\n{Describe(key)}{PresentValueOf(key, config)}")
             .ToList();
         return texts.Count == 0 ? null : string.Join("\n\n", texts);
+    }
+
+    /// <summary>A sentence with the keys that an unknown name may mean.</summary>
+    public static string Suggest(string name)
+    {
+        var similar = All.Where(key => key.HasEffect)
+            .Select(key => key.Name)
+            .Distinct(StringComparer.Ordinal)
+            .Where(key => key.Contains(name, StringComparison.Ordinal) || EditDistance.Between(name, key) <= name.Length / 4)
+            .OrderBy(key => EditDistance.Between(name, key))
+            .Take(SuggestionsMax)
+            .ToList();
+        return similar.Count == 0 ? "It may be a key of clients." : $"The nearest are {string.Join(", ", similar)}.";
     }
 
     /// <summary>The meaning and a list of facts, which read well as plain text and as Markdown.</summary>

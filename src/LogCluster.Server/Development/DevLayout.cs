@@ -21,6 +21,15 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
               kcat -b localhost:{Port} -C -t greetings -o beginning -e
             """;
 
+    /// <summary><c>logcluster.http.listener</c> as the user gave it. The first node gets it, and the others the next ports.</summary>
+    public string? HttpListener { get; init; }
+
+    /// <summary>The settings that override the user's, because nodes cannot share them.</summary>
+    public string[] OverridesOf(int id) =>
+        HttpListener?.LastIndexOf(':') is >= 0 and int colon && ushort.TryParse(HttpListener.AsSpan(colon + 1), out var port) && port > 0
+            ? [$"logcluster.http.listener={HttpListener[..colon]}:{port + id - 1}"]
+            : [];
+
     public string AddressOf(int id) => $"127.0.0.1:{Port + id - 1}";
 
     public string LogOf(int id) => Path.Combine(Directory, $"{id}.log");

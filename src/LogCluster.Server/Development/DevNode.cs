@@ -23,7 +23,11 @@ internal sealed partial class DevNode : IDisposable
         _log = new FileStream(layout.LogOf(id), FileMode.Append, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
         var start = new ProcessStartInfo(
             Environment.ProcessPath!,
-            [.. layout.SettingsOf(id).Select(setting => $"--set={setting}"), .. arguments]
+            [
+                .. layout.SettingsOf(id).Select(setting => $"--set={setting}"),
+                .. arguments,
+                .. layout.OverridesOf(id).Select(setting => $"--set={setting}"),
+            ]
         )
         {
             UseShellExecute = false,

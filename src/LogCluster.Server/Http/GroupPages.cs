@@ -58,7 +58,9 @@ internal sealed class GroupPages(BrokerNode node)
         if (error != ErrorCode.None)
             return Error(
                 error == ErrorCode.GroupIdNotFound ? 404 : 503,
-                error == ErrorCode.GroupIdNotFound ? $"There is no group {group} here." : $"{error}"
+                error == ErrorCode.GroupIdNotFound
+                    ? $"This node coordinates no group {group}. If it exists, another node reports it."
+                    : $"{error}"
             );
         return Page(json =>
         {
