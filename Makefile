@@ -26,7 +26,7 @@ CSHARPIER_VERSION := 1.4.0
 CSHARPIER := artifacts/csharpier/$(CSHARPIER_VERSION)/csharpier
 UNIT_TESTS := $(filter-out %.Interop.Tests,$(patsubst tests/%/,tests/%,$(wildcard tests/LogCluster.*.Tests/)))
 
-.PHONY: help build server logctl test golden run cluster quickstart dist dist-arm64 image sim fuzz chaos compare bench lint format cover ci ci-long helm-test chart-values setup-link setup-dist setup-run setup-helm setup-test
+.PHONY: help build server logctl test test-quick golden run cluster quickstart dist dist-arm64 image sim fuzz chaos compare bench lint format cover ci ci-long helm-test chart-values setup-link setup-dist setup-run setup-helm setup-test
 
 help: ## lists the commands
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -97,7 +97,12 @@ chart-values: ## writes the table of all values of the chart to its README
 	@src/packaging/chart-values helm/logcluster >artifacts/values.md && mv artifacts/values.md helm/logcluster/README.md
 
 test: setup-test setup-helm server logctl ## runs the tests, including those with real clients
-	@BUILT=$(BUILT) tests/setup/run-tests $(CONFIGURATION)
+	@$(if $(BUILT),,$(COMPILE) build LogCluster.sln -c $(CONFIGURATION) -v quiet)
+	@tests/setup/run-tests $(CONFIGURATION)
+
+test-quick: setup-link ## compiles everything without the analyzers, and runs the quick tests of the libraries, within two minutes
+	@$(if $(BUILT),,RunAnalyzers=false $(COMPILE) build LogCluster.sln -c $(CONFIGURATION) -v quiet)
+	@tests/setup/run-tests $(CONFIGURATION) quick
 
 golden: ## compares our code with bytes that Apache Kafka wrote; LOGCLUSTER_GOLDEN=DIR for another directory of the same layout
 	@$(RUN) --project tests/LogCluster.Golden

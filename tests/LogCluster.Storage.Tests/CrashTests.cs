@@ -9,6 +9,7 @@ namespace LogCluster.Storage.Tests;
 /// Repeats the same work with a crash at every single change of the disk. Each time the log must recover to a prefix of the appended
 /// batches that contains all flushed ones, and must work afterwards.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class CrashTests
 {
     private const string Root = "/data";

@@ -7,6 +7,7 @@ using LogCluster.Networking.Tcp;
 namespace LogCluster.Networking.Tests;
 
 /// <summary>A misbehaving client affects no other client.</summary>
+[Trait("Category", "Slow")]
 public sealed class RudeClientTests
 {
     private const int LargeFrameBytes = 100 * 1024 * 1024;

@@ -2,6 +2,7 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.Replication.Tests.InSync;
 
+[Trait("Category", "Slow")]
 public sealed class RandomHistoryTests
 {
     private const int SeedsOfATest = 60;

@@ -402,6 +402,7 @@ public sealed class CompactionTests
     [InlineData(SimulatedDiskCrash.PowerLoss, 2)]
     [InlineData(SimulatedDiskCrash.PowerLoss, 3)]
     [InlineData(SimulatedDiskCrash.ProcessKill, 4)]
+    [Trait("Category", "Slow")]
     public void A_compacted_log_survives_a_crash_at_every_change_of_the_disk(SimulatedDiskCrash crash, int seed)
     {
         const int StepCount = 150;

@@ -11,6 +11,7 @@ namespace LogCluster.Storage.Tests.Directories;
 /// Repeats the same work on a log that moves between two directories again and again, with a crash at every single change of the disk. Each
 /// time exactly one log must be left, with everything that was durable, and the move must go on.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class LogMoveCrashTests
 {
     private static readonly TopicPartition Partition = new("t", 0);

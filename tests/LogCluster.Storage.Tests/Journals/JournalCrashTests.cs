@@ -11,6 +11,7 @@ namespace LogCluster.Storage.Tests.Journals;
 /// a prefix of what was appended that has everything that could be acknowledged. All batches have the same leader epoch, so only the
 /// journal itself tells truncated batches from their successors.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class JournalCrashTests
 {
     private const string Root = "/data";

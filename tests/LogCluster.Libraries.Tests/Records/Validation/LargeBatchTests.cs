@@ -6,6 +6,7 @@ namespace LogCluster.Records.Tests.Validation;
 /// <summary>
 /// Batches that decompress to far more than their size: valid ones are accepted, bombs are refused, and neither uses much memory.
 /// </summary>
+[Trait("Category", "Slow")]
 public class LargeBatchTests
 {
     // The window, and the first allocations of a context.

@@ -3,6 +3,7 @@ namespace LogCluster.Metadata.Tests.Controllers.Histories;
 /// <summary>
 /// Random histories of registrations, failures, reassignments, elections and ISR changes keep every rule of <see cref="ImageRules"/>.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class RandomHistoryTests
 {
     private const int SeedCount = 40;

@@ -8,6 +8,7 @@ using LogCluster.StateMachines;
 namespace LogCluster.Replication.Tests.Quorum.Snapshots;
 
 /// <summary>Tests the real driver with real snapshots: replicas take, send, install and load them, with crashes at any time.</summary>
+[Trait("Category", "Slow")]
 public sealed class DriverSnapshotTests
 {
     private const int Seeds = 40;
