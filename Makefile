@@ -59,6 +59,7 @@ setup-run:
 
 setup-test:
 	@src/packaging/install all
+	@tests/setup/kafka-classes
 
 run: server ## runs a node; ARGS="--set listeners=PLAINTEXT://127.0.0.1:19192 --set log.dirs=DIR"
 	@exec $(SERVER) $(ARGS)

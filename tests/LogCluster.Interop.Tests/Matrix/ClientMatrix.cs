@@ -20,12 +20,22 @@ public abstract class ClientMatrix(MatrixFixture fixture)
 
     protected abstract int BytesMin { get; }
 
-    protected static TheoryData<string, string, string> Cases(Func<string, IEnumerable<string>> codecsOf, Func<string, string, bool> wanted, Func<string, string, string, bool>? chosen = null) { var cases = new TheoryData<string, string, string>();
+    protected static TheoryData<string, string, string> Cases(
+        Func<string, IEnumerable<string>> codecsOf,
+        Func<string, string, bool> wanted,
+        Func<string, string, string, bool>? chosen = null
+    )
+    {
+        var cases = new TheoryData<string, string, string>();
         foreach (var writer in InteropClient.All.Keys)
         {
             foreach (var codec in codecsOf(writer))
             {
-                foreach (var reader in InteropClient.All.Keys.Where(reader => wanted(writer, reader) && chosen?.Invoke(writer, codec, reader) != false))
+                foreach (
+                    var reader in InteropClient.All.Keys.Where(reader =>
+                        wanted(writer, reader) && chosen?.Invoke(writer, codec, reader) != false
+                    )
+                )
                     cases.Add(writer, codec, reader);
             }
         }
@@ -35,7 +45,8 @@ public abstract class ClientMatrix(MatrixFixture fixture)
 }
 
 /// <summary>
-/// Runs on one node, with more than 10 MB in each codec. Each client writes and reads each codec, and reads each other client. <c>make ci-long</c> adds the remaining combinations of all three.
+/// Runs on one node, with more than 10 MB in each codec. Each client writes and reads each codec, and reads each other client. <c>make
+/// ci-long</c> adds the remaining combinations of all three.
 /// </summary>
 public sealed class EveryClientReadsEveryOtherTests(MatrixFixture fixture) : ClientMatrix(fixture), IClassFixture<MatrixFixture>
 {
@@ -47,21 +58,22 @@ public sealed class EveryClientReadsEveryOtherTests(MatrixFixture fixture) : Cli
     public static TheoryData<string, string, string> KafkaConsole =>
         Cases(_ => Codecs, (writer, reader) => writer == Java || reader == Java, CoversPairs);
 
-public static TheoryData<string, string, string> Remaining => Cases(_ => Codecs, (_, _) => true, (writer, codec, reader) => !CoversPairs(writer, codec, reader));
+    public static TheoryData<string, string, string> Remaining =>
+        Cases(_ => Codecs, (_, _) => true, (writer, codec, reader) => !CoversPairs(writer, codec, reader));
 
     protected override int BytesMin => 10_000_000;
 
-/// <summary>A Latin square: with each codec, a writer gets the next reader.</summary>
-private static bool CoversPairs(string writer, string codec, string reader)
-{
-var clients = InteropClient.All.Keys.Order(StringComparer.Ordinal).ToList();
-return reader == clients[(clients.IndexOf(writer) + Array.IndexOf(Codecs, codec)) % clients.Count];
-}
+    /// <summary>A Latin square: with each codec, a writer gets the next reader.</summary>
+    private static bool CoversPairs(string writer, string codec, string reader)
+    {
+        var clients = InteropClient.All.Keys.Order(StringComparer.Ordinal).ToList();
+        return reader == clients[(clients.IndexOf(writer) + Array.IndexOf(Codecs, codec)) % clients.Count];
+    }
 
-[KafkaToolsTheory]
-[Trait("Category", "Long")]
-[MemberData(nameof(Remaining))]
-public Task Each_client_reads_each_codec_of_each_other(string writer, string codec, string reader) => ReadAsync(writer, codec, reader);
+    [KafkaToolsTheory]
+    [Trait("Category", "Long")]
+    [MemberData(nameof(Remaining))]
+    public Task Each_client_reads_each_codec_of_each_other(string writer, string codec, string reader) => ReadAsync(writer, codec, reader);
 
     [Theory]
     [MemberData(nameof(OtherClients))]

@@ -8,8 +8,14 @@ namespace LogCluster.Interop.Processes;
 /// </summary>
 internal static class KafkaTools
 {
-    /// <summary>For Java programs that run only for seconds or minutes: the optimizing compiler would cost more than it saves.</summary>
-    public const string QuickStart = "-XX:TieredStopAtLevel=1";
+    /// <summary>
+    /// For Java programs that run only for seconds or minutes: the optimizing compiler would cost more than it saves. They share the
+    /// classes that <c>tests/setup/kafka-classes</c> has kept.
+    /// </summary>
+    public static string QuickStart =>
+        "-XX:TieredStopAtLevel=1" + (File.Exists(Classes) ? $" -XX:SharedArchiveFile='{Classes}' -Xlog:disable" : "");
+
+    private static string Classes => Path.Combine(Repository.Root, "artifacts/kafka-classes.jsa");
 
     private static readonly string? Home = Environment.GetEnvironmentVariable("KAFKA_HOME");
     private static readonly string[] Scripts =
