@@ -15,6 +15,12 @@ public sealed class BrokerClient : IDisposable
     /// <summary>The limit of pending requests; the next one waits. Far above what a fetcher or producer needs.</summary>
     public const int InFlightMax = 256;
 
+    /// <summary>The part of a session after which the next request logs in again (KIP-368).</summary>
+    private const double RenewalShare = 0.8;
+
+    /// <summary>For a login before a request that has no timeout.</summary>
+    private static readonly TimeSpan RenewalTimeout = TimeSpan.FromSeconds(30);
+
     private readonly Lock _lock = new();
     private readonly IFrameChannel _channel;
     private readonly string _clientId;
@@ -25,6 +31,9 @@ public sealed class BrokerClient : IDisposable
     private readonly Task _receiving;
     private long _sent;
     private IOException? _broken;
+
+    /// <summary>Null while no login is due at any time. Belongs to the turn to send.</summary>
+    private (ILogin Login, long StartedAt, TimeSpan RenewAfter)? _session;
 
     /// <summary>Takes ownership of the channel.</summary>
     public BrokerClient(IFrameChannel channel, string clientId, TimeProvider time)
@@ -38,6 +47,9 @@ public sealed class BrokerClient : IDisposable
 
     public PeerAddress Remote => _channel.Remote;
 
+    /// <summary>Null without TLS.</summary>
+    public PeerCertificate? Certificate => _channel.Certificate;
+
     /// <summary>Completes, but never fails, when the connection has closed for any reason.</summary>
     public Task Closed => _receiving;
 
@@ -48,7 +60,7 @@ public sealed class BrokerClient : IDisposable
     /// Throws <see cref="IOException"/> when the broker cannot be reached within <paramref name="timeout"/>, or the caller gives up.
     /// </summary>
     public static async Task<BrokerClient> ConnectAsync(
-        INetwork network,
+        IDialer dialer,
         PeerAddress broker,
         string clientId,
         TimeProvider time,
@@ -60,7 +72,14 @@ public sealed class BrokerClient : IDisposable
         using var end = abandoned.Register(deadline.Cancel);
         try
         {
-            return new BrokerClient(await network.ConnectAsync(broker, deadline.Token), clientId, time);
+            var client = new BrokerClient(await dialer.ConnectAsync(broker, deadline.Token), clientId, time);
+            if (dialer.Login is not { } login)
+                return client;
+            using var abort = deadline.Token.Register(() =>
+                client.Break(new IOException($"Cannot log in to {broker} within {timeout.TotalMilliseconds} ms."))
+            );
+            await client.LogInAsync(login, timeout);
+            return client;
         }
         catch (OperationCanceledException e)
         {
@@ -81,26 +100,52 @@ public sealed class BrokerClient : IDisposable
         where TResponse : IMessage<TResponse>
     {
         var pending = new PendingRequest<TResponse>(TRequest.Key, version);
-        await SendFrameAsync(TRequest.Key, request, version, pending);
-        using var deadline = _time.CreateTimer(
-            _ => Break(new IOException($"{Remote} did not respond to {TRequest.Key} within {timeout.TotalMilliseconds} ms.")),
+        await SendFrameAsync(TRequest.Key, request, version, pending, timeout);
+        using var deadline = BreakAfter(timeout, TRequest.Key);
+        return await pending.Task;
+    }
+
+    private ITimer BreakAfter(TimeSpan timeout, ApiKey key) =>
+        _time.CreateTimer(
+            _ => Break(new IOException($"{Remote} did not respond to {key} within {timeout.TotalMilliseconds} ms.")),
             null,
             timeout,
             Timeout.InfiniteTimeSpan
         );
-        return await pending.Task;
+
+    private async Task LogInAsync(ILogin login, TimeSpan timeout)
+    {
+        var startedAt = _time.GetTimestamp();
+        try
+        {
+            using var deadline = BreakAfter(timeout, ApiKey.SaslAuthenticate);
+            var lifetime = await login.RunAsync(new LoginCalls(this));
+            _session = lifetime is null ? null : (login, startedAt, lifetime.Value * RenewalShare);
+        }
+        catch (IOException e)
+        {
+            Break(e);
+            throw;
+        }
     }
 
     /// <summary>Sends a request without a response: Produce with acks=0. Throws <see cref="IOException"/>.</summary>
     public Task SendWithoutResponseAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short version)
         where TRequest : IRequest<TRequest, TResponse>
-        where TResponse : IMessage<TResponse> => SendFrameAsync(TRequest.Key, request, version, null);
+        where TResponse : IMessage<TResponse> => SendFrameAsync(TRequest.Key, request, version, null, RenewalTimeout);
 
-    private async Task SendFrameAsync(ApiKey key, IMessage request, short version, PendingRequest? pending)
+    private async Task SendFrameAsync(ApiKey key, IMessage request, short version, PendingRequest? pending, TimeSpan timeout)
     {
         using var turn = await _sendTurn.AcquireAsync();
         if (pending is not null && _sent - _received.Current >= InFlightMax)
             await _received.WaitForAsync(_sent - InFlightMax + 1, Timeout.InfiniteTimeSpan);
+        if (_session is { } session && _time.GetElapsedTime(session.StartedAt) >= session.RenewAfter)
+            await LogInAsync(session.Login, timeout);
+        await WriteAsync(key, request, version, pending);
+    }
+
+    private async ValueTask WriteAsync(ApiKey key, IMessage request, short version, PendingRequest? pending)
+    {
         var frame = Frame.Begin();
         try
         {
@@ -189,6 +234,20 @@ public sealed class BrokerClient : IDisposable
     }
 
     public void Dispose() => Break(new IOException($"The connection to {Remote} was closed here."));
+
+    private sealed class LoginCalls(BrokerClient client) : ILoginCalls
+    {
+        public PeerAddress Remote => client.Remote;
+
+        public async Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short version)
+            where TRequest : IRequest<TRequest, TResponse>
+            where TResponse : IMessage<TResponse>
+        {
+            var pending = new PendingRequest<TResponse>(TRequest.Key, version);
+            await client.WriteAsync(TRequest.Key, request, version, pending);
+            return await pending.Task;
+        }
+    }
 
     private abstract class PendingRequest
     {

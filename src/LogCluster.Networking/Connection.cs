@@ -90,6 +90,9 @@ public sealed partial class Connection : IDisposable
     /// <summary>Set before the start for a connection on trial: judges its first frame. False ends the connection.</summary>
     internal Func<PooledBuffer, bool>? IsAdmitted { get; set; }
 
+    /// <summary>Null on a listener without TLS and SASL.</summary>
+    internal IConnectionGuard? Guard { get; init; }
+
     /// <summary>Updates the progress of the current frame. Called at intervals, by one thread at a time.</summary>
     internal FrameWatch Watch()
     {
@@ -147,6 +150,8 @@ public sealed partial class Connection : IDisposable
 
     private async Task ReceiveRequestsAsync()
     {
+        if (Guard is not null)
+            await Guard.OpenAsync();
         while (await _channel.ReceiveAsync() is { } frame)
         {
             Volatile.Write(ref _lastActivity, _time.GetTimestamp());
@@ -158,15 +163,34 @@ public sealed partial class Connection : IDisposable
 
             if (_responseBudget.AwaitedBytes > 0)
                 await WaitForMemoryAsync(frame);
-            await _processor.ReadyAsync();
-            var run = _processor.Start(frame, this);
+            var reply = Guard is null ? null : await InspectAsync(Guard, frame);
+            if (reply is null)
+                await _processor.ReadyAsync();
+            var run = reply is null ? _processor.Start(frame, this) : new RequestRun(default, new(reply.Response));
             Volatile.Write(ref _started, _started + 1);
             _lastResponse = AcquireMemoryAsync(run.Response, _lastResponse).Preserve();
-            if (!_responses.TryPost(_lastResponse))
+            if (!_responses.TryPost(_lastResponse) || reply is { IsLast: true })
                 return;
             await run.Ordered;
             if (!HasCapacity)
                 await WaitForCapacityAsync();
+        }
+    }
+
+    /// <summary>Disposes the frame unless it passes.</summary>
+    private async ValueTask<GuardReply?> InspectAsync(IConnectionGuard guard, PooledBuffer frame)
+    {
+        var passes = false;
+        try
+        {
+            var reply = await guard.InspectAsync(frame);
+            (Caller, passes) = (guard.Caller, reply is null);
+            return reply;
+        }
+        finally
+        {
+            if (!passes)
+                frame.Dispose();
         }
     }
 

@@ -32,6 +32,9 @@ public sealed partial class ConnectionServer(
     private bool _stopping;
     private string? _suspension;
 
+    /// <summary>Creates the guard of a connection to the named listener; null for a listener without TLS and SASL.</summary>
+    public Func<string, IFrameChannel, IConnectionGuard?>? GuardOf { get; init; }
+
     public int ConnectionCount
     {
         get
@@ -80,7 +83,10 @@ public sealed partial class ConnectionServer(
         await Task.Yield();
         while (await listener.AcceptAsync() is { } channel)
         {
-            var connection = new Connection(name, channel, processor, _limits, time, logger, fail);
+            var connection = new Connection(name, channel, processor, _limits, time, logger, fail)
+            {
+                Guard = GuardOf?.Invoke(name, channel),
+            };
             var refusal = TryAdd(connection);
             if (refusal is null)
                 continue;
@@ -160,6 +166,8 @@ public sealed partial class ConnectionServer(
                 // Its socket is closed, so it needs no place while its last requests wait.
                 if (connection.Closing.IsCancellationRequested)
                     _places.Remove(connection);
+                else if (connection.Guard is { IsOverdue: true })
+                    Close(connection, "it did not finish its handshake and login in time");
                 else if (connection.Idle > current.IdleMax)
                     connection.Dispose();
                 else if (watch.IsReceiving && watch.Stalled > current.RequestStallMax)

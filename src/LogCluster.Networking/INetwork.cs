@@ -1,3 +1,4 @@
+using System.Security.Cryptography.X509Certificates;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
@@ -7,7 +8,7 @@ namespace LogCluster.Networking;
 /// <summary>
 /// The seam to other machines, which carries frames instead of bytes: <c>TcpNetwork</c>, or the network of the simulator.
 /// </summary>
-public interface INetwork
+public interface INetwork : IDialer
 {
     /// <summary>The same network, whose received frames acquire their memory from this budget.</summary>
     INetwork WithReceiveBudget(MemoryBudget budget);
@@ -20,19 +21,6 @@ public interface INetwork
 
     /// <summary>The addresses of a host, spelled as in <see cref="IFrameChannel.Remote"/>; none if it is unknown. May block.</summary>
     IReadOnlyList<string> AddressesOf(string host) => [host];
-
-    /// <summary>Opens an outgoing connection; throws <see cref="IOException"/> when the peer does not respond.</summary>
-    ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation);
-
-    /// <summary>
-    /// Runs code that mostly waits for frames on the event loop of the network, where a frame needs no second thread. It starts after this
-    /// call has returned, or on another thread.
-    /// </summary>
-    async Task RunOnLoopAsync(Func<Task> work)
-    {
-        await Task.Yield();
-        await work();
-    }
 }
 
 /// <summary>Accepts connections until disposed.</summary>
@@ -68,6 +56,15 @@ public interface IFrameChannel : IDisposable
     /// <summary>From the next frame on, received frames acquire their memory from this budget.</summary>
     void UseReceiveBudget(MemoryBudget budget);
 
+    /// <summary>Null without TLS, and if the peer has shown none.</summary>
+    PeerCertificate? Certificate => null;
+
+    /// <summary>Limits the next frames, until a call with null. A network that gets its frames whole has no memory to protect.</summary>
+    void Restrict(FrameRestriction? restriction) { }
+
+    /// <summary>Switches to TLS before the first frame. Throws <see cref="IOException"/>.</summary>
+    Task SecureAsync(TlsHandshake handshake) => throw new LoginException("This network carries no TLS.");
+
     /// <summary>
     /// The next frame without its size field; null when the peer closed the connection. The caller disposes the buffer. Throws
     /// <see cref="InvalidFrameException"/> for an invalid size, and <see cref="IOException"/> when the connection breaks.
@@ -89,6 +86,19 @@ public interface IFrameChannel : IDisposable
 /// <param name="HeldBytes">The memory that the frame holds.</param>
 /// <param name="ReceivedBytes">The received bytes of its body.</param>
 public readonly record struct IncomingFrame(int HeldBytes, int ReceivedBytes);
+
+/// <summary>The limits for frames of a peer that has not logged in.</summary>
+/// <param name="Budget">For all but small frames, so that strangers cannot take the memory of clients.</param>
+public sealed record FrameRestriction(int BytesMax, MemoryBudget Budget);
+
+/// <summary>What a verified certificate says.</summary>
+public sealed record PeerCertificate(X500DistinguishedName Subject, DateTimeOffset NotBefore, DateTimeOffset NotAfter)
+{
+    public static PeerCertificate? Of(X509Certificate? certificate) =>
+        certificate is X509Certificate2 shown
+            ? new(shown.SubjectName, new(shown.NotBefore.ToUniversalTime()), new(shown.NotAfter.ToUniversalTime()))
+            : null;
+}
 
 /// <summary>A host (name or numeric address) and a port.</summary>
 public readonly record struct PeerAddress(string Host, int Port)

@@ -7,7 +7,7 @@ namespace LogCluster.Networking;
 /// A connection to one other node for one purpose. It is opened when first needed, and again after it broke or the node's address changed.
 /// Responses come in the order of the requests, so a request that must not wait for a long poll needs another client. Thread-safe.
 /// </summary>
-public sealed class PeerClient(INetwork network, string clientId, TimeProvider time) : IDisposable
+public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider time) : IDisposable
 {
     /// <summary>A node that is alive accepts a connection within milliseconds.</summary>
     private static readonly TimeSpan ConnectTimeoutMax = TimeSpan.FromSeconds(3);
@@ -56,7 +56,7 @@ public sealed class PeerClient(INetwork network, string clientId, TimeProvider t
             throw new IOException($"Cannot connect to {address} within {ConnectTimeoutMax.TotalMilliseconds} ms.");
         _address = address;
         var client = await BrokerClient.ConnectAsync(
-            network,
+            dialer,
             address,
             clientId,
             time,

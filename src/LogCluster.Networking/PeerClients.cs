@@ -3,7 +3,7 @@ namespace LogCluster.Networking;
 /// <summary>
 /// A <see cref="PeerClient"/> for each key, created when first needed. Thread-safe: requests may still start while a node stops.
 /// </summary>
-public sealed class PeerClients<TKey>(INetwork network, string clientId, TimeProvider time) : IDisposable
+public sealed class PeerClients<TKey>(IDialer dialer, string clientId, TimeProvider time) : IDisposable
     where TKey : notnull
 {
     private readonly Lock _lock = new();
@@ -19,7 +19,7 @@ public sealed class PeerClients<TKey>(INetwork network, string clientId, TimePro
         {
             if (_clients.TryGetValue(key, out var known))
                 return known;
-            var client = _clients[key] = new PeerClient(network, clientId, time);
+            var client = _clients[key] = new PeerClient(dialer, clientId, time);
             if (_isDisposed)
                 client.Dispose();
             return client;

@@ -12,10 +12,10 @@ namespace LogCluster.Broker.Controllers;
 /// the broker's own as they are. Fails with <see cref="LeaderUnavailableException"/> if that node is unreachable or not the active
 /// controller.
 /// </summary>
-internal sealed class ControllerChannel(QuorumPeers peers, INetwork network, string clientId, TimeProvider time, TimeSpan attemptTimeout)
+internal sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string clientId, TimeProvider time, TimeSpan attemptTimeout)
     : IDisposable
 {
-    private readonly PeerClient _client = new(network, clientId, time);
+    private readonly PeerClient _client = new(dialer, clientId, time);
 
     /// <summary>Called when the connection broke, from any thread.</summary>
     public Action? Broken

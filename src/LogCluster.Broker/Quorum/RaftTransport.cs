@@ -12,11 +12,11 @@ namespace LogCluster.Broker.Quorum;
 /// Sends a replica's requests to the other nodes of the quorum. Fetches have their own connections: the leader may hold a fetch, and a vote
 /// must not wait for it.
 /// </summary>
-internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSettings settings, INetwork network, TimeProvider time)
+internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSettings settings, IDialer dialer, TimeProvider time)
     : IRaftTransport,
         IDisposable
 {
-    private readonly PeerClients<(NodeId Node, bool IsFetch)> _clients = new(network, "raft-client-" + wire.Self.Id, time);
+    private readonly PeerClients<(NodeId Node, bool IsFetch)> _clients = new(dialer, "raft-client-" + wire.Self.Id, time);
     private readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(settings.Timers.RequestTimeoutMs);
     private readonly ConcurrentDictionary<NodeId, bool> _silent = new();
 

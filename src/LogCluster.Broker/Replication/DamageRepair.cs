@@ -9,7 +9,7 @@ namespace LogCluster.Broker.Replication;
 /// Replaces the damaged segments of a follower's log by the same records of its leader. Used by one caller at a time; disposing it ends a
 /// repair.
 /// </summary>
-internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSettings settings, INetwork network, TimeProvider time)
+internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSettings settings, IDialer dialer, TimeProvider time)
     : IDisposable
 {
     /// <summary>
@@ -17,7 +17,7 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
     /// </summary>
     private const int EmptyFetchesMax = 10;
 
-    private readonly PeerClient _client = new(network, $"broker-{self}-repair", time);
+    private readonly PeerClient _client = new(dialer, $"broker-{self}-repair", time);
 
     private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 

@@ -54,8 +54,8 @@ internal sealed partial class ReplicaFetcher(
     private long? _unreachableSince;
     private Task? _loop;
 
-    public void Start(BackgroundLoops loops, INetwork network) =>
-        _loop ??= network.RunOnLoopAsync(() => loops.RunAsync("replica fetcher", RunAsync));
+    public void Start(BackgroundLoops loops, IDialer dialer) =>
+        _loop ??= dialer.RunOnLoopAsync(() => loops.RunAsync("replica fetcher", RunAsync));
 
     public async Task StopAsync()
     {

@@ -14,7 +14,7 @@ namespace LogCluster.Broker.Replication;
 internal sealed class ReplicaFetchers(
     NodeId self,
     ImageBrokers brokers,
-    INetwork network,
+    IDialer dialer,
     FetcherSettings settings,
     ReplicationQuota quota,
     Action<Partition, Exception> failed,
@@ -38,7 +38,7 @@ internal sealed class ReplicaFetchers(
         {
             _isStarted = true;
             foreach (var fetcher in _fetchers.Values)
-                fetcher.Start(loops, network);
+                fetcher.Start(loops, dialer);
         }
     }
 
@@ -101,11 +101,11 @@ internal sealed class ReplicaFetchers(
     {
         if (_fetchers.TryGetValue((source, index), out var known))
             return known;
-        var client = new PeerClient(network, $"broker-{self}-fetcher-{index}", time);
+        var client = new PeerClient(dialer, $"broker-{self}-fetcher-{index}", time);
         var fetcher = new ReplicaFetcher(new ReplicaSource(self, source, brokers, settings, client), settings, quota, failed, time, logger);
         _fetchers.Add((source, index), fetcher);
         if (_isStarted)
-            fetcher.Start(loops, network);
+            fetcher.Start(loops, dialer);
         return fetcher;
     }
 

@@ -6,9 +6,9 @@ namespace LogCluster.Networking.Tcp;
 
 /// <summary>
 /// Sends the memory and the file regions of frames in order, one frame at a time. Small parts and small frames leave together, so that the
-/// receiver wakes up once. Large regions are sent by sendfile(2), without a copy. Unusable after a failure.
+/// receiver wakes up once. Large regions are sent by sendfile(2), if the transport can. Unusable after a failure.
 /// </summary>
-internal sealed class FrameSender(PolledSocket socket)
+internal sealed class FrameSender(IByteTransport transport)
 {
     /// <summary>Large enough to make system calls cheap, small enough to stay in the processor's cache between read and send.</summary>
     private const int ChunkBytesMax = 256 * 1024;
@@ -66,12 +66,13 @@ internal sealed class FrameSender(PolledSocket socket)
 
     private async ValueTask AddAsync(IByteRegion region)
     {
-        if (region.Length >= SendFileBytesMin && region.LendFile(out var position) is { } file)
+        if (region.Length >= SendFileBytesMin && transport is IFileTransport files && region.LendFile(out var position) is { } file)
         {
             try
             {
                 await FlushAsync(hasMore: true);
-                await SendFileAsync(file, position, region.Length);
+                for (var end = position + region.Length; position < end; )
+                    position += Count(await files.SendAsync(file, position, (int)(end - position)));
             }
             finally
             {
@@ -104,30 +105,10 @@ internal sealed class FrameSender(PolledSocket socket)
         (_chunk, _filled) = ([], 0);
     }
 
-    private async ValueTask SendFileAsync(SafeFileHandle file, long position, int length)
-    {
-        for (var end = position + length; position < end; )
-        {
-            var sent = socket.Send(file, position, (int)(end - position));
-            if (sent == 0)
-                throw new EndOfStreamException("A file ends before the bytes that a response has announced.");
-            if (sent == PolledSocket.NotReady)
-                await socket.Writable.WaitAsync();
-            else
-                position += Count(sent);
-        }
-    }
-
     private async ValueTask SendMemoryAsync(ReadOnlyMemory<byte> memory, bool hasMore)
     {
         while (memory.Length > 0)
-        {
-            var sent = socket.Send(memory.Span, hasMore);
-            if (sent == PolledSocket.NotReady)
-                await socket.Writable.WaitAsync();
-            else
-                memory = memory[Count(sent)..];
-        }
+            memory = memory[Count(await transport.SendAsync(memory, hasMore))..];
     }
 
     private int Count(int sentBytes)

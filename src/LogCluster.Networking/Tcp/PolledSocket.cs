@@ -3,14 +3,10 @@ using Microsoft.Win32.SafeHandles;
 
 namespace LogCluster.Networking.Tcp;
 
-/// <summary>
-/// A socket that an <see cref="EventLoop"/> watches. No call waits for the peer: it returns <see cref="NotReady"/>, and the caller awaits
-/// <see cref="WaitToReceiveAsync"/> or <see cref="Writable"/>. Calls throw <see cref="IOException"/>, and after the disposal
-/// <see cref="ObjectDisposedException"/>. One reader and one writer at a time; any thread may dispose it.
-/// </summary>
-internal sealed class PolledSocket : IDisposable
+/// <summary>A socket that an <see cref="EventLoop"/> watches: the transport of plain connections.</summary>
+internal sealed class PolledSocket : IFileTransport
 {
-    public const int NotReady = -1;
+    private const int NotReady = IByteTransport.NotReady;
 
     private const int NoSignalFlag = 0x4000;
     private const int MoreFlag = 0x8000;
@@ -40,7 +36,6 @@ internal sealed class PolledSocket : IDisposable
     /// <summary>True when the peer has closed or reset the connection, also while bytes of it are unread.</summary>
     public bool HasPeerClosed => _readable.IsSignalledForever;
 
-    /// <summary>Returns the number of bytes; 0 when the peer has closed the connection.</summary>
     public int Receive(Span<byte> destination)
     {
         var count = CountOf(LinuxCalls.Receive(_handle, destination, destination.Length, 0), _readable);
@@ -48,7 +43,6 @@ internal sealed class PolledSocket : IDisposable
         return count;
     }
 
-    /// <summary>Completes when another <see cref="Receive"/> is worthwhile, whatever the last one returned.</summary>
     public ValueTask WaitToReceiveAsync()
     {
         if (_mayHaveMore)
@@ -56,13 +50,25 @@ internal sealed class PolledSocket : IDisposable
         return _readable.WaitAsync();
     }
 
-    /// <param name="hasMore">Another call follows at once, whose bytes may share a packet with these.</param>
-    public int Send(ReadOnlySpan<byte> bytes, bool hasMore) =>
-        CountOf(LinuxCalls.Send(_handle, bytes, bytes.Length, NoSignalFlag | (hasMore ? MoreFlag : 0)), Writable);
+    public ValueTask<int> SendAsync(ReadOnlyMemory<byte> bytes, bool hasMore)
+    {
+        var sent = CountOf(LinuxCalls.Send(_handle, bytes.Span, bytes.Length, NoSignalFlag | (hasMore ? MoreFlag : 0)), Writable);
+        return sent == NotReady ? WaitToSendAsync() : new(sent);
+    }
 
-    /// <summary>Returns the number of bytes; 0 at the end of the file.</summary>
-    public int Send(SafeFileHandle file, long position, int length) =>
-        CountOf(LinuxCalls.SendFile(_handle, file, ref position, length), Writable);
+    public ValueTask<int> SendAsync(SafeFileHandle file, long position, int length)
+    {
+        var sent = CountOf(LinuxCalls.SendFile(_handle, file, ref position, length), Writable);
+        if (sent == 0)
+            throw new EndOfStreamException("A file ends before the bytes that a response has announced.");
+        return sent == NotReady ? WaitToSendAsync() : new(sent);
+    }
+
+    private async ValueTask<int> WaitToSendAsync()
+    {
+        await Writable.WaitAsync();
+        return 0;
+    }
 
     private static int CountOf(nint result, Readiness readiness)
     {

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 
@@ -22,8 +23,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     private readonly PolledSocket _socket;
     private readonly TcpNetworkOptions _options;
-    private readonly ReadAhead _receiver;
-    private readonly FrameSender _sender;
+
     private readonly byte[] _sizeField = new byte[Frame.SizeFieldBytes];
     private readonly CancellationTokenSource _closing = new();
     private volatile MemoryBudget? _receiveBudget;
@@ -31,10 +31,14 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private volatile int _receivedBytes;
     private volatile bool _isWaitingForMemory;
     private bool _hasReceived;
+    private volatile IByteTransport _transport;
+    private ReadAhead _receiver;
+    private FrameSender _sender;
+    private FrameRestriction? _restriction;
 
     public TcpFrameChannel(PolledSocket socket, TcpNetworkOptions options)
     {
-        _socket = socket;
+        _transport = _socket = socket;
         _options = options;
         _receiveBudget = options.ReceiveBudget;
         _receiver = new ReadAhead(socket);
@@ -53,12 +57,25 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     public void UseReceiveBudget(MemoryBudget budget) => _receiveBudget = budget;
 
+    public PeerCertificate? Certificate { get; private set; }
+
+    public void Restrict(FrameRestriction? restriction) => _restriction = restriction;
+
+    public async Task SecureAsync(TlsHandshake handshake)
+    {
+        Invariant.Check(_transport == _socket && _receiver.IsEmpty);
+        var tls = await TlsTransport.OpenAsync(_socket, handshake, Remote);
+        (_transport, _receiver, _sender, Certificate) = (tls, new ReadAhead(tls), new FrameSender(tls), tls.Certificate);
+        if (_closing.IsCancellationRequested)
+            tls.Dispose();
+    }
+
     public async ValueTask<PooledBuffer?> ReceiveAsync()
     {
         // The caller has just handled the last frame, in the same callback.
         var wasSlow = EventLoop.IsCallbackSlow;
         if (_receiver.IsEmpty)
-            await _socket.WaitToReceiveAsync();
+            await _transport.WaitToReceiveAsync();
         if (wasSlow)
             await EventLoop.YieldAfterSlowCallbackAsync();
         // A closed connection must not go on with frames that were read ahead.
@@ -68,8 +85,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
             return null;
         _receivedBytes = 0;
         var size = BinaryPrimitives.ReadInt32BigEndian(_sizeField);
-        if (size < 0 || size > _options.FrameBytesMax)
-            throw new InvalidFrameException($"The frame size {size} is not between 0 and {_options.FrameBytesMax}.");
+        CheckSize(size);
         var buffer = await RentAsync(Math.Min(size, FirstPieceBytes), heldBytes: 0, isSmall: size <= FirstPieceBytes);
         try
         {
@@ -94,6 +110,18 @@ internal sealed class TcpFrameChannel : IFrameChannel
         }
     }
 
+    private void CheckSize(int size)
+    {
+        // A record of TLS begins with its type and the major version 3.
+        if (!_hasReceived && size >> 16 == ((TlsTransport.AlertRecord << 8) | 3))
+            throw new InvalidFrameException($"{Remote} speaks TLS: set security.protocol to SSL or SASL_SSL.");
+        if (!_hasReceived && size >> 16 == ((TlsTransport.HandshakeRecord << 8) | 3))
+            throw new InvalidFrameException("The client speaks TLS, but this listener does not.");
+        var sizeMax = Math.Min(_restriction?.BytesMax ?? int.MaxValue, _options.FrameBytesMax);
+        if (size < 0 || size > sizeMax)
+            throw new InvalidFrameException($"The frame size {size} is not between 0 and {sizeMax}.");
+    }
+
     private async ValueTask<PooledBuffer> GrowAsync(PooledBuffer filled, int size)
     {
         var larger = await RentAsync(size, filled.Length);
@@ -104,8 +132,9 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     private async ValueTask<PooledBuffer> RentAsync(int size, int heldBytes, bool isSmall = false)
     {
-        var budget = _hasReceived || size > UnbudgetedFirstFrameBytesMax ? _receiveBudget : null;
-        _hasReceived = true;
+        var budget = _hasReceived || size > UnbudgetedFirstFrameBytesMax ? _restriction?.Budget ?? _receiveBudget : null;
+        // The first request is the one after the login.
+        _hasReceived = _restriction is null;
         if (isSmall && budget?.TryAcquireOrSpare(size) is { } granted)
             budget = granted;
         else if (budget is not null)
@@ -147,9 +176,9 @@ internal sealed class TcpFrameChannel : IFrameChannel
             for (var filled = 0; filled < destination.Length; )
             {
                 var read = _receiver.Receive(destination.Span[filled..]);
-                if (read == PolledSocket.NotReady)
+                if (read == IByteTransport.NotReady)
                 {
-                    await _socket.WaitToReceiveAsync();
+                    await _transport.WaitToReceiveAsync();
                     continue;
                 }
 
@@ -188,6 +217,6 @@ internal sealed class TcpFrameChannel : IFrameChannel
     public void Dispose()
     {
         _closing.Cancel();
-        _socket.Dispose();
+        _transport.Dispose();
     }
 }

@@ -1,0 +1,28 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Core.Wire;
+
+namespace LogCluster.Networking;
+
+/// <summary>
+/// Finds out who the peer of one accepted connection is, and keeps its requests away until then. Used by the receiving loop.
+/// </summary>
+public interface IConnectionGuard
+{
+    /// <summary>Anonymous until a certificate or a login names the peer.</summary>
+    Caller Caller { get; }
+
+    /// <summary>The peer takes too long for its handshake and login. From any thread.</summary>
+    bool IsOverdue { get; }
+
+    /// <summary>Runs before the first frame. Throws <see cref="IOException"/> to end the connection.</summary>
+    Task OpenAsync();
+
+    /// <summary>Null lets the frame pass. The caller keeps the frame in any case.</summary>
+    ValueTask<GuardReply?> InspectAsync(PooledBuffer frame);
+}
+
+/// <summary>What a guard says to a frame that it does not let pass.</summary>
+/// <param name="Response">Null sends nothing.</param>
+/// <param name="IsLast">The connection ends after the response.</param>
+public sealed record GuardReply(WireWriter? Response, bool IsLast = false);

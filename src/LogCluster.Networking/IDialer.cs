@@ -1,0 +1,52 @@
+using System.Net.Security;
+using LogCluster.Protocol;
+
+namespace LogCluster.Networking;
+
+/// <summary>
+/// Opens connections to one kind of listener, with the handshake and the login that it requires. A network by itself is the dialer of
+/// plain listeners. Thread-safe.
+/// </summary>
+public interface IDialer
+{
+    /// <summary>What <see cref="BrokerClient"/> runs before its first request; null for a listener without SASL.</summary>
+    ILogin? Login => null;
+
+    /// <summary>Opens an outgoing connection; throws <see cref="IOException"/> when the peer does not respond.</summary>
+    ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation);
+
+    /// <summary>
+    /// Runs code that mostly waits for frames on the event loop of the network, where a frame needs no second thread. It starts after this
+    /// call has returned, or on another thread.
+    /// </summary>
+    async Task RunOnLoopAsync(Func<Task> work)
+    {
+        await Task.Yield();
+        await work();
+    }
+}
+
+/// <summary>The client's side of a login. Thread-safe.</summary>
+public interface ILogin
+{
+    /// <summary>Returns how long the session lasts; null for ever (KIP-368). Throws <see cref="IOException"/>.</summary>
+    Task<TimeSpan?> RunAsync(ILoginCalls connection);
+}
+
+/// <summary>A connection while a login has it to itself.</summary>
+public interface ILoginCalls
+{
+    PeerAddress Remote { get; }
+
+    /// <summary>Throws <see cref="IOException"/>.</summary>
+    Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short version)
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>;
+}
+
+/// <summary>One side of a TLS handshake.</summary>
+/// <param name="RunAsync">Throws <see cref="IOException"/>.</param>
+public sealed record TlsHandshake(bool IsServer, Func<SslStream, Task> RunAsync);
+
+/// <summary>A handshake or a login was refused, by either side. The message says why, and has no secret in it.</summary>
+public sealed class LoginException(string message, Exception? cause = null) : IOException(message, cause);

@@ -1,0 +1,29 @@
+using Microsoft.Win32.SafeHandles;
+
+namespace LogCluster.Networking.Tcp;
+
+/// <summary>
+/// The bytes under the frames of one connection. Calls throw <see cref="IOException"/>, and after the disposal
+/// <see cref="ObjectDisposedException"/>. One reader and one writer at a time; any thread may dispose it.
+/// </summary>
+internal interface IByteTransport : IDisposable
+{
+    const int NotReady = -1;
+
+    /// <summary>Never waits. Returns the number of bytes, <see cref="NotReady"/>, or 0 when the peer has closed the connection.</summary>
+    int Receive(Span<byte> destination);
+
+    /// <summary>Completes, but never fails, when another <see cref="Receive"/> is worthwhile, whatever the last one returned.</summary>
+    ValueTask WaitToReceiveAsync();
+
+    /// <summary>Returns how many of the bytes were sent, which may be none after a wait.</summary>
+    /// <param name="hasMore">Another call follows at once, whose bytes may share a packet with these.</param>
+    ValueTask<int> SendAsync(ReadOnlyMemory<byte> bytes, bool hasMore);
+}
+
+/// <summary>A transport that sends from a file without a copy.</summary>
+internal interface IFileTransport : IByteTransport
+{
+    /// <summary>Returns how many of the bytes were sent, which may be none after a wait.</summary>
+    ValueTask<int> SendAsync(SafeFileHandle file, long position, int length);
+}

@@ -1,0 +1,167 @@
+using System.Net.Security;
+using System.Runtime.CompilerServices;
+
+namespace LogCluster.Networking.Tcp;
+
+/// <summary>
+/// TLS on a polled socket. It waits with reads of no bytes, so an idle connection holds no buffer. Its waits use the pooling builder:
+/// after an ordinary task <see cref="SslStream"/> would leave the event loop for the thread pool.
+/// </summary>
+internal sealed class TlsTransport : IByteTransport
+{
+    public const int AlertRecord = 21;
+    public const int HandshakeRecord = 22;
+
+    /// <summary>Four records of TLS. A sender sees its progress in these steps.</summary>
+    private const int PieceBytes = 64 * 1024;
+
+    private readonly PolledSocket _socket;
+    private readonly SslStream _tls;
+
+    /// <summary>Completes when there are decrypted bytes, or no more will come.</summary>
+    private ValueTask<bool>? _arrival;
+    private Exception? _failure;
+
+    /// <summary>The server, until its first byte. In TLS 1.3 it judges a client only after the client has finished its handshake.</summary>
+    private PeerAddress? _undecided;
+
+    private TlsTransport(PolledSocket socket, SslStream tls, PeerAddress? server)
+    {
+        (_socket, _tls, _undecided) = (socket, tls, server);
+        using var shown = tls.RemoteCertificate;
+        Certificate = PeerCertificate.Of(shown);
+    }
+
+    public PeerCertificate? Certificate { get; }
+
+    /// <summary>Shakes hands away from the event loop. Disposing the socket ends it. Throws <see cref="IOException"/>.</summary>
+    public static Task<TlsTransport> OpenAsync(PolledSocket socket, TlsHandshake handshake, PeerAddress remote) =>
+        Task.Run(async () =>
+        {
+            var stream = new SocketStream(socket) { IsOfStranger = handshake.IsServer };
+            var tls = new SslStream(stream);
+            try
+            {
+                if (handshake.IsServer)
+                    await stream.ExpectHelloAsync();
+                await handshake.RunAsync(tls);
+                stream.IsOfStranger = false;
+                return new TlsTransport(socket, tls, handshake.IsServer ? null : remote);
+            }
+            catch (Exception e)
+            {
+                await tls.DisposeAsync();
+                if (e is ObjectDisposedException)
+                    throw new IOException($"The TLS handshake with {remote} was not finished in time.", e);
+                throw;
+            }
+        });
+
+    public int Receive(Span<byte> destination)
+    {
+        var arrival = _arrival ??= ArriveAsync();
+        if (!arrival.IsCompleted)
+            return IByteTransport.NotReady;
+        _arrival = null;
+        if (!arrival.Result)
+            throw Explain(_failure);
+        var count = _tls.Read(destination[..Math.Min(destination.Length, PieceBytes)]);
+        if (count == 0 && _undecided is not null)
+            throw Explain(null);
+        _undecided = null;
+        return count;
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public async ValueTask WaitToReceiveAsync() => _arrival = new ValueTask<bool>(await (_arrival ?? ArriveAsync()));
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<bool> ArriveAsync()
+    {
+        try
+        {
+            _ = await _tls.ReadAsync(Memory<byte>.Empty).ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception e) when (e is IOException or InvalidOperationException)
+        {
+            _failure = e;
+            return false;
+        }
+    }
+
+    public async ValueTask<int> SendAsync(ReadOnlyMemory<byte> bytes, bool hasMore)
+    {
+        var count = Math.Min(bytes.Length, PieceBytes);
+        try
+        {
+            await _tls.WriteAsync(bytes[..count]);
+            return count;
+        }
+        catch (Exception e) when (e is IOException or InvalidOperationException)
+        {
+            throw Explain(e);
+        }
+    }
+
+    private IOException Explain(Exception? cause) =>
+        _undecided is { } server
+            ? new LoginException(
+                $"{server} closed the connection after the TLS handshake: "
+                    + "it may require a client certificate that it trusts (ssl.keystore.location).",
+                cause
+            )
+            : new IOException($"The TLS connection broke: {cause?.GetBaseException().Message}", cause);
+
+    public void Dispose()
+    {
+        _socket.Dispose();
+        _tls.Dispose();
+    }
+
+    private sealed class SocketStream(PolledSocket socket) : DuplexStream
+    {
+        private readonly ReadAhead _receiver = new(socket, PieceBytes);
+
+        /// <summary>Reads continue on the <see cref="LoginThreads"/>.</summary>
+        public bool IsOfStranger { get; set; }
+
+        public async Task ExpectHelloAsync()
+        {
+            _ = await ReadAsync(Memory<byte>.Empty);
+            if (_receiver.IsEmpty)
+                throw new IOException("The peer only probed the port.");
+            if (_receiver.Left[0] == HandshakeRecord)
+                return;
+            // The fatal alert unexpected_message, by which clients recognise their mistake.
+            await WriteAsync(new byte[] { AlertRecord, 3, 3, 0, 2, 2, 10 });
+            throw new LoginException("The client does not speak TLS: it needs security.protocol SSL or SASL_SSL.");
+        }
+
+        /// <summary>After an arrival the stream above lacks bytes only at the end of the connection.</summary>
+        public override int Read(byte[] buffer, int offset, int count) => 0;
+
+        [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+        public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            while (_receiver.IsEmpty)
+            {
+                await socket.WaitToReceiveAsync();
+                if (IsOfStranger)
+                    await LoginThreads.EnterAsync();
+                var received = _receiver.Fill();
+                if (received == 0)
+                    return 0;
+            }
+
+            return _receiver.Receive(buffer.Span);
+        }
+
+        [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+        public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            while (buffer.Length > 0)
+                buffer = buffer[await socket.SendAsync(buffer, hasMore: false)..];
+        }
+    }
+}
