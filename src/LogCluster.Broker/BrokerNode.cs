@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using LogCluster.Broker.Authentication;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Fetching;
 using LogCluster.Broker.Groups;
@@ -16,6 +17,7 @@ using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace LogCluster.Broker;
 
@@ -41,6 +43,7 @@ public sealed class BrokerNode(
     private readonly NodeLogging _logging = new(logging, LogLevels.From(config), time);
 
     // The stages of a start, in the order of their creation. Each uses only those above it. StopAsync has an order of its own.
+    private NodeAuthentication? _authentication;
     private NodeRuntime? _runtime;
     private NodeStorage? _storage;
     private ClusterDiscovery? _discovery;
@@ -64,6 +67,10 @@ public sealed class BrokerNode(
 
     /// <summary>For the simulator; null until the log directories are open.</summary>
     internal NodeReplicas? Replicas => _replicas;
+
+    /// <summary>Exists before the start, because HTTP begins earlier.</summary>
+    public NodeAuthentication Authentication =>
+        LazyInitializer.EnsureInitialized(ref _authentication, () => new(config, time, _logging.Of(LogArea.Network), _metrics?.Meter));
 
     public NodeId Self { get; private set; }
 
@@ -144,7 +151,9 @@ public sealed class BrokerNode(
     public static NodeConfig Check(NodeConfig config, string baseDirectory)
     {
         _ = (LogLevels.From(config), RackAwareReplicas.IsConfigured(config));
-        return NodeSettings.From(config, baseDirectory).WithOwnDefaults(config);
+        var settings = NodeSettings.From(config, baseDirectory);
+        new NodeAuthentication(config, TimeProvider.System, NullLogger.Instance, meter: null).Open(settings);
+        return settings.WithOwnDefaults(config);
     }
 
     /// <summary>Updates the metrics that are not counted as things happen. Call it before metrics are read. From any thread.</summary>
@@ -161,6 +170,7 @@ public sealed class BrokerNode(
         var startedAt = time.GetTimestamp();
         var settings = NodeSettings.From(config, baseDirectory);
         (Self, DataDirectory) = (settings.Self, settings.DataDirectory);
+        Authentication.Open(settings);
         new IdleSettings(Log).LogStatic(config);
         try
         {
@@ -212,6 +222,7 @@ public sealed class BrokerNode(
             replicas.Apply(image, touched);
             _metrics?.Cluster.OnImage(Self, image, touched);
         });
+        Authentication.Credentials = () => metadata.Credentials;
         var quorum = _quorum = MetadataQuorum.Open(runtime, settings, config, storage.Directories, metadata, Probe.ControllerHost);
         _metrics?.Cluster.Observe(metadata, quorum.Raft, storage.Directories);
         var environment = CreateEnvironment(runtime, settings, storage, replicas, quorum, metadata);
@@ -269,7 +280,8 @@ public sealed class BrokerNode(
             _logging,
             budgets,
             failures,
-            new BackgroundLoops(failures, time)
+            new BackgroundLoops(failures, time),
+            Authentication
         );
     }
 

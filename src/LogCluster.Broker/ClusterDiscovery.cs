@@ -41,7 +41,7 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
             server.Listen(listener.Name, listener.Address);
         var clients = settings
             .Quorum.BootstrapServers.Select(address =>
-                (Address: address, Client: new PeerClient(runtime.Network, $"discovery-{settings.Self}", runtime.Time))
+                (Address: address, Client: new PeerClient(runtime.ToControllers, $"discovery-{settings.Self}", runtime.Time))
             )
             .ToList();
         try

@@ -1,9 +1,11 @@
 using System.Globalization;
+using LogCluster.Broker.Authentication;
 using LogCluster.Broker.Quorum;
 using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Snapshots;
 using LogCluster.Replication.Voters;
@@ -28,7 +30,7 @@ public static class DirectoryFormatter
     public static string Format(NodeConfig config, IDisk disk, Random random, string baseDirectory, FormatRequest request)
     {
         var settings = NodeSettings.From(config, baseDirectory);
-        _ = LevelsOf(settings, request);
+        _ = (LevelsOf(settings, request), UsersOf(request));
         var locks = new List<IDisposable>();
         try
         {
@@ -102,7 +104,7 @@ public static class DirectoryFormatter
         else if (directory == settings.DataDirectory)
             WriteVoters(disk, metadata, voters, records);
         var directoryId = voters?.Find(settings.Self)?.Key.DirectoryId is { IsZero: false } known ? known : Uuid.Random(random);
-        BootstrapFile.Write(disk, directory, records, LevelsOf(settings, request));
+        BootstrapFile.Write(disk, directory, records, LevelsOf(settings, request), UsersOf(request));
         new MetaProperties(request.ClusterId, settings.Self, directoryId).Write(disk, directory);
         return $"Formatted {directory} for node {settings.Self} of cluster {request.ClusterId}, directory {directoryId}{Describe(voters)}.";
     }
@@ -114,6 +116,9 @@ public static class DirectoryFormatter
             && (!settings.Quorum.IsAlone || request.IsStandalone || request.InitialControllers is not null);
         return FirstLevels.Of(request.ReleaseVersion, request.Features, kraftVersion: (short)(hasVotersInLog ? 1 : 0));
     }
+
+    private static List<IMetadataRecord> UsersOf(FormatRequest request) =>
+        FirstUsers.Parse(string.Join(';', request.ScramUsers), "--add-scram");
 
     private static VoterSet VotersOf(IDisk disk, string directory, QuorumRecords records)
     {
@@ -235,6 +240,9 @@ public sealed record FormatRequest(
 
     /// <summary>NAME=LEVEL for each feature that gets another level.</summary>
     public IReadOnlyList<string> Features { get; init; } = [];
+
+    /// <summary><c>SCRAM-SHA-256=[name=NAME,password=PASSWORD]</c> for each first user.</summary>
+    public IReadOnlyList<string> ScramUsers { get; init; } = [];
 }
 
 /// <summary>

@@ -109,4 +109,12 @@ public static class EventIds
     public const int TransactionsMoved = 7002;
     public const int TransactionTopicMissing = 7003;
     public const int TransactionTimedOut = 7004;
+
+    // 8000: authentication
+    public const int LoginRefused = 8001;
+    public const int OwnLoginFailed = 8002;
+    public const int ListenersOpen = 8003;
+    public const int CertificatesReloaded = 8004;
+    public const int CertificatesKept = 8005;
+    public const int CertificateExpired = 8006;
 }

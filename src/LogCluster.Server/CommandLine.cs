@@ -52,6 +52,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
           --no-initial-controllers      this controller joins a quorum later
           --release-version VERSION     the feature levels of this release of Kafka; 4.3 is the default, and the only one
           --feature NAME=LEVEL          another level for one feature of the new cluster, such as transaction.version=1
+          --add-scram USER              a first user of the new cluster, such as 'SCRAM-SHA-512=[name=admin,password=PASSWORD]'
           --ignore-formatted            accepts directories that are already formatted
 
         FILE is a server.properties, as Kafka has it; --config FILE and LOGCLUSTER_CONFIG name it, too.
@@ -115,7 +116,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
             "--cluster-id" => this with { Format = format with { ClusterId = takeValue() } },
             "--release-version" => this with { Format = format with { ReleaseVersion = takeValue() } },
             "--feature" => this with { Format = format with { Features = [.. format.Features, takeValue()] } },
-            "--add-scram" => throw new FormatException("--add-scram cannot be used: LogCluster does not support SCRAM."),
+            "--add-scram" => this with { Format = format with { ScramUsers = [.. format.ScramUsers, takeValue()] } },
             _ => null,
         };
     }
@@ -153,7 +154,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
             "--execute" => RecoverQuorum,
             "--nodes" or "--port" or "--dir" => "dev",
             "--standalone" or "--ignore-formatted" or "--no-initial-controllers" or "--initial-controllers" => "format",
-            "--cluster-id" or "--release-version" or "--feature" => "format",
+            "--cluster-id" or "--release-version" or "--feature" or "--add-scram" => "format",
             _ => null,
         };
 

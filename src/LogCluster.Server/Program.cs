@@ -95,6 +95,8 @@ foreach (var definition in ConfigTable.Of(ConfigScope.Broker))
     Console.WriteLine($"{definition.Name}={shown}  # {value.Origin}{(definition.HasEffect ? "" : ", without effect here")}");
 }
 
+foreach (var (key, value) in config.OfListeners)
+    Console.WriteLine($"{key}={(ForeignKeys.FindSecurityKey(key)!.IsSensitive ? "[hidden]" : value.Value)}  # {value.Origin}");
 foreach (var key in config.Ignored)
     Console.WriteLine($"# {ForeignKeys.Describe(key)} is ignored");
 if (fault is null)

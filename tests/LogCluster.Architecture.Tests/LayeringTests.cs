@@ -18,14 +18,27 @@ public sealed class LayeringTests
         ["Metadata"] = ["StateMachines", "Replication", "Storage", "Records", "Core", "Protocol"],
         ["Coordinators"] = ["Metadata", "StateMachines", "Replication", "Storage", "Records", "Core", "Protocol"],
         ["Networking"] = ["Protocol", "Core"],
-        ["Broker"] = ["Coordinators", "Metadata", "Networking", "StateMachines", "Replication", "Storage", "Records", "Protocol", "Core"],
+        ["Security"] = ["Networking", "Protocol", "Core"],
+        ["Broker"] =
+        [
+            "Security",
+            "Coordinators",
+            "Metadata",
+            "Networking",
+            "StateMachines",
+            "Replication",
+            "Storage",
+            "Records",
+            "Protocol",
+            "Core",
+        ],
         ["Server"] = ["Broker"],
         ["Admin"] = ["Networking", "Records", "Protocol", "Core"],
-        ["Cli"] = ["Admin", "Networking", "Storage", "Records", "Protocol", "Core"],
+        ["Cli"] = ["Admin", "Security", "Networking", "Storage", "Records", "Protocol", "Core"],
     };
 
-    /// <summary>Everything but the executables, the admin client and the compile-time generator.</summary>
-    private static readonly string[] OutsideTheZone = ["Server", "Cli", "Admin", "Protocol", "Protocol.Generator"];
+    /// <summary>Everything but the executables, the admin client, cryptography and the compile-time generator.</summary>
+    private static readonly string[] OutsideTheZone = ["Server", "Cli", "Admin", "Security", "Protocol", "Protocol.Generator"];
 
     public static TheoryData<string> Projects => [.. Repository.SourceProjects.Select(NameOf)];
 

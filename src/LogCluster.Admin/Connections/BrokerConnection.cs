@@ -9,16 +9,20 @@ public sealed class BrokerConnection : IDisposable
     /// <summary>The first version that lists features. Every broker of Kafka 4 supports it.</summary>
     private const short ApiVersionsVersion = 3;
 
-    private readonly string _clientId;
+    /// <summary>A listener ends the connection of a client without a login within this time.</summary>
+    private static readonly TimeSpan RefusalTimeMax = TimeSpan.FromSeconds(1);
+
+    private readonly ClusterAccess _access;
 
     private readonly BrokerClient _client;
     private readonly SortedDictionary<short, ApiVersionsResponse.ApiVersion> _supported;
     private readonly TimeSpan _timeout;
+    private volatile bool _wasServed;
 
-    private BrokerConnection(BrokerClient client, string clientId, PeerAddress address, ApiVersionsResponse versions, TimeSpan timeout)
+    private BrokerConnection(BrokerClient client, ClusterAccess access, PeerAddress address, ApiVersionsResponse versions, TimeSpan timeout)
     {
         _client = client;
-        _clientId = clientId;
+        _access = access;
         Address = address;
         Versions = versions;
         _timeout = timeout;
@@ -30,18 +34,21 @@ public sealed class BrokerConnection : IDisposable
     /// <summary>The broker's response to ApiVersions.</summary>
     public ApiVersionsResponse Versions { get; }
 
+    /// <summary>Null without TLS.</summary>
+    public PeerCertificate? Certificate => _client.Certificate;
+
     public bool IsBroken => _client.IsBroken;
 
     /// <summary>Throws <see cref="IOException"/> when there is no broker at the address.</summary>
     public static async Task<BrokerConnection> OpenAsync(ClusterAccess access, PeerAddress address, TimeSpan timeout)
     {
-        var client = await BrokerClient.ConnectAsync(access.Network, address, access.ClientId, access.Time, timeout);
+        var client = await BrokerClient.ConnectAsync(access.Dialer, address, access.ClientId, access.Time, timeout);
         try
         {
             using var response = await client.SendAsync(Introduction(access.ClientId), ApiVersionsVersion, timeout);
             if (response.Body.ErrorCode != ErrorCode.None)
                 throw new IOException($"{address} did not report its API versions: {response.Body.ErrorCode.Name()}.");
-            return new BrokerConnection(client, access.ClientId, address, response.Body, timeout);
+            return new BrokerConnection(client, access, address, response.Body, timeout);
         }
         catch
         {
@@ -58,7 +65,8 @@ public sealed class BrokerConnection : IDisposable
     public short Negotiate(ApiKey key, short versionMax = short.MaxValue) =>
         TryNegotiate(key, versionMax)
         ?? throw new AdminException(
-            $"{Address} does not support {key}{(_supported.ContainsKey((short)key) ? $" in a version that {_clientId} supports" : "")}."
+            $"{Address} does not support "
+                + $"{key}{(_supported.ContainsKey((short)key) ? $" in a version that {_access.ClientId} supports" : "")}."
         );
 
     private short? TryNegotiate(ApiKey key, short versionMax)
@@ -77,7 +85,33 @@ public sealed class BrokerConnection : IDisposable
         TimeSpan? timeout = null
     )
         where TRequest : IRequest<TRequest, TResponse>
-        where TResponse : IMessage<TResponse> => _client.SendAsync(request, Negotiate(TRequest.Key, versionMax), timeout ?? _timeout);
+        where TResponse : IMessage<TResponse>
+    {
+        var response = _client.SendAsync(request, Negotiate(TRequest.Key, versionMax), timeout ?? _timeout);
+        return _wasServed || _access.Dialer.Login is not null ? response : ExplainRefusalAsync(response);
+    }
+
+    /// <summary>A listener with SASL closes the connection of a client without it, and says why only if it is asked.</summary>
+    private async Task<T> ExplainRefusalAsync<T>(Task<T> firstResponse)
+    {
+        var sentAt = _access.Time.GetTimestamp();
+        try
+        {
+            var response = await firstResponse;
+            _wasServed = true;
+            return response;
+        }
+        catch (IOException) when (Supports(ApiKey.SaslHandshake) && _access.Time.GetElapsedTime(sentAt) < RefusalTimeMax)
+        {
+            using var probe = await BrokerClient.ConnectAsync(_access.Dialer, Address, _access.ClientId, _access.Time, RefusalTimeMax);
+            using var offer = await probe.SendAsync(new SaslHandshakeRequest { Mechanism = "" }, version: 1, RefusalTimeMax);
+            if (offer.Body.ErrorCode != ErrorCode.UnsupportedSaslMechanism)
+                throw;
+            throw new NoBrokerException([
+                new LoginException($"{Address} requires a login with {string.Join(" or ", offer.Body.Mechanisms)}."),
+            ]);
+        }
+    }
 
     /// <summary>Sends a request that has no response: Produce with acks=0.</summary>
     public Task SendWithoutResponseAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short versionMax = short.MaxValue)
@@ -87,7 +121,7 @@ public sealed class BrokerConnection : IDisposable
     /// <summary>All features of the broker. <see cref="Versions"/> lacks those that may be at level 0: version 3 cannot say that.</summary>
     public async Task<ApiVersionsResponse> DescribeFeaturesAsync()
     {
-        using var response = await SendAsync(Introduction(_clientId));
+        using var response = await SendAsync(Introduction(_access.ClientId));
         return response.Body;
     }
 

@@ -344,7 +344,10 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
 /// <summary>No broker of the bootstrap list responds. That may change within seconds.</summary>
 /// <param name="faults">One for each address.</param>
 public sealed class NoBrokerException(IReadOnlyList<IOException> faults)
-    : AdminException($"No broker responds: {string.Join("; ", faults.Select(fault => fault.Message.TrimEnd('.')))}.")
+    : AdminException(
+        (faults.All(fault => fault is LoginException) ? "" : "No broker responds: ")
+            + $"{string.Join("; ", faults.Select(fault => fault.Message.TrimEnd('.')))}."
+    )
 {
     /// <summary>True if no address exists or nothing listens there. After any other fault the brokers may well run.</summary>
     public bool HasNoListener { get; } =

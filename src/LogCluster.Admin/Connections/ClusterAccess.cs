@@ -12,4 +12,8 @@ public sealed record ClusterAccess(
     string ClientId,
     IReadOnlyList<PeerAddress> Bootstrap,
     TimeSpan Timeout
-);
+)
+{
+    /// <summary>Opens every connection; by default without TLS and login.</summary>
+    public IDialer Dialer { get; init; } = Network;
+}

@@ -64,6 +64,10 @@ public abstract record Finding
 
     public sealed record DisksInOrder(int Count, double? FullestPercent) : Finding;
 
+    public sealed record CertificatesValid(DateTimeOffset Until) : Finding;
+
+    public sealed record CertificateExpiring(NodeId Broker, DateTimeOffset At) : Finding;
+
     public sealed record NoInternalTopics : Finding;
 
     public sealed record InternalTopicsInShape : Finding;

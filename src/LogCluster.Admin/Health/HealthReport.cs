@@ -14,9 +14,10 @@ public static class HealthReport
     /// <param name="diskPercentMax">A log directory whose disk is fuller is a problem.</param>
     public static async Task<IReadOnlyList<HealthCheck>> RunAsync(AdminClient admin, double diskPercentMax, CancellationToken cancellation)
     {
+        bool hasTls;
         try
         {
-            await admin.Cluster.AnyAsync();
+            hasTls = (await admin.Cluster.AnyAsync()).Certificate is not null;
         }
         catch (AdminException e)
         {
@@ -38,6 +39,7 @@ public static class HealthReport
             await CheckAsync("disks", () => NodeChecks.DisksAsync(admin, diskPercentMax)),
             await CheckAsync("transactions", () => TransactionChecks.RunAsync(admin)),
             await CheckAsync("groups", () => GroupChecks.RunAsync(admin, cancellation)),
+            .. hasTls ? [await CheckAsync("certificates", () => NodeChecks.CertificatesAsync(admin.Cluster))] : Array.Empty<HealthCheck>(),
         ];
     }
 

@@ -13,6 +13,8 @@ public static class NodeChecks
     /// <summary>After this time the silence is a problem, also on a busy machine.</summary>
     public const double SilenceSecondsMax = 3;
 
+    private static readonly TimeSpan RenewalTimeMin = TimeSpan.FromDays(14);
+
     public static async Task<(Finding? Summary, List<Finding> Problems)> ControllersAsync(AdminClient admin)
     {
         if (await admin.Cluster.TryDescribeQuorumAsync() is { } quorum)
@@ -94,5 +96,25 @@ public static class NodeChecks
 
         var fullest = directories.Max(directory => directory.UsedPercent);
         return (new Finding.DisksInOrder(directories.Count, fullest), problems);
+    }
+
+    /// <summary>The certificates that brokers show to this client. One with a short life is a problem only in its last quarter.</summary>
+    public static async Task<(Finding? Summary, List<Finding> Problems)> CertificatesAsync(Cluster cluster)
+    {
+        var silent = await cluster.FindSilentAsync();
+        var (expiries, problems) = (new List<DateTimeOffset>(), new List<Finding>());
+        foreach (var broker in (await cluster.DescribeAsync([])).Brokers.Values.Where(broker => !silent.Contains(broker.Id.Value)))
+        {
+            // An older connection would not show a renewed certificate.
+            using var connection = await cluster.OpenAsync(broker.Address, cluster.Timeout);
+            var certificate = connection.Certificate;
+            Invariant.Check(certificate is not null);
+            expiries.Add(certificate.NotAfter);
+            var left = certificate.NotAfter - cluster.Time.GetUtcNow();
+            if (left < RenewalTimeMin && left < (certificate.NotAfter - certificate.NotBefore) / 4)
+                problems.Add(new Finding.CertificateExpiring(broker.Id, certificate.NotAfter));
+        }
+
+        return (expiries.Count == 0 ? null : new Finding.CertificatesValid(expiries.Min()), problems);
     }
 }

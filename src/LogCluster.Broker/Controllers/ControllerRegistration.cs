@@ -1,9 +1,9 @@
+using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;
-using LogCluster.Replication.Voters;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Broker.Controllers;
@@ -18,12 +18,10 @@ internal sealed class ControllerRegistration(
     MetadataCache metadata,
     OffsetMonitor applied,
     ControllerClient client,
-    IReadOnlyList<VoterEndpoint> endpoints,
+    NodeSettings settings,
     Uuid incarnation
 )
 {
-    private const short Plaintext = 0;
-
     /// <summary>The first metadata.version (3.7) with a record for registered controllers.</summary>
     private const short MetadataVersionMin = 15;
 
@@ -64,12 +62,12 @@ internal sealed class ControllerRegistration(
                     IncarnationId = incarnation,
                     Listeners =
                     [
-                        .. endpoints.Select(endpoint => new ControllerRegistrationRequest.Listener
+                        .. settings.ControllerEndpoints.Select(endpoint => new ControllerRegistrationRequest.Listener
                         {
                             Name = endpoint.Listener,
                             Host = endpoint.Host,
                             Port = endpoint.Port,
-                            SecurityProtocol = Plaintext,
+                            SecurityProtocol = settings.ProtocolOf(endpoint.Listener).Code,
                         }),
                     ],
                     Features =

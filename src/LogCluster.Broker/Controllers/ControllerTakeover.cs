@@ -73,6 +73,7 @@ internal sealed class ControllerTakeover(
         using var deadline = new CancellationTokenSource(ProbeTimeout, runtime.Time);
         try
         {
+            // No handshake and no login: the probe sends nothing, and a refused login must not fence a broker that runs.
             (await runtime.Network.ConnectAsync(address, deadline.Token)).Dispose();
         }
         catch (OperationCanceledException)

@@ -49,7 +49,7 @@ internal sealed class LogEndSurvey(
             return [];
         try
         {
-            using var client = new PeerClient(runtime.Network, $"admin-{raft.Self.Id}", runtime.Time);
+            using var client = new PeerClient(runtime.ToBrokers, $"admin-{raft.Self.Id}", runtime.Time);
             using var response = await client.SendAsync(address, new DescribeLogDirsRequest { Topics = null }, Version, Timeout);
             return
             [

@@ -30,6 +30,7 @@ public sealed class MetadataCache(
     private readonly TaskCompletionSource _registered = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile MetadataImage _current = MetadataImage.Empty;
     private volatile ImmutableSortedDictionary<string, short> _features = MetadataImage.Empty.Features;
+    private volatile CredentialsImage _credentials = CredentialsImage.Empty;
     private bool _isReset;
     private long _appliedOffset;
 
@@ -37,6 +38,9 @@ public sealed class MetadataCache(
 
     /// <summary>The feature levels of the applied log, also before the first image is published. From any thread.</summary>
     public ImmutableSortedDictionary<string, short> Features => _features;
+
+    /// <summary>The same for users: brokers log in to the controller of this node before its own broker is registered.</summary>
+    public CredentialsImage Credentials => _credentials;
 
     /// <summary>Completes when the first image is published.</summary>
     public Task Registered => _registered.Task;
@@ -74,6 +78,7 @@ public sealed class MetadataCache(
         Uuid[] touched = [.. _builder.ChangedTopics];
         var image = _builder.Build(nextOffset);
         _features = image.Features;
+        _credentials = image.Credentials;
         if (!_registered.Task.IsCompleted)
         {
             if (

@@ -1,4 +1,5 @@
 using System.Runtime.ExceptionServices;
+using LogCluster.Broker.Authentication;
 using LogCluster.Broker.Logging;
 using LogCluster.Broker.Quorum;
 using LogCluster.Broker.Runtime;
@@ -60,7 +61,7 @@ internal sealed partial class MetadataQuorum : IDisposable
         _peers = new QuorumPeers(settings.Quorum, self.Id, runtime.OwnRandom());
         var records = new QuorumRecords();
         var wire = new RaftWire(meta.ClusterId, self, settings.ControllerEndpoints, records);
-        _transport = new RaftTransport(wire, _peers, settings.Quorum, runtime.Network.ForControllers(), runtime.Time);
+        _transport = new RaftTransport(wire, _peers, settings.Quorum, runtime.ToControllers, runtime.Time);
         var snapshots = SnapshotStore.Open(runtime.Disk, log.Directory, records);
         foreach (var fault in snapshots.SetAside)
             LogSnapshotSetAside(fault);
@@ -92,6 +93,7 @@ internal sealed partial class MetadataQuorum : IDisposable
         var voters = new VoterAdministration(Raft, wire, OwnVoter(settings, self), runtime.Time);
         var defaults = new ControllerDefaults(config, meta.ClusterId)
         {
+            FirstUsers = FirstUsers.Parse(config.Text(FirstUsers.Key), FirstUsers.Key),
             BootstrapRecords =
                 Raft.LogEndOffset == 0
                     ? BootstrapFile.Read(runtime.Disk, settings.DataDirectory, records)
@@ -282,7 +284,7 @@ internal sealed partial class MetadataQuorum : IDisposable
             _cache,
             _metadataLoader.Applied,
             client,
-            _settings.ControllerEndpoints,
+            _settings,
             Uuid.Random(_runtime.OwnRandom())
         );
         _ = _runtime.Loops.RunAsync("controller registration", registration.RunAsync);
@@ -304,13 +306,7 @@ internal sealed partial class MetadataQuorum : IDisposable
     /// </summary>
     public ControllerClient OpenClient(string name, TimeSpan attemptTimeout, TimeSpan timeout, bool waitsUntilApplied)
     {
-        var channel = new ControllerChannel(
-            _peers,
-            _runtime.Network.ForControllers(),
-            $"{name}-{Raft.Self.Id}",
-            _runtime.Time,
-            attemptTimeout
-        );
+        var channel = new ControllerChannel(_peers, _runtime.ToControllers, $"{name}-{Raft.Self.Id}", _runtime.Time, attemptTimeout);
         return OpenClient(channel, timeout, waitsUntilApplied ? _metadataLoader.Applied : null);
     }
 

@@ -16,7 +16,7 @@ namespace LogCluster.Broker.Coordination;
 internal sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, NodeReplication replication, NodeRuntime runtime)
     : IDisposable
 {
-    private readonly PeerClients<NodeId> _clients = new(runtime.Network, $"{purpose}-{self}", runtime.Time);
+    private readonly PeerClients<NodeId> _clients = new(runtime.ToBrokers, $"{purpose}-{self}", runtime.Time);
     private readonly CancellationTokenSource _stop = new();
 
     public bool IsStopped => _stop.IsCancellationRequested;

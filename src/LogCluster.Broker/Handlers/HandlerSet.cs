@@ -48,6 +48,7 @@ internal static class HandlerSet
     private static IReadOnlyList<IApiHandler> OfEveryNode(BrokerEnvironment node) =>
         [
             .. ControllerApis.ForClients(node.ControllerClient),
+            .. SaslApis.All,
             new ApiVersionsHandler(node),
             new CreateTopicsHandler(node),
             new DeleteTopicsHandler(node),

@@ -59,6 +59,9 @@ public sealed class BrokerMetrics
         Failures = _meter.CreateCounter<long>("logcluster.failures", null, "Unexpected failures from which a part of the node recovered.");
     }
 
+    /// <summary>For parts that have instruments of their own.</summary>
+    internal Meter Meter => _meter;
+
     internal RequestMetrics Requests { get; }
 
     internal RecordMetrics Records { get; }

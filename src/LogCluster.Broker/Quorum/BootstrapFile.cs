@@ -19,11 +19,19 @@ internal static class BootstrapFile
     private const string FirstSnapshot = $"{LogDirectory.MetadataTopic}-0/00000000000000000000-0000000000.checkpoint";
 
     /// <param name="levels">Null for the defaults.</param>
-    public static void Write(IDisk disk, string directory, QuorumRecords format, IReadOnlyList<(string Name, short Level)>? levels = null)
+    public static void Write(
+        IDisk disk,
+        string directory,
+        QuorumRecords format,
+        IReadOnlyList<(string Name, short Level)>? levels = null,
+        IReadOnlyList<IMetadataRecord>? users = null
+    )
     {
         using var file = SnapshotStore.CreateNamed(disk, directory, Name, format);
         foreach (var (name, level) in levels ?? FeatureLevels.Finalized)
             file.Append(MetadataRecordCodec.Write(new FeatureLevelRecord { Name = name, FeatureLevel = level }));
+        foreach (var user in users ?? [])
+            file.Append(MetadataRecordCodec.Write(user));
         file.Complete();
     }
 

@@ -56,7 +56,7 @@ internal sealed class NodeReplication : IDisposable
         _recovery = new ReplicaRecovery(
             self,
             _assignments,
-            new DamageRepair(self, _brokers, fetching, runtime.Network, _time),
+            new DamageRepair(self, _brokers, fetching, runtime.ToBrokers, _time),
             runtime.Failures,
             _time,
             _logger
@@ -64,7 +64,7 @@ internal sealed class NodeReplication : IDisposable
         _fetchers = new ReplicaFetchers(
             self,
             _brokers,
-            runtime.Network,
+            runtime.ToBrokers,
             fetching,
             Quotas.Follower,
             _recovery.ReportFailure,

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Authentication;
 using LogCluster.Broker.Logging;
 using LogCluster.Networking;
 using LogCluster.Storage.Disk;
@@ -15,9 +16,16 @@ internal sealed record NodeRuntime(
     NodeLogging Logging,
     NodeBudgets Budgets,
     NodeFailures Failures,
-    BackgroundLoops Loops
+    BackgroundLoops Loops,
+    NodeAuthentication Authentication
 )
 {
+    /// <summary>For the listener between brokers.</summary>
+    public IDialer ToBrokers => Authentication.ToBrokers.Over(Network);
+
+    /// <summary>For the first listener of the controllers.</summary>
+    public IDialer ToControllers => Authentication.ToControllers.Over(Network.ForControllers());
+
     /// <summary>Milliseconds since 1970.</summary>
     public long NowMs => Time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -28,5 +36,8 @@ internal sealed record NodeRuntime(
     public ConnectionServer Serve(IRequestProcessor processor, ConnectionLimits limits) =>
         new(Network, processor, limits, Time, Logging.Of(LogArea.Network), reason =>
             Failures.Report(FailureDomain.Request, "from a client", reason)
-        );
+        )
+        {
+            GuardOf = Authentication.GuardOf,
+        };
 }

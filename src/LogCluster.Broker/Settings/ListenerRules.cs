@@ -1,14 +1,32 @@
 using LogCluster.Metadata.Configuration;
+using LogCluster.Security.Settings;
 
 namespace LogCluster.Broker.Settings;
 
 /// <summary>Checks that the roles, the listeners and the controllers of a node fit together, by Kafka's rules.</summary>
 internal static class ListenerRules
 {
-    private const string Plaintext = "PLAINTEXT";
+    private const string MapKey = "listener.security.protocol.map";
     private const string InterBrokerKey = "inter.broker.listener.name";
 
-    private static readonly string[] Protocols = [Plaintext, "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    public static SortedDictionary<string, SecurityProtocol> ReadProtocols(NodeConfig config)
+    {
+        var protocols = new SortedDictionary<string, SecurityProtocol>(StringComparer.Ordinal);
+        foreach (var entry in config.List(MapKey))
+        {
+            if (
+                entry.Split(':', StringSplitOptions.TrimEntries) is not [var name, var value]
+                || SecurityProtocol.Find(value) is not { } protocol
+            )
+                throw new BrokerConfigurationException(
+                    $"{MapKey} has {entry}, but needs NAME:PROTOCOL with a protocol of {string.Join(", ", SecurityProtocol.All)}."
+                );
+            protocols[name.ToUpperInvariant()] = protocol;
+        }
+
+        return protocols;
+    }
 
     /// <summary>Null if they fit; otherwise one plain sentence.</summary>
     public static string? FaultOf(NodeSettings node, NodeConfig config) =>
@@ -22,17 +40,6 @@ internal static class ListenerRules
 
     private static IEnumerable<string> OfProtocols(NodeSettings node, NodeConfig config)
     {
-        const string Key = "listener.security.protocol.map";
-        var protocols = new SortedDictionary<string, string>(StringComparer.Ordinal);
-        foreach (var entry in config.List(Key))
-        {
-            var parts = entry.ToUpperInvariant().Split(':', StringSplitOptions.TrimEntries);
-            if (parts is [var name, var protocol] && Protocols.Contains(protocol, StringComparer.Ordinal))
-                protocols[name] = protocol;
-            else
-                yield return $"{Key} has {entry}, but needs NAME:PROTOCOL with a protocol of {string.Join(", ", Protocols)}.";
-        }
-
         // A broker connects to the listeners of the controllers, so their protocol counts there, too.
         var used = node.AllListeners.Select(listener => listener.Name).Concat(node.Quorum.ListenerNames).ToList();
         var mentioned = node
@@ -40,12 +47,13 @@ internal static class ListenerRules
             .Concat(node.IsBroker && config.IsGiven(InterBrokerKey) ? [node.InterBrokerListener] : []);
         foreach (var name in used.Concat(mentioned))
         {
-            // Without a map the listeners of controllers need no entry, as in Kafka.
-            var isImplied = !config.IsGiven(Key) && node.Quorum.ListenerNames.Contains(name, StringComparer.Ordinal);
-            if ((protocols.GetValueOrDefault(name) ?? (isImplied ? Plaintext : null)) is not { } protocol)
-                yield return $"The listener {name} has no entry in {Key}.";
-            else if (protocol != Plaintext && used.Contains(name))
-                yield return $"The listener {name} asks for {protocol}; only PLAINTEXT is supported.";
+            // Without a map the listeners of controllers are plain, as in Kafka, unless another listener is protected.
+            var isImplied =
+                !config.IsGiven(MapKey)
+                && node.Quorum.ListenerNames.Contains(name, StringComparer.Ordinal)
+                && used.TrueForAll(other => node.ProtocolOf(other) == SecurityProtocol.Plaintext);
+            if (!isImplied && !node.Protocols.ContainsKey(name))
+                yield return $"The listener {name} has no entry in {MapKey}.";
         }
 
         var own = node.AllListeners.Select(listener => listener.Name);
@@ -151,6 +159,13 @@ internal static class ListenerRules
             yield return $"Only one of {InterBrokerKey} and security.inter.broker.protocol can be set.";
         if (config.IsGiven(InterBrokerKey) && node.Quorum.ListenerNames.Contains(name, StringComparer.Ordinal))
             yield return $"{InterBrokerKey} is {name}, which is a listener for controllers.";
+        if (
+            !config.IsGiven(InterBrokerKey)
+            && node.IsBroker
+            && name != SecurityProtocol.Plaintext.Name
+            && (node.ProtocolOf(name).Name != name || node.Listeners.All(listener => listener.Name != name))
+        )
+            yield return $"security.inter.broker.protocol is {name}, but no listener has this name and protocol.";
         if (!node.IsBroker || (node.Quorum.IsAlone && !config.IsGiven(InterBrokerKey)))
             yield break;
         var (offered, source) = node.Advertised.Count > 0 ? (node.Advertised, "advertised.listeners") : (node.Listeners, "listeners");

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Replication.Voters;
+using LogCluster.Security.Settings;
 
 namespace LogCluster.Broker.Settings;
 
@@ -20,8 +21,6 @@ internal sealed record NodeSettings(
     QuorumSettings Quorum
 )
 {
-    private const short Plaintext = 0;
-
     private static readonly (string Key, string Promise)[] Protections =
     [
         ("authorizer.class.name", "authorizers are not supported: every client may do everything"),
@@ -52,11 +51,21 @@ internal sealed record NodeSettings(
     /// <inheritdoc cref="NodeConfig.HostName"/>
     private Lazy<string> HostName { get; init; } = NodeConfig.Defaults.HostName;
 
+    /// <summary><c>listener.security.protocol.map</c></summary>
+    public required IReadOnlyDictionary<string, SecurityProtocol> Protocols { get; init; }
+
+    /// <summary>A listener in use lacks an entry only where Kafka implies PLAINTEXT.</summary>
+    public SecurityProtocol ProtocolOf(string listener) => Protocols.GetValueOrDefault(listener, SecurityProtocol.Plaintext);
+
     public IEnumerable<ListenerSpec> AllListeners => Listeners.Concat(ControllerListeners);
 
     /// <summary>The addresses that this broker registers.</summary>
     public IReadOnlyList<BrokerEndpoint> BrokerEndpoints =>
-        [.. Listeners.Select(AdvertisedOf).Select(spec => new BrokerEndpoint(spec.Name, spec.Address.Host, spec.Address.Port, Plaintext))];
+        [
+            .. Listeners
+                .Select(AdvertisedOf)
+                .Select(spec => new BrokerEndpoint(spec.Name, spec.Address.Host, spec.Address.Port, ProtocolOf(spec.Name).Code)),
+        ];
 
     /// <summary>The addresses of this node's controller. A node without controller listeners has only those for clients.</summary>
     public IReadOnlyList<VoterEndpoint> ControllerEndpoints =>
@@ -164,6 +173,7 @@ internal sealed record NodeSettings(
         )
         {
             KeepsMetadataApart = isApart,
+            Protocols = ListenerRules.ReadProtocols(config),
             HostName = config.HostName,
             InterBrokerListener = (
                 config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT"
@@ -188,12 +198,6 @@ internal sealed record NodeSettings(
                     $"{key} is {value}, but {promise}. Remove the setting to run without this protection."
                 );
         }
-
-        if (
-            config.Text("security.inter.broker.protocol") is { } protocol
-            && !protocol.Equals("PLAINTEXT", StringComparison.OrdinalIgnoreCase)
-        )
-            throw new BrokerConfigurationException($"security.inter.broker.protocol is {protocol}; only PLAINTEXT is supported.");
     }
 }
 

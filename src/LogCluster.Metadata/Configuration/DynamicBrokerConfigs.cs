@@ -26,7 +26,7 @@ public static class DynamicBrokerConfigs
             .Select(key => ConfigTable.Find(ConfigScope.Broker, key))
             .OfType<ConfigDefinition>()
             .ToList();
-        if (Names(known.Where(IsReadOnly)) is { } readOnly)
+        if (Names(known.Where(definition => IsReadOnly(definition) && !IsSecurity(definition))) is { } readOnly)
             return $"Cannot update these configs dynamically: {readOnly}";
         if (Names(known.Where(IsSecurity)) is { } security)
             return $"These security configs can be dynamically updated only per-listener using the listener prefix: {security}";

@@ -125,7 +125,7 @@ public static class ForeignKeys
             .Contains(key, StringComparer.Ordinal)
         || ConfigTable.Find(ConfigScope.Topic, key) is not null
         || Prefixes.Any(prefix => key.StartsWith(prefix, StringComparison.Ordinal))
-        || IsOfListener(key);
+        || FindOfListener(key) is not null;
 
     /// <summary>True for a key that a node ignores in its file, but obeys as a dynamic value.</summary>
     public static bool IsDynamicOnly(string key) => DynamicOnly.Contains(key, StringComparer.Ordinal);
@@ -138,10 +138,18 @@ public static class ForeignKeys
         : ConfigTable.Find(ConfigScope.Topic, key)?.Synonyms is [var first, ..] ? first
         : null;
 
+    /// <summary>The key of TLS or SASL that a key with the prefix of a listener sets; null for all others.</summary>
+    public static ConfigDefinition? FindSecurityKey(string key) =>
+        FindOfListener(key) is { } known && known.Name.Split('.') is ["ssl" or "sasl" or "principal", ..] or [.., "reauth", "ms"]
+            ? known
+            : null;
+
     /// <summary>The name of a listener and perhaps of a SASL mechanism stand between the prefix and a key of the table.</summary>
-    private static bool IsOfListener(string key) =>
+    private static ConfigDefinition? FindOfListener(string key) =>
         key.StartsWith(ListenerPrefix, StringComparison.Ordinal)
-        && ConfigTable
-            .Of(ConfigScope.Broker)
-            .Any(known => key[ListenerPrefix.Length..].EndsWith($".{known.Name}", StringComparison.Ordinal));
+            ? ConfigTable
+                .Of(ConfigScope.Broker)
+                .Where(known => key[ListenerPrefix.Length..].EndsWith($".{known.Name}", StringComparison.Ordinal))
+                .MaxBy(known => known.Name.Length)
+            : null;
 }

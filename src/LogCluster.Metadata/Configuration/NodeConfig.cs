@@ -41,6 +41,10 @@ public sealed record NodeConfig
     /// <summary>The <see cref="ForeignKeys"/> that the node was started with, in the order of their names. They have no effect.</summary>
     public IReadOnlyList<string> Ignored { get; private init; } = [];
 
+    /// <summary>The values for TLS and SASL of single listeners (KIP-103), by their full keys.</summary>
+    public IReadOnlyDictionary<string, ConfigValue> OfListeners { get; private init; } =
+        ImmutableSortedDictionary<string, ConfigValue>.Empty;
+
     /// <summary>The values that the node was started with, in the order of their names.</summary>
     public IEnumerable<ConfigValue> Given => _given.Values;
 
@@ -64,20 +68,25 @@ public sealed record NodeConfig
         var unlisted = given.Values.Where(value => ConfigTable.Find(ConfigScope.Broker, value.Key) is null).ToList();
         unlisted.ForEach(value => given.Remove(value.Key));
         var unknown = unlisted.FindAll(value => !ForeignKeys.Contains(value.Key));
-        var invalid = given.Values.Select(FaultOf).FirstOrDefault(bad => bad is not null);
+        var ofListeners = unlisted.FindAll(value => ForeignKeys.FindSecurityKey(value.Key) is not null);
+        var invalid = given.Values.Concat(ofListeners).Select(FaultOf).FirstOrDefault(bad => bad is not null);
         fault =
             unknown.Count > 0 ? string.Join(' ', unknown.Select(DescribeUnknown))
             : invalid is null ? null
             : $"{invalid}.";
         if (fault is not null)
             return null;
-        var config = new NodeConfig(given) { Ignored = unlisted.ConvertAll(value => value.Key) };
+        var config = new NodeConfig(given)
+        {
+            Ignored = [.. unlisted.Except(ofListeners).Select(value => value.Key)],
+            OfListeners = ofListeners.ToImmutableSortedDictionary(value => value.Key, value => value, StringComparer.Ordinal),
+        };
         return bySource[true].Aggregate(config, (sum, value) => sum.WithDefault(value.Key, value.Value!, value.Origin));
     }
 
     private static string? FaultOf(ConfigValue value)
     {
-        var fault = Definition(value.Key).Validate(value.Value!);
+        var fault = (ForeignKeys.FindSecurityKey(value.Key) ?? Definition(value.Key)).Validate(value.Value!);
         return fault is not null && value.Value is "" ? $"{value.Key} is empty ({value.Origin}); give it a value, or remove it" : fault;
     }
 

@@ -101,6 +101,9 @@ public sealed record ControllerDefaults(NodeConfig Config, string ClusterId)
     /// <summary>The first records of a new cluster, from its formatted directory; null when the directory has none.</summary>
     public IReadOnlyList<IMetadataRecord>? BootstrapRecords { get; init; }
 
+    /// <summary>The SCRAM users that the configuration adds to a new cluster.</summary>
+    public IReadOnlyList<IMetadataRecord> FirstUsers { get; init; } = [];
+
     public NodeId Self => Config.NodeId;
 
     public int PartitionCount => Config.Int("num.partitions");

@@ -114,6 +114,6 @@ internal static class BootstrapRecords
             );
         }
 
-        return [.. given, .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels)];
+        return [.. given, .. defaults.FirstUsers, .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels)];
     }
 }

@@ -102,8 +102,8 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
         {
             _ when Text(name) is null => null,
             _ when Passwords.Any(password => name == password || name == $"{password}_FILE") =>
-                $"{name} is set, but passwords and TLS are not supported: every client may do everything. "
-                    + "Remove it to run without this protection.",
+                $"{name} is set, but the node takes passwords only from Kafka's own settings. "
+                    + "Remove it, and set sasl.jaas.config or ssl.keystore.password.",
             "KAFKA_INITIAL_CONTROLLERS" or "KAFKA_INITIAL_CONTROLLERS_FILE" or "KAFKA_INITIAL_CONTROLLERS_COMMAND" =>
                 $"{name} is not supported. Set KAFKA_CFG_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE=true: new controllers then create a cluster.",
             "KAFKA_NODE_ID_COMMAND"

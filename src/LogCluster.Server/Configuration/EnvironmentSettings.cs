@@ -24,6 +24,7 @@ internal static partial class EnvironmentSettings
         "LOGCLUSTER_VERSION",
         "LOGCLUSTER_BOOTSTRAP",
         "LOGCLUSTER_CONTEXT",
+        "LOGCLUSTER_COMMAND_CONFIG",
         "LOGCLUSTER_GOLDEN",
         "LOGCLUSTER_UPDATE_SNAPSHOTS",
     ];

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
+using LogCluster.Broker.Authentication;
 using LogCluster.Broker.Settings;
 using LogCluster.Networking;
 using Microsoft.AspNetCore.Hosting.Server;
@@ -25,10 +26,15 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
     private readonly HttpConnections _connections = new(ConnectionsMax);
     private readonly KestrelServer _kestrel;
     private readonly HttpPages _pages;
+    private readonly NodeAuthentication _authentication;
     private readonly PeerAddress _address;
 
-    public HttpServer(PeerAddress address, HttpPages pages, ILoggerFactory logging)
+    /// <param name="listener">The value of <c>logcluster.http.listener</c>.</param>
+    public HttpServer(string listener, HttpPages pages, NodeAuthentication authentication, ILoggerFactory logging)
     {
+        var address = HttpListenerAddress.Parse(listener);
+        var https = HttpListenerAddress.HasTls(listener) ? new HttpsConnections(authentication) : null;
+        _authentication = authentication;
         _pages = pages;
         _address = address;
         var options = new KestrelServerOptions { AddServerHeader = false, ApplicationServices = NoServices.Instance };
@@ -38,6 +44,8 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
         {
             listen.Protocols = HttpProtocols.Http1;
             listen.Use(next => connection => _connections.ServeAsync(connection, next));
+            if (https is not null)
+                listen.Use(next => connection => https.ServeAsync(connection, next));
         });
         _kestrel = new KestrelServer(
             Options.Create(options),
@@ -80,6 +88,14 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
     public async Task ProcessRequestAsync(HttpContext context)
     {
         _connections.OnRequest(context.Connection.Id, isRunning: true);
+        var isAccepted = await HttpCaller.LogInAsync(context, _authentication);
+        if (!isAccepted)
+        {
+            context.Response.StatusCode = StatusCodes.Status401Unauthorized;
+            context.Response.Headers.WWWAuthenticate = HttpCaller.Challenge;
+            return;
+        }
+
         var page = await _pages.FindAsync(
             context.Request.Method,
             context.Request.Path.Value ?? "/",
@@ -118,13 +134,19 @@ internal static class HttpListenerAddress
 {
     public const string Key = "logcluster.http.listener";
 
+    private const string TlsScheme = "https://";
+
+    public static bool HasTls(string text) => text.StartsWith(TlsScheme, StringComparison.Ordinal);
+
     /// <summary>
-    /// HOST:PORT, :PORT for every address of the machine, or [IPv6]:PORT. Throws with one plain sentence for anything else.
+    /// HOST:PORT, :PORT for every address of the machine, or [IPv6]:PORT, each also after https://. Throws with one plain sentence for
+    /// anything else.
     /// </summary>
     public static PeerAddress Parse(string text)
     {
         var colon = text.LastIndexOf(':');
-        var host = colon < 0 ? "" : text[..colon].Trim('[', ']');
+        var start = HasTls(text) ? TlsScheme.Length : 0;
+        var host = colon < start ? "" : text[start..colon].Trim('[', ']');
         if (
             colon < 0
             || host.Contains('/', StringComparison.Ordinal)

@@ -58,8 +58,9 @@ internal sealed class HttpSide : IAsyncDisposable
             return;
         _bridge = new PrometheusBridge(Metrics);
         _server = new HttpServer(
-            HttpListenerAddress.Parse(_config.Text(HttpListenerAddress.Key)!),
+            _config.Text(HttpListenerAddress.Key)!,
             new HttpPages(node, _bridge, _log.Recent),
+            node.Authentication,
             _log.Loggers
         );
         await _server.StartAsync();

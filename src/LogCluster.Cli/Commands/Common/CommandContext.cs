@@ -4,7 +4,6 @@ using System.CommandLine.Invocation;
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
 using LogCluster.Cli.Output;
-using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 
 namespace LogCluster.Cli.Commands.Common;
@@ -32,18 +31,26 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     public Cluster Cluster => Admin.Cluster;
 
+    public ClusterTarget Target => ClusterTarget.Of(parsed, common);
+
     public AdminClient Admin =>
         _admin ??= Connect(
-            Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), parsed.GetValue(common.Context)),
+            Target,
             TimeSpan.FromSeconds(parsed.GetValue(common.TimeoutSeconds)),
             ReferenceEquals(Error, Console.Error) ? awaited => Errors.WriteLine($"Waiting for {awaited}") : null
         );
 
     /// <summary>A client on the real network and clock. The caller disposes it.</summary>
-    public static AdminClient Connect(IReadOnlyList<PeerAddress> bootstrap, TimeSpan timeout, Action<string>? onWait = null)
+    public static AdminClient Connect(ClusterTarget target, TimeSpan timeout, Action<string>? onWait = null)
     {
         var network = new TcpNetwork(new TcpNetworkOptions { FrameBytesMax = int.MaxValue / 2 });
-        return new AdminClient(new ClusterAccess(network, TimeProvider.System, "logctl", bootstrap, timeout), onWait);
+        return new AdminClient(
+            new ClusterAccess(network, TimeProvider.System, "logctl", target.Addresses, timeout)
+            {
+                Dialer = target.ReadSecurity().Over(network),
+            },
+            onWait
+        );
     }
 
     /// <summary>Keeps the gaps of the command's result for <see cref="ReportGaps"/>.</summary>
@@ -62,6 +69,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
                 string.Join(',', Cluster.Addresses),
                 "--timeout",
                 $"{parsed.GetValue(common.TimeoutSeconds)}",
+                .. Target.ClientFile is { } file ? [common.ClientFile.Name, file] : Array.Empty<string>(),
                 .. words,
             ]);
         return command.InvokeAsync(

@@ -10,6 +10,7 @@ internal sealed class CommonOptions
 {
     public const string BootstrapVariable = "LOGCLUSTER_BOOTSTRAP";
     public const string ContextVariable = "LOGCLUSTER_CONTEXT";
+    public const string ClientFileVariable = "LOGCLUSTER_COMMAND_CONFIG";
 
     public Option<string?> Bootstrap { get; } =
         new("--bootstrap", "-b")
@@ -27,6 +28,14 @@ internal sealed class CommonOptions
             Description =
                 $"A context of logctl context list, or a file with other contexts. Default: {ContextVariable}, then the current one.",
             HelpName = "NAME|FILE",
+            Recursive = true,
+        };
+
+    public Option<string?> ClientFile { get; } =
+        new("--command-config")
+        {
+            Description = $"Kafka's client properties for TLS and the login. Default: {ClientFileVariable}, then the context.",
+            HelpName = "FILE",
             Recursive = true,
         };
 
@@ -68,6 +77,7 @@ internal sealed class CommonOptions
     {
         root.Options.Add(Bootstrap);
         root.Options.Add(Context);
+        root.Options.Add(ClientFile);
         root.Options.Add(TimeoutSeconds);
         root.Options.Add(Output);
     }
@@ -80,23 +90,30 @@ internal static class Bootstrap
 {
     public const int DefaultPort = 9092;
 
-    public static IReadOnlyList<PeerAddress> Resolve(string? flag, string? contextFlag)
+    public static ClusterTarget Resolve(string? flag, string? contextFlag)
     {
         if (flag is not null)
-            return Parse(flag, "--bootstrap", isCommandLine: true);
+            return new(Parse(flag, "--bootstrap", isCommandLine: true));
         if (contextFlag is null && Environment.GetEnvironmentVariable(CommonOptions.BootstrapVariable) is { Length: > 0 } variable)
-            return Parse(variable, CommonOptions.BootstrapVariable, isCommandLine: false);
+            return new(Parse(variable, CommonOptions.BootstrapVariable, isCommandLine: false));
         var named = contextFlag ?? Environment.GetEnvironmentVariable(CommonOptions.ContextVariable);
         var isFile = named is { Length: > 0 } && ContextFile.IsFile(named);
         var path = isFile ? named! : ContextFile.DefaultPath;
         if (File.Exists(path))
-            return Parse(ContextFile.Read(path).AddressesOf(isFile || named is "" ? null : named), path, isCommandLine: false);
+        {
+            var (file, name) = (ContextFile.Read(path), isFile || named is "" ? null : named);
+            return new(
+                Parse(file.AddressesOf(name), path, isCommandLine: false),
+                file.ClientFiles.GetValueOrDefault(name ?? file.Current ?? "")
+            );
+        }
+
         if (contextFlag is not null)
             throw new WrongCommandLineException(
                 $"--context {contextFlag}: "
                     + $"{(isFile ? "no such file" : $"there are no contexts yet. Add one: logctl context set {contextFlag} HOST:PORT")}."
             );
-        return [new PeerAddress("localhost", DefaultPort)];
+        return new([new PeerAddress("localhost", DefaultPort)]);
     }
 
     public static List<PeerAddress> Parse(string text, string source, bool isCommandLine)

@@ -12,6 +12,7 @@ internal sealed class ContextFile(string path)
     private const string BootstrapKey = "bootstrap";
     private const string CurrentKey = "current";
     private const string Prefix = "context.";
+    private const string ClientFilePrefix = "command-config.";
 
     private string? _unnamed;
 
@@ -19,6 +20,9 @@ internal sealed class ContextFile(string path)
 
     /// <summary>The addresses of each context.</summary>
     public SortedDictionary<string, string> Contexts { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The path of the client properties, for the contexts that have some.</summary>
+    public SortedDictionary<string, string> ClientFiles { get; } = new(StringComparer.Ordinal);
 
     public string? Current { get; set; }
 
@@ -55,6 +59,8 @@ internal sealed class ContextFile(string path)
                 file.Current = value;
             else if (key.StartsWith(Prefix, StringComparison.Ordinal))
                 file.Contexts[key[Prefix.Length..]] = value;
+            else if (key.StartsWith(ClientFilePrefix, StringComparison.Ordinal))
+                file.ClientFiles[key[ClientFilePrefix.Length..]] = value;
             else
                 throw new LogctlException(
                     $"{path}: unknown line \"{line}\"; a context file has lines context.NAME=HOST:PORT,... "
@@ -83,6 +89,7 @@ internal sealed class ContextFile(string path)
         if (Current is not null)
             lines.Add($"{CurrentKey}={Current}");
         lines.AddRange(Contexts.Select(context => $"{Prefix}{context.Key}={context.Value}"));
+        lines.AddRange(ClientFiles.Select(context => $"{ClientFilePrefix}{context.Key}={context.Value}"));
         // A file in place of the old one: an interrupted command leaves one of them whole.
         File.WriteAllLines($"{path}.new", lines);
         File.Move($"{path}.new", path, overwrite: true);

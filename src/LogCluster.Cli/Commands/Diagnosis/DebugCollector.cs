@@ -35,7 +35,7 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
         ("broker-defaults.json", "config describe broker"),
     ];
 
-    private readonly NodePages _pages = new(bundle, context.Cancellation);
+    private readonly NodePages _pages = new(bundle, context.Target, context.Cancellation);
 
     public async Task RunAsync()
     {

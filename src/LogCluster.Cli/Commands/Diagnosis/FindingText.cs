@@ -50,6 +50,8 @@ internal static class FindingText
             Finding.LogDamaged f => $"{f.Partition} is damaged at offset {f.Offset} on broker {f.Broker}, in {f.File}",
             Finding.DisksInOrder f => $"{f.Count} log directories"
                 + (f.FullestPercent is null ? "" : $", the fullest disk is {f.FullestPercent:0} % full"),
+            Finding.CertificatesValid f => $"those of this listener are valid until {f.Until:u}",
+            Finding.CertificateExpiring f => $"that of broker {f.Broker} expires at {f.At:u}; replace its files, which needs no restart",
             Finding.NoInternalTopics => "none yet",
             Finding.InternalTopicsInShape => "compacted and replicated",
             Finding.NotCompacted f => $"{f.Topic} has cleanup.policy={f.Policy}, so retention deletes "

@@ -1,6 +1,7 @@
 using System.Net;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Common;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
@@ -9,7 +10,7 @@ namespace LogCluster.Cli.Commands.Diagnosis;
 /// loopback address in the configuration of a node means its own machine, where this command may not run. So what responds there must say
 /// that it is this node.
 /// </summary>
-internal sealed class NodePages(DebugBundle bundle, CancellationToken cancellation)
+internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, CancellationToken cancellation)
 {
     private const string ListenerKey = "logcluster.http.listener";
 
@@ -36,18 +37,25 @@ internal sealed class NodePages(DebugBundle bundle, CancellationToken cancellati
             return;
         }
 
+        var hasTls = listener.StartsWith("https://", StringComparison.Ordinal);
+        listener = listener.Split("://")[^1];
         var colon = listener.LastIndexOf(':');
         // A node that listens on all addresses is reached like its other listeners.
         var target = listener[..Math.Max(colon, 0)] is "" or "0.0.0.0" or "[::]" or "*" ? host : listener[..colon];
         var isLoopback =
             target == "localhost" || (IPAddress.TryParse(target.Trim('[', ']'), out var address) && IPAddress.IsLoopback(address));
-        using var http = new HttpClient { Timeout = Patience };
+        // A password travels only over TLS.
+        using var http = hasTls ? cluster.OpenHttps(target) : new HttpClient();
+        http.Timeout = Patience;
         foreach (var (file, page) in Pages)
         {
             try
             {
                 // A node that is not ready says why with status 503.
-                using var response = await http.GetAsync(new Uri($"http://{target}:{listener[(colon + 1)..]}/{page}"), cancellation);
+                using var response = await http.GetAsync(
+                    new Uri($"{(hasTls ? "https" : "http")}://{target}:{listener[(colon + 1)..]}/{page}"),
+                    cancellation
+                );
                 if (
                     isLoopback
                     && !(response.Headers.TryGetValues(NodeHeader, out var ids) && ids.Contains($"{node}", StringComparer.Ordinal))

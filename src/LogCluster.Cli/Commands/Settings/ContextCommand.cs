@@ -38,7 +38,11 @@ internal static class ContextCommand
                     return Task.CompletedTask;
                 }
             ),
-            new LogctlCommand("set", "Adds or changes a context. The first one is used at once.", "logctl context set local localhost:9092")
+            new LogctlCommand(
+                "set",
+                "Adds or replaces a context, with its --command-config. The first one is used at once.",
+                "logctl context set local localhost:9092"
+            )
             {
                 name,
                 addresses,
@@ -51,6 +55,9 @@ internal static class ContextCommand
                 Bootstrap.Parse(context.Get(addresses), "The context", isCommandLine: true);
                 var file = ContextFile.Read(common.ContextPath(context));
                 file.Contexts[context.Get(name)] = context.Get(addresses);
+                file.ClientFiles.Remove(context.Get(name));
+                if (context.Get(common.ClientFile) is { Length: > 0 } clientFile)
+                    file.ClientFiles[context.Get(name)] = Path.GetFullPath(clientFile);
                 file.Current ??= context.Get(name);
                 file.Write();
                 return Task.CompletedTask;
@@ -63,6 +70,7 @@ internal static class ContextCommand
                 var file = ContextFile.Read(common.ContextPath(context));
                 file.AddressesOf(context.Get(name));
                 file.Contexts.Remove(context.Get(name));
+                file.ClientFiles.Remove(context.Get(name));
                 if (file.Current == context.Get(name))
                     file.Current = null;
                 file.Write();

@@ -10,9 +10,6 @@ namespace LogCluster.Cli.Commands.Typing;
 /// </summary>
 internal static class KafkaOptions
 {
-    /// <summary>The settings of a client. All that matters here is how it connects.</summary>
-    private const string ClientFileOption = "--command-config";
-
     /// <summary>A target in angle brackets is an argument. A target with a second word has its value there.</summary>
     private static readonly (string Theirs, string Ours)[] Names =
     [
@@ -75,7 +72,6 @@ internal static class KafkaOptions
         ("--timeout-ms", "--follow", true),
         ("--sync", "--acks", false),
         ("--exclude-internal-topics", "--time", false),
-        (ClientFileOption, "--bootstrap", true),
     ];
 
     /// <summary>Actions of Kafka's scripts that another command has here.</summary>
@@ -106,8 +102,6 @@ internal static class KafkaOptions
         var name = equals < 0 ? words[at] : words[at][..equals];
         if (Array.Find(Needless, option => option.Theirs == name && HasTarget(command, option.In)) is { Theirs: not null } needless)
         {
-            if (name == ClientFileOption)
-                CheckClientFile(equals < 0 ? ValueAt(words, name, at + 1) : words[at][(equals + 1)..]);
             at += needless.HasValue && equals < 0 ? 1 : 0;
             return true;
         }
@@ -219,16 +213,6 @@ internal static class KafkaOptions
             throw new WrongCommandLineException(
                 $"{path} does not list partitions, such as {{\"partitions\": [{{\"topic\": \"orders\", \"partition\": 1}}]}}."
             );
-        }
-    }
-
-    /// <summary>A client that should encrypt or authenticate must not silently do without.</summary>
-    private static void CheckClientFile(string path)
-    {
-        foreach (var (_, _, value) in ReadProperties(ClientFileOption, path).Where(entry => entry.Key == "security.protocol"))
-        {
-            if (!value.Equals("PLAINTEXT", StringComparison.OrdinalIgnoreCase))
-                throw new WrongCommandLineException($"{path} asks for {value}, but logctl connects without TLS and authentication.");
         }
     }
 

@@ -50,10 +50,7 @@ internal sealed class NameCompletion(CommonOptions common)
     {
         try
         {
-            using var admin = CommandContext.Connect(
-                Bootstrap.Resolve(context.ParseResult.GetValue(common.Bootstrap), context.ParseResult.GetValue(common.Context)),
-                Patience
-            );
+            using var admin = CommandContext.Connect(ClusterTarget.Of(context.ParseResult, common), Patience);
             return
             [
                 .. find(admin)

@@ -1,0 +1,52 @@
+using System.CommandLine;
+using System.Text;
+using LogCluster.Cli.Output;
+using LogCluster.Networking;
+using LogCluster.Security;
+using LogCluster.Security.Settings;
+using LogCluster.Security.Tls;
+
+namespace LogCluster.Cli.Commands.Common;
+
+/// <summary>The cluster of a command, and how to get in.</summary>
+/// <param name="ClientFile">Properties as Kafka's tools take them with <c>--command-config</c>; null for neither TLS nor a login.</param>
+internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, string? ClientFile = null)
+{
+    /// <summary>The file of a context counts only with its addresses, so that its password goes to no other cluster.</summary>
+    public static ClusterTarget Of(ParseResult parsed, CommonOptions common)
+    {
+        var context = parsed.GetValue(common.Context);
+        var target = Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), context);
+        var variable =
+            context is not null && target.ClientFile is not null
+                ? null
+                : Environment.GetEnvironmentVariable(CommonOptions.ClientFileVariable);
+        return (parsed.GetValue(common.ClientFile) ?? variable) is { Length: > 0 } file ? target with { ClientFile = file } : target;
+    }
+
+    public ClientSecurity ReadSecurity() =>
+        ClientFile is null ? ClientSecurity.None : Read(settings => ClientSecurity.Of(settings, TimeProvider.System));
+
+    /// <summary>A client for HTTPS to one node, with the same certificates and password. The caller disposes it.</summary>
+    public HttpClient OpenHttps(string host)
+    {
+        var tls = Read(settings => new TlsContext(settings, TimeProvider.System));
+        var http = new HttpClient(new SocketsHttpHandler { SslOptions = tls.OptionsFor(host), AllowAutoRedirect = false });
+        if (ReadSecurity().Sasl?.Account is var (user, password))
+            http.DefaultRequestHeaders.Authorization = new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes($"{user}:{password}")));
+        return http;
+    }
+
+    private T Read<T>(Func<SecuritySettings, T> open)
+    {
+        try
+        {
+            var entries = PropertiesFile.Parse(ClientFile is null ? [] : File.ReadAllLines(ClientFile)).ToList();
+            return open(new SecuritySettings(key => entries.FindLast(entry => entry.Key == key).Value?.Trim()));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
+        {
+            throw new WrongCommandLineException($"--command-config {ClientFile}: {e.Message}");
+        }
+    }
+}

@@ -1,0 +1,18 @@
+using System.Runtime.InteropServices;
+
+namespace LogCluster.Core.Security;
+
+/// <summary>On Linux, .NET loads OpenSSL at the first use of any cryptography, and aborts the process if it is missing.</summary>
+public static class OpenSsl
+{
+    private static readonly Lazy<bool> IsPresent = new(() =>
+        !OperatingSystem.IsLinux() || NativeLibrary.TryLoad("libssl.so.3", out _) || NativeLibrary.TryLoad("libssl.so.1.1", out _)
+    );
+
+    /// <summary>Call it before that first use. Throws <see cref="IOException"/> with one plain sentence.</summary>
+    public static void Require()
+    {
+        if (!IsPresent.Value)
+            throw new IOException("TLS and passwords need OpenSSL, but libssl.so.3 is missing: install libssl3 or openssl-libs.");
+    }
+}

@@ -1,0 +1,57 @@
+using LogCluster.Networking;
+using LogCluster.Security.Sasl;
+using LogCluster.Security.Settings;
+using LogCluster.Security.Tls;
+
+namespace LogCluster.Security;
+
+/// <summary>What a client, or a node as the client of another, shows to one listener. Thread-safe.</summary>
+public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
+{
+    public static ClientSecurity None { get; } = new(Tls: null, Sasl: null);
+
+    /// <summary>Learns why a handshake failed.</summary>
+    public Action<string>? Refused { get; init; }
+
+    /// <summary>From the properties of a Java client. Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    public static ClientSecurity Of(SecuritySettings settings, TimeProvider time)
+    {
+        var name = settings.Text("security.protocol") ?? SecurityProtocol.Plaintext.Name;
+        var protocol = SecurityProtocol.Find(name)
+            ?? throw new InvalidDataException($"security.protocol is {name}; there are {string.Join(", ", SecurityProtocol.All)}.");
+        settings.RefuseJavaClasses();
+        return new(
+            protocol.HasTls ? new TlsContext(settings, time) : null,
+            protocol.HasSasl ? new SaslLogin(settings, "sasl.mechanism", time) : null
+        );
+    }
+
+    public IDialer Over(INetwork network) => Tls is null && Sasl is null ? network : new Dialer(this, network);
+
+    private sealed class Dialer(ClientSecurity security, INetwork network) : IDialer
+    {
+        public ILogin? Login => security.Sasl;
+
+        public Task RunOnLoopAsync(Func<Task> work) => network.RunOnLoopAsync(work);
+
+        public async ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation)
+        {
+            var channel = await network.ConnectAsync(peer, cancellation);
+            if (security.Tls is not { } tls)
+                return channel;
+            try
+            {
+                await using (cancellation.Register(channel.Dispose))
+                    await channel.SecureAsync(new TlsHandshake(IsServer: false, stream => tls.ConnectAsync(stream, peer)));
+                return channel;
+            }
+            catch (Exception e)
+            {
+                channel.Dispose();
+                if (e is LoginException)
+                    security.Refused?.Invoke(e.Message);
+                throw;
+            }
+        }
+    }
+}

@@ -1,0 +1,80 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Security.Sasl;
+using LogCluster.Security.Tls;
+
+namespace LogCluster.Security;
+
+/// <summary>What one listener asks of its clients, and the limits until they have shown it. Thread-safe.</summary>
+public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProvider Time)
+{
+    /// <summary>From the accept to the end of the login.</summary>
+    public required TimeSpan LoginTimeMax { get; init; }
+
+    /// <summary>A refused client waits so long for its answer, which slows down guessing (KIP-306).</summary>
+    public required TimeSpan RefusalDelay { get; init; }
+
+    public required FrameRestriction BeforeLogin { get; init; }
+
+    /// <summary>Learns who was refused, and why.</summary>
+    public required Action<PeerAddress, string> Refused { get; init; }
+
+    public bool AdmitsStrangers => Sasl is null && Tls is not { RequiresCertificate: true };
+
+    public IConnectionGuard GuardOf(IFrameChannel channel) => new Guard(this, channel);
+
+    private sealed class Guard(ListenerSecurity listener, IFrameChannel channel) : IConnectionGuard
+    {
+        private readonly long _acceptedAt = listener.Time.GetTimestamp();
+        private readonly SaslSession? _session = listener.Sasl is null ? null : new(listener.Sasl, listener.Time);
+        private volatile bool _isAdmitted;
+
+        public Caller Caller { get; private set; } = Caller.Anonymous(channel.Remote.Host);
+
+        public bool IsOverdue => !_isAdmitted && listener.Time.GetElapsedTime(_acceptedAt) > listener.LoginTimeMax;
+
+        public async Task OpenAsync()
+        {
+            channel.Restrict(listener.BeforeLogin);
+            if (listener.Tls is not { } tls)
+                return;
+            try
+            {
+                await channel.SecureAsync(new TlsHandshake(IsServer: true, tls.AcceptAsync));
+                if (_session is null)
+                    Admit(new Identity(tls.PrincipalOf(channel.Certificate)));
+            }
+            catch (LoginException e)
+            {
+                await RefuseAsync(e.Message);
+                throw;
+            }
+        }
+
+        public async ValueTask<GuardReply?> InspectAsync(PooledBuffer frame)
+        {
+            if (_session is null)
+                return null;
+            var reply = await _session.InspectAsync(frame.Memory);
+            if (_session.Refusal is { } reason)
+                await RefuseAsync(reason);
+            else if (reply is not null && _session.Identity is { } identity)
+                Admit(identity);
+            return reply;
+        }
+
+        private void Admit(Identity identity)
+        {
+            Caller = Caller with { Principal = identity.Principal, IsTokenAuthenticated = identity.IsDelegated };
+            channel.Restrict(null);
+            _isAdmitted = true;
+        }
+
+        private Task RefuseAsync(string reason)
+        {
+            listener.Refused(channel.Remote, reason);
+            return Task.Delay(listener.RefusalDelay, listener.Time);
+        }
+    }
+}

@@ -1,0 +1,50 @@
+using LogCluster.Networking;
+using LogCluster.Security.Settings;
+
+namespace LogCluster.Security.Sasl;
+
+/// <summary>An address of an OAuth provider, or a file in its place. HTTPS trusts the authorities of the system. Thread-safe.</summary>
+internal sealed class IdentityProvider(SecuritySettings settings, string key)
+{
+    private const int ResponseBytesMax = 1 << 20;
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+
+    private readonly Uri _address =
+        Uri.TryCreate(WithAuthority(settings.Required(key)), UriKind.Absolute, out var address)
+        && address.Scheme is "file" or "http" or "https"
+            ? address
+            : throw new InvalidDataException($"{key} must begin with https:, http: or file:.");
+
+    public bool IsFile => _address.IsFile;
+
+    /// <summary>Throws <see cref="LoginException"/>.</summary>
+    public async Task<string> ReadAsync(Action<HttpRequestMessage>? prepare = null)
+    {
+        try
+        {
+            if (IsFile)
+                return await File.ReadAllTextAsync(_address.LocalPath);
+            using var http = new HttpClient { Timeout = Patience, MaxResponseContentBufferSize = ResponseBytesMax };
+            using var request = new HttpRequestMessage(HttpMethod.Get, _address);
+            prepare?.Invoke(request);
+            using var response = await http.SendAsync(request);
+            return await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
+        }
+        catch (Exception e)
+            when (e
+                    is IOException
+                        or UnauthorizedAccessException
+                        or HttpRequestException
+                        or OperationCanceledException
+                        or InvalidOperationException
+            )
+        {
+            throw new LoginException($"Cannot read {key}: {e.GetBaseException().Message}", e);
+        }
+    }
+
+    /// <summary>Java also writes <c>file:/path</c>.</summary>
+    private static string WithAuthority(string url) =>
+        url.StartsWith("file:/", StringComparison.Ordinal) ? $"file:///{url[5..].TrimStart('/')}" : url;
+}

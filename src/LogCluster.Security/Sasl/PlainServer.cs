@@ -1,0 +1,41 @@
+using System.Security.Cryptography;
+using System.Text;
+using LogCluster.Core.Security;
+using LogCluster.Security.Settings;
+
+namespace LogCluster.Security.Sasl;
+
+/// <summary>PLAIN (RFC 4616), for the options <c>user_NAME="PASSWORD"</c> of <c>sasl.jaas.config</c>. Immutable.</summary>
+public sealed class PlainServer
+{
+    private const string UserPrefix = "user_";
+
+    /// <summary>Digests have one length, so the time of a comparison tells nothing about a password (CVE-2021-38153).</summary>
+    private readonly Dictionary<string, byte[]> _digests;
+
+    public PlainServer(SecuritySettings settings)
+    {
+        _digests = JaasOptions
+            .Of(settings)
+            .Where(option => option.Key.StartsWith(UserPrefix, StringComparison.Ordinal))
+            .ToDictionary(option => option.Key[UserPrefix.Length..], option => DigestOf(option.Value), StringComparer.Ordinal);
+        if (_digests.Count == 0)
+            throw new InvalidDataException($"PLAIN has no users: name them in {JaasOptions.Key} as user_NAME=\"PASSWORD\".");
+    }
+
+    public bool Accepts(string user, string password) =>
+        CryptographicOperations.FixedTimeEquals(DigestOf(password), _digests.GetValueOrDefault(user, new byte[SHA256.HashSizeInBytes]))
+        && password.Length > 0;
+
+    public Task<SaslStep> RespondAsync(string message)
+    {
+        if (message.Split('\0', 4) is not [var authorizationId, { Length: > 0 } user, var password])
+            throw SaslNames.Malformed();
+        if (!Accepts(user, password))
+            throw SaslNames.WrongPassword(_digests.ContainsKey(user) ? user : null);
+        SaslNames.RefuseImpersonation(authorizationId, user);
+        return Task.FromResult<SaslStep>(new SaslStep.Success("", new Identity(Principal.User(user))));
+    }
+
+    private static byte[] DigestOf(string password) => SHA256.HashData(Encoding.UTF8.GetBytes(password));
+}

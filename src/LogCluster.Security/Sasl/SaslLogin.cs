@@ -1,0 +1,87 @@
+using System.Text;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Protocol;
+using LogCluster.Security.Settings;
+
+namespace LogCluster.Security.Sasl;
+
+/// <summary>Logs a client in with SaslHandshake and SaslAuthenticate (KIP-152). Thread-safe.</summary>
+public sealed class SaslLogin : ILogin
+{
+    /// <summary>Of both APIs: messages are wrapped, and the response has the length of the session.</summary>
+    private const short Version = 1;
+
+    private readonly Func<SaslExchange, Task> _converse;
+
+    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    /// <param name="mechanismKey">The key that names the mechanism.</param>
+    public SaslLogin(SecuritySettings settings, string mechanismKey, TimeProvider time)
+    {
+        OpenSsl.Require();
+        Mechanism = settings.Required(mechanismKey);
+        var own = settings.OfMechanism(Mechanism);
+        own.RefuseJavaClasses();
+        if (Mechanism == SaslNames.OAuthBearer)
+        {
+            _converse = new OAuthClient(own, time).RunAsync;
+            return;
+        }
+
+        var scram = ScramMechanism.Find(Mechanism);
+        if (scram is null && Mechanism != SaslNames.Plain)
+            throw SaslNames.Unsupported(mechanismKey, Mechanism);
+        var options = JaasOptions.Of(own);
+        if (!options.TryGetValue("username", out var user) || !options.TryGetValue("password", out var password))
+            throw new InvalidDataException($"A login with {Mechanism} needs username and password in {JaasOptions.Key}.");
+        var isToken = "true".Equals(options.GetValueOrDefault("tokenauth"), StringComparison.OrdinalIgnoreCase);
+        Account = isToken ? null : (user, password);
+        _converse = scram is null
+            ? exchange => exchange($"\0{user}\0{password}")
+            : new ScramClient(scram, user, password, isToken).RunAsync;
+    }
+
+    public string Mechanism { get; }
+
+    /// <summary>Null for a login with a token.</summary>
+    public (string User, string Password)? Account { get; }
+
+    /// <summary>Learns why a login was refused.</summary>
+    public Action<string>? Refused { get; init; }
+
+    public async Task<TimeSpan?> RunAsync(ILoginCalls connection)
+    {
+        var lifetimeMs = 0L;
+        try
+        {
+            using var offer = await connection.SendAsync(new SaslHandshakeRequest { Mechanism = Mechanism }, Version);
+            if (offer.Body.ErrorCode != ErrorCode.None)
+                throw new LoginException(
+                    offer.Body.Mechanisms is []
+                        ? "The listener has no SASL."
+                        : $"The listener offers {string.Join(", ", offer.Body.Mechanisms)}."
+                );
+            await _converse(ExchangeAsync);
+            return lifetimeMs > 0 ? TimeSpan.FromMilliseconds(int.CreateSaturating(lifetimeMs)) : null;
+        }
+        catch (LoginException e)
+        {
+            var sentence = $"Cannot log in to {connection.Remote} with {Mechanism}: {e.Message}";
+            Refused?.Invoke(sentence);
+            throw new LoginException(sentence, e);
+        }
+
+        async Task<string> ExchangeAsync(string message)
+        {
+            using var response = await connection.SendAsync(
+                new SaslAuthenticateRequest { AuthBytes = Encoding.UTF8.GetBytes(message) },
+                Version
+            );
+            if (response.Body.ErrorCode != ErrorCode.None)
+                throw new LoginException(Excerpt.Of(response.Body.ErrorMessage ?? $"{response.Body.ErrorCode}"));
+            lifetimeMs = response.Body.SessionLifetimeMs;
+            return Encoding.UTF8.GetString(response.Body.AuthBytes.Span);
+        }
+    }
+}

@@ -1,0 +1,144 @@
+using System.Buffers.Binary;
+using System.Text;
+using System.Text.Unicode;
+using LogCluster.Core;
+using LogCluster.Core.Wire;
+using LogCluster.Networking;
+using LogCluster.Protocol;
+
+namespace LogCluster.Security.Sasl;
+
+/// <summary>
+/// The logins of one accepted connection, as frames in and frames out. It awaits a handshake, then messages, and then lets requests pass
+/// until the session ends. A session with an end can begin again with a handshake, for the same user (KIP-368). After version 0 of the
+/// handshake the messages are bare frames. Not thread-safe, and unusable after a refusal.
+/// </summary>
+public sealed class SaslSession(SaslServer server, TimeProvider time)
+{
+    /// <summary>A client asks again if its first version was too new.</summary>
+    private const int VersionRequestsMax = 4;
+
+    private SaslOffer? _offer;
+    private SaslResponder? _next;
+    private bool _isBare;
+    private int _versionRequests;
+    private long _startedAt;
+    private TimeSpan? _lifetime;
+
+    /// <summary>Null before the first login.</summary>
+    public Identity? Identity { get; private set; }
+
+    /// <summary>Why the connection ends, for the log. The client learns less.</summary>
+    public string? Refusal { get; private set; }
+
+    /// <summary>Null lets the frame pass.</summary>
+    public ValueTask<GuardReply?> InspectAsync(ReadOnlyMemory<byte> frame)
+    {
+        Invariant.Check(Refusal is null);
+        if (_next is not null)
+            return _isBare ? AnswerAsync(header: null, frame) : ReadMessageAsync(frame);
+        if (Identity is not null && _lifetime is null)
+            return default;
+        var key = (ApiKey)(frame.Length < sizeof(short) ? -1 : BinaryPrimitives.ReadInt16BigEndian(frame.Span));
+        if (key == ApiKey.SaslHandshake)
+            return new(ShakeHands(frame));
+        if (Identity is not null)
+            return new(time.GetElapsedTime(_startedAt) < _lifetime ? null : Refuse($"The session of {Identity.Principal} has expired."));
+        _versionRequests++;
+        return new(
+            key == ApiKey.ApiVersions && _versionRequests <= VersionRequestsMax
+                ? null
+                : Refuse($"The client sent {key} without a login: it needs a security.protocol with SASL.")
+        );
+    }
+
+    private GuardReply ShakeHands(ReadOnlyMemory<byte> frame)
+    {
+        if (Read<SaslHandshakeRequest>(frame, ApiKey.SaslHandshake) is not var (header, request))
+            return Refuse("The SASL handshake is malformed.");
+        var offers = _offer is null ? server.Offers : [_offer];
+        _offer = offers.FirstOrDefault(offer => offer.Name == request.Mechanism);
+        (_next, _isBare) = (_offer?.First, header.RequestApiVersion == 0);
+        var names = offers.Select(offer => offer.Name).ToList();
+        var response = Write(
+            header,
+            new SaslHandshakeResponse
+            {
+                ErrorCode = _offer is null ? ErrorCode.UnsupportedSaslMechanism : ErrorCode.None,
+                Mechanisms = names,
+            }
+        );
+        return _offer is null ? Refuse($"The client asks for another mechanism than {string.Join(", ", names)}.", response) : new(response);
+    }
+
+    private ValueTask<GuardReply?> ReadMessageAsync(ReadOnlyMemory<byte> frame) =>
+        Read<SaslAuthenticateRequest>(frame, ApiKey.SaslAuthenticate) is var (header, request)
+            ? AnswerAsync(header, request.AuthBytes)
+            : new(Refuse("The client sent something else than SaslAuthenticate during its login."));
+
+    private async ValueTask<GuardReply?> AnswerAsync(RequestHeader? header, ReadOnlyMemory<byte> message)
+    {
+        Invariant.Check(_next is not null && _offer is not null);
+        try
+        {
+            var step = await _next(Utf8.IsValid(message.Span) ? Encoding.UTF8.GetString(message.Span) : throw SaslNames.Malformed());
+            var lifetimeMs = step is SaslStep.Success success ? Begin(success.Identity, _offer.SessionMax) : 0;
+            _next = (step as SaslStep.Challenge)?.Next;
+            var answer = Encoding.UTF8.GetBytes(step.Answer);
+            if (header is not null)
+                return new(Write(header, new SaslAuthenticateResponse { AuthBytes = answer, SessionLifetimeMs = lifetimeMs }));
+            var bare = Frame.Begin();
+            bare.WriteRaw(answer);
+            return new(bare);
+        }
+        catch (LoginException e)
+        {
+            var response = new SaslAuthenticateResponse
+            {
+                ErrorCode = ErrorCode.SaslAuthenticationFailed,
+                ErrorMessage = "Authentication failed: the credentials are not valid.",
+            };
+            return Refuse($"{_offer.Name}: {e.Message}", header is null ? null : Write(header, response));
+        }
+    }
+
+    /// <summary>Returns the length of the session in ms; 0 for no limit.</summary>
+    private long Begin(Identity identity, TimeSpan sessionMax)
+    {
+        if (Identity is not null && Identity.Principal != identity.Principal)
+            throw new LoginException($"The connection of {Identity.Principal} cannot become that of {identity.Principal}.");
+        var lifetime = identity.ExpiresAt - time.GetUtcNow();
+        if (lifetime <= TimeSpan.Zero)
+            throw new LoginException($"The token of {identity.Principal} has expired.");
+        if (sessionMax > TimeSpan.Zero && (lifetime is null || sessionMax < lifetime))
+            lifetime = sessionMax;
+        (Identity, _lifetime, _startedAt) = (identity, lifetime, time.GetTimestamp());
+        // Clients put it into timers of 32 bits.
+        return int.CreateSaturating(Math.Ceiling(lifetime?.TotalMilliseconds ?? 0));
+    }
+
+    private GuardReply Refuse(string reason, WireWriter? response = null)
+    {
+        Refusal = reason;
+        return new(response, IsLast: true);
+    }
+
+    private static (RequestHeader Header, TRequest Request)? Read<TRequest>(ReadOnlyMemory<byte> frame, ApiKey key)
+        where TRequest : IMessage<TRequest>
+    {
+        var reader = new WireReader(frame);
+        var header = RequestHeader.Read(ref reader);
+        if (reader.Failed || header.RequestApiKey != (short)key || !ApiVersions.Get(key).Supports(header.RequestApiVersion))
+            return null;
+        var request = TRequest.Read(ref reader, header.RequestApiVersion);
+        return reader.Failed ? null : (header, request);
+    }
+
+    private static WireWriter Write(RequestHeader header, IMessage response)
+    {
+        var frame = Frame.Begin();
+        ResponseHeader.Write(frame, (ApiKey)header.RequestApiKey, header.RequestApiVersion, header.CorrelationId);
+        response.Write(frame, header.RequestApiVersion);
+        return frame;
+    }
+}

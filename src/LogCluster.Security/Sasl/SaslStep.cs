@@ -1,0 +1,55 @@
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+
+namespace LogCluster.Security.Sasl;
+
+/// <summary>The server's answer to one message of a client. Throws <see cref="LoginException"/> with the reason for the log.</summary>
+public delegate Task<SaslStep> SaslResponder(string message);
+
+/// <summary>Sends one message of a client, and returns the server's answer. Throws <see cref="IOException"/>.</summary>
+public delegate Task<string> SaslExchange(string message);
+
+/// <summary>An answer of the server, and what follows it.</summary>
+public abstract record SaslStep(string Answer)
+{
+    public sealed record Challenge(string Answer, SaslResponder Next) : SaslStep(Answer);
+
+    public sealed record Success(string Answer, Identity Identity) : SaslStep(Answer);
+}
+
+/// <summary>Whom a login has proven the client to be.</summary>
+/// <param name="ExpiresAt">Of a token; null for a password.</param>
+public sealed record Identity(Principal Principal, DateTimeOffset? ExpiresAt = null, bool IsDelegated = false);
+
+/// <summary>The names that mechanisms and their messages share.</summary>
+public static class SaslNames
+{
+    public const string Plain = "PLAIN";
+    public const string OAuthBearer = "OAUTHBEARER";
+
+    internal static InvalidDataException Unsupported(string key, string mechanism) =>
+        new($"{key} names {mechanism}, which is not supported; there are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.");
+
+    /// <summary>A user in a message (RFC 5801, section 4).</summary>
+    internal static string Escape(string user) =>
+        user.Replace("=", "=3D", StringComparison.Ordinal).Replace(",", "=2C", StringComparison.Ordinal);
+
+    internal static string Unescape(string text)
+    {
+        var user = text.Replace("=2C", ",", StringComparison.Ordinal).Replace("=3D", "=", StringComparison.Ordinal);
+        return Escape(user) == text ? user : throw Malformed();
+    }
+
+    /// <summary>Nobody may act as another user (CVE-2017-12610).</summary>
+    internal static void RefuseImpersonation(string authorizationId, string own)
+    {
+        if (authorizationId.Length > 0 && authorizationId != own)
+            throw new LoginException("The client asks to act as another user.");
+    }
+
+    internal static LoginException Malformed() => new("A message of the login is malformed.");
+
+    /// <summary>An unknown name stays out of the log: it may be a password in the wrong field.</summary>
+    internal static LoginException WrongPassword(string? knownUser) =>
+        new(knownUser is null ? "The user or token is unknown." : $"The password of {knownUser} is wrong.");
+}

@@ -1,0 +1,105 @@
+using System.Security.Cryptography;
+using System.Text;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
+
+namespace LogCluster.Security.Sasl;
+
+/// <summary>Where SCRAM finds its secrets. Thread-safe.</summary>
+public interface IScramAccounts
+{
+    ScramCredential? FindUser(string name, ScramMechanism mechanism);
+
+    /// <summary>A delegation token (KIP-48), which may have expired.</summary>
+    (string Password, Identity Owner)? FindToken(string id);
+}
+
+/// <summary>The server's side of SCRAM (RFC 5802), without channel binding, as in Kafka. Thread-safe.</summary>
+public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts accounts)
+{
+    /// <summary>Real messages have some hundred characters. The first one stays in memory until the second arrives.</summary>
+    private const int MessageLengthMax = 4_096;
+
+    private readonly byte[] _decoyKey = RandomNumberGenerator.GetBytes(32);
+
+    /// <summary>Hashes the password with a fresh salt.</summary>
+    public static ScramCredential CredentialOf(ScramMechanism mechanism, string password, int iterations = ScramCredential.IterationsMin)
+    {
+        var salt = RandomNumberGenerator.GetBytes(32);
+        return ScramCredential.Of(mechanism, mechanism.SaltPassword(password, salt, iterations), salt, iterations);
+    }
+
+    /// <summary>For a client that sends the password itself.</summary>
+    public Task<bool> AcceptsAsync(string user, string password) =>
+        LoginThreads.RunAsync(() =>
+        {
+            var credential = accounts.FindUser(user, mechanism) ?? DecoyFor(user);
+            return IsKeyOf(credential, mechanism.ClientKey(mechanism.SaltPassword(password, credential.Salt, credential.Iterations)));
+        });
+
+    public async Task<SaslStep> RespondAsync(string message)
+    {
+        if (
+            Split(message)
+            is not [("n" or "y") and var binding, var authorizationId, ['n', '=', .. var name], ['r', '=', _, ..] nonce, .. var extensions]
+        )
+            throw SaslNames.Malformed();
+        SaslNames.RefuseImpersonation(authorizationId, $"a={name}");
+        var user = SaslNames.Unescape(name);
+        var (credential, identity) = await FindAsync(
+            user,
+            isToken: extensions.Contains("tokenauth=true", StringComparer.OrdinalIgnoreCase)
+        );
+        var (header, clientNonce) = ($"{binding},{authorizationId},", nonce[2..]);
+        var fullNonce = clientNonce + ScramClient.NewNonce();
+        var challenge = $"r={fullNonce},s={Convert.ToBase64String(credential.Salt)},i={credential.Iterations}";
+        var begun = new Begun(header, clientNonce, fullNonce, $"{message[header.Length..]},{challenge}", credential, identity);
+        return new SaslStep.Challenge(challenge, last => Task.FromResult<SaslStep>(Finish(begun, last)));
+    }
+
+    private SaslStep.Success Finish(Begun begun, string message)
+    {
+        var clientKey = new byte[mechanism.HashBytes];
+        if (Split(message) is not [['c', '=', .. var binding], ['r', '=', .. var nonce], .., ['p', '=', .. var proof]])
+            throw SaslNames.Malformed();
+        var isDecoded = Convert.TryFromBase64String(proof, clientKey, out var length);
+        if (!isDecoded || length != clientKey.Length || binding != Convert.ToBase64String(Encoding.UTF8.GetBytes(begun.Header)))
+            throw SaslNames.Malformed();
+        // librdkafka before 2.6.1 repeats its own nonce in front. That form still has the fresh one (CVE-2024-56128).
+        if (nonce != begun.Nonce && nonce != begun.ClientNonce + begun.Nonce)
+            throw new LoginException("The nonce is not that of this login.");
+        var transcript = Encoding.UTF8.GetBytes($"{begun.Transcript},{message[..message.LastIndexOf(',')]}");
+        ScramClient.Xor(clientKey, mechanism.Hmac(begun.Credential.StoredKey, transcript));
+        if (!IsKeyOf(begun.Credential, clientKey) || begun.Identity is null)
+            throw SaslNames.WrongPassword(begun.Identity?.Principal.Name);
+        return new($"v={Convert.ToBase64String(mechanism.Hmac(begun.Credential.ServerKey, transcript))}", begun.Identity);
+    }
+
+    private async Task<(ScramCredential Credential, Identity? Identity)> FindAsync(string name, bool isToken)
+    {
+        if (isToken && accounts.FindToken(name) is { } token)
+            return (await LoginThreads.RunAsync(() => CredentialOf(mechanism, token.Password)), token.Owner);
+        if (!isToken && accounts.FindUser(name, mechanism) is { } credential)
+            return (credential, new Identity(Principal.User(name)));
+        return (DecoyFor(name), null);
+    }
+
+    /// <summary>An unknown user fails at the same step as a wrong password.</summary>
+    private ScramCredential DecoyFor(string name) =>
+        new(HMACSHA256.HashData(_decoyKey, Encoding.UTF8.GetBytes(name)), new byte[mechanism.HashBytes], [], ScramCredential.IterationsMin);
+
+    private bool IsKeyOf(ScramCredential credential, byte[] clientKey) =>
+        CryptographicOperations.FixedTimeEquals(mechanism.Hash(clientKey), credential.StoredKey);
+
+    private static string[] Split(string message) => message.Length <= MessageLengthMax ? message.Split(',') : [];
+
+    private sealed record Begun(
+        string Header,
+        string ClientNonce,
+        string Nonce,
+        string Transcript,
+        ScramCredential Credential,
+        Identity? Identity
+    );
+}

@@ -1,0 +1,55 @@
+using System.Text.Json;
+using LogCluster.Networking;
+using LogCluster.Security.Settings;
+using Microsoft.IdentityModel.Tokens;
+
+namespace LogCluster.Security.Sasl;
+
+/// <summary>
+/// The public keys of an OAuth provider (RFC 7517). They are read for the first login, when they are old, and for an unknown key. While the
+/// provider is down the last ones count, so it holds up no start. Thread-safe.
+/// </summary>
+internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
+{
+    private const string Key = "sasl.oauthbearer.jwks.endpoint.url";
+
+    /// <summary>Strangers can invent keys, and must not flood the provider that way.</summary>
+    private static readonly TimeSpan PauseMin = TimeSpan.FromSeconds(5);
+
+    private readonly Lock _lock = new();
+    private readonly IdentityProvider _provider = new(settings, Key);
+    private readonly TimeSpan _ageMax = settings.Milliseconds("sasl.oauthbearer.jwks.endpoint.refresh.ms");
+    private volatile IList<SecurityKey> _keys = [];
+    private Task<string?>? _reading;
+    private long _readAt;
+
+    /// <summary>Throws <see cref="LoginException"/> if the key is unknown and the provider does not answer.</summary>
+    public async Task<IList<SecurityKey>> FindAsync(string keyId)
+    {
+        var isKnown = _keys.Any(key => keyId.Length == 0 || key.KeyId == keyId);
+        Task<string?> reading;
+        lock (_lock)
+        {
+            var age = time.GetElapsedTime(_readAt);
+            if (_reading is null || (_reading.IsCompleted && (age >= _ageMax || (!isKnown && age >= PauseMin))))
+                (_reading, _readAt) = (Task.Run(ReadAsync), time.GetTimestamp());
+            reading = _reading;
+        }
+
+        var fault = await reading;
+        return fault is null || isKnown ? _keys : throw new LoginException(fault);
+    }
+
+    private async Task<string?> ReadAsync()
+    {
+        try
+        {
+            _keys = new JsonWebKeySet(await _provider.ReadAsync()).GetSigningKeys();
+            return null;
+        }
+        catch (Exception e) when (e is LoginException or ArgumentException or JsonException)
+        {
+            return e is LoginException ? e.Message : $"{Key} has no JSON Web Key Set.";
+        }
+    }
+}

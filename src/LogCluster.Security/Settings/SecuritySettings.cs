@@ -1,0 +1,81 @@
+using System.Globalization;
+
+namespace LogCluster.Security.Settings;
+
+/// <summary>
+/// Kafka's keys for TLS and SASL, as one client, listener or mechanism sees them. Whatever reads them throws
+/// <see cref="InvalidDataException"/> with one plain sentence for a wrong value. Immutable.
+/// </summary>
+/// <param name="find">The value of a full key; null if it has none.</param>
+/// <param name="prefixes">Tried in this order before the key itself (KIP-103).</param>
+public sealed class SecuritySettings(Func<string, string?> find, params string[] prefixes)
+{
+    private const string KafkaPackage = "org.apache.kafka.common.security.";
+
+    private static readonly string[] ClassKeys =
+    [
+        "principal.builder.class",
+        "sasl.client.callback.handler.class",
+        "sasl.login.callback.handler.class",
+        "sasl.login.class",
+        "sasl.oauthbearer.jwt.retriever.class",
+        "sasl.oauthbearer.jwt.validator.class",
+        "sasl.server.callback.handler.class",
+        "security.providers",
+        "ssl.engine.factory.class",
+    ];
+
+    /// <summary>Kafka's own classes whose work is built in here.</summary>
+    private static readonly string[] BuiltIn =
+    [
+        "BrokerJwtValidator",
+        "ClientCredentialsJwtRetriever",
+        "DefaultJwtRetriever",
+        "DefaultJwtValidator",
+        "DefaultKafkaPrincipalBuilder",
+        "DefaultSslEngineFactory",
+        "FileJwtRetriever",
+        "OAuthBearerLoginCallbackHandler",
+        "OAuthBearerValidatorCallbackHandler",
+        "PlainServerCallbackHandler",
+    ];
+
+    public SecuritySettings OfListener(string name) => new(find, $"listener.name.{name.ToLowerInvariant()}.");
+
+    public SecuritySettings OfMechanism(string name) =>
+        prefixes is [var listener] ? new(find, $"{listener}{name.ToLowerInvariant()}.", listener) : this;
+
+    /// <summary>Null also for an empty value.</summary>
+    public string? Text(string key) => Raw(key) is { Length: > 0 } value ? value : null;
+
+    /// <summary>Keeps an empty value, which turns some checks off.</summary>
+    public string? Raw(string key) => Prefixed(key) ?? find(key);
+
+    /// <summary>The value that was set for this listener alone.</summary>
+    public string? Prefixed(string key) => prefixes.Select(prefix => find(prefix + key)).FirstOrDefault(value => value is not null);
+
+    public string Required(string key) => Text(key) ?? throw new InvalidDataException($"{key} is not set.");
+
+    public string[] List(string key) =>
+        (Text(key) ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+
+    /// <summary>For keys of a node, which has checked them and has defaults.</summary>
+    public int Number(string key) => int.CreateSaturating(long.Parse(Required(key), CultureInfo.InvariantCulture));
+
+    public TimeSpan Milliseconds(string key) => TimeSpan.FromMilliseconds(Number(key));
+
+    /// <summary>A plug-in may be all that keeps somebody out, so it must not be ignored.</summary>
+    public void RefuseJavaClasses()
+    {
+        foreach (var key in ClassKeys)
+        {
+            if (
+                Text(key) is { } name
+                && !(
+                    name.StartsWith(KafkaPackage, StringComparison.Ordinal) && BuiltIn.Contains(name.Split('.')[^1], StringComparer.Ordinal)
+                )
+            )
+                throw new InvalidDataException($"{key} is {name}, but LogCluster runs no Java classes.");
+        }
+    }
+}

@@ -1,0 +1,146 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using System.Text.RegularExpressions;
+using LogCluster.Security.Settings;
+using Org.BouncyCastle.Pkcs;
+using Org.BouncyCastle.Security;
+
+namespace LogCluster.Security.Tls;
+
+/// <summary>
+/// The content of a key store and a trust store at one moment. Each is PEM, PKCS12 or JKS, as its bytes say. Every call throws
+/// <see cref="InvalidDataException"/> with one plain sentence. Immutable.
+/// </summary>
+internal sealed partial class CertificateStores
+{
+    private const string KeyStore = "ssl.keystore";
+    private const string TrustStore = "ssl.truststore";
+
+    private readonly SecuritySettings _settings;
+    private readonly byte[]? _own;
+    private readonly byte[]? _trusted;
+
+    public CertificateStores(SecuritySettings settings)
+    {
+        _settings = settings;
+        _own = Read(KeyStore, "key", "certificate.chain");
+        _trusted = Read(TrustStore, "certificates");
+        // cert-manager and many others write the key into a file of its own.
+        if (IsPem(_own) && _own.AsSpan().IndexOf("PRIVATE KEY-----"u8) < 0 && settings.Text($"{KeyStore}.location") is { } path)
+            _own = [.. _own!, .. ReadFile(Path.ChangeExtension(path, "key"), $"the private key of {path}")];
+    }
+
+    public bool HasSameContent(CertificateStores other) =>
+        _own.AsSpan().SequenceEqual(other._own) && _trusted.AsSpan().SequenceEqual(other._trusted);
+
+    /// <summary>The own certificates, of which at least one has its private key; null without a key store.</summary>
+    public X509Certificate2Collection? OpenOwn()
+    {
+        var own = Open(KeyStore, _own);
+        return own is null || own.Any(certificate => certificate.HasPrivateKey)
+            ? own
+            : throw new InvalidDataException($"{NameOf(KeyStore)} has no certificate with a private key.");
+    }
+
+    /// <summary>Null without a trust store.</summary>
+    public X509Certificate2Collection? OpenTrusted() => Open(TrustStore, _trusted);
+
+    private byte[]? Read(string store, params string[] inlineKeys)
+    {
+        if (_settings.Text($"{store}.type")?.ToUpperInvariant() is { } type and not ("PEM" or "PKCS12" or "JKS"))
+            throw new InvalidDataException($"{store}.type is {type}; there are PEM, PKCS12 and JKS.");
+        var (inline, path) = (
+            string.Concat(inlineKeys.Select(key => _settings.Text($"{store}.{key}"))),
+            _settings.Text($"{store}.location")
+        );
+        if (inline.Length == 0)
+            return path is null ? null : ReadFile(path, $"{store}.location");
+        return path is null
+            ? Encoding.UTF8.GetBytes(inline)
+            : throw new InvalidDataException($"Only one of {store}.location and {store}.{inlineKeys[0]} can be set.");
+    }
+
+    private static byte[] ReadFile(string path, string purpose)
+    {
+        try
+        {
+            return File.ReadAllBytes(path);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new InvalidDataException($"Cannot read {purpose}: {e.Message}", e);
+        }
+    }
+
+    private X509Certificate2Collection? Open(string store, byte[]? content)
+    {
+        var password = _settings.Text($"{store}.password");
+        try
+        {
+            var certificates = content switch
+            {
+                null => null,
+                [0xFE, 0xED, 0xFE, 0xED, ..] => OpenJks(content, password, withKey: store == KeyStore),
+                _ when IsPem(content) => OpenPem(Encoding.UTF8.GetString(content), withKey: store == KeyStore),
+                _ => X509CertificateLoader.LoadPkcs12Collection(content, password),
+            };
+            return certificates is [] ? throw new InvalidDataException($"{NameOf(store)} has no certificate.") : certificates;
+        }
+        catch (Exception e) when (e is not InvalidDataException)
+        {
+            // BouncyCastle has no common type for the faults of a damaged file.
+            throw new InvalidDataException(
+                $"{NameOf(store)} cannot be opened: its password is wrong, or it is no intact PEM, PKCS12 or JKS.",
+                e
+            );
+        }
+    }
+
+    private X509Certificate2Collection OpenPem(string text, bool withKey)
+    {
+        // In a properties file PEM loses its line breaks.
+        var pem = Boundary().Replace(text, "\n$0\n");
+        var certificates = new X509Certificate2Collection();
+        certificates.ImportFromPem(pem);
+        if (!withKey || certificates.Count == 0)
+            return certificates;
+        var isEncrypted = pem.Contains("BEGIN ENCRYPTED", StringComparison.Ordinal);
+        try
+        {
+            certificates[0] = isEncrypted
+                ? X509Certificate2.CreateFromEncryptedPem(pem, pem, _settings.Required("ssl.key.password"))
+                : X509Certificate2.CreateFromPem(pem, pem);
+            return certificates;
+        }
+        catch (Exception e) when (e is CryptographicException or ArgumentException)
+        {
+            var otherCause = isEncrypted ? ", or ssl.key.password is wrong" : "";
+            throw new InvalidDataException($"{NameOf(KeyStore)} has no private key that belongs to its first certificate{otherCause}.", e);
+        }
+    }
+
+    private X509Certificate2Collection OpenJks(byte[] content, string? password, bool withKey)
+    {
+        var store = new JksStore();
+        using var stream = new MemoryStream(content);
+        if (password is null)
+            store.LoadUnchecked(stream);
+        else
+            store.Load(stream, password.AsSpan());
+        if (!withKey || store.Aliases.FirstOrDefault(store.IsKeyEntry) is not { } alias)
+            return [.. store.Aliases.Select(name => X509CertificateLoader.LoadCertificate(store.GetCertificate(name).GetEncoded()))];
+        var key = PrivateKeyInfoFactory.CreatePrivateKeyInfo(
+            store.GetKey(alias, (_settings.Text("ssl.key.password") ?? password).AsSpan())
+        );
+        var chain = store.GetCertificateChain(alias).Select(link => PemEncoding.WriteString("CERTIFICATE", link.GetEncoded()));
+        return OpenPem(string.Concat(chain) + PemEncoding.WriteString("PRIVATE KEY", key.GetEncoded()), withKey);
+    }
+
+    private string NameOf(string store) => _settings.Text($"{store}.location") ?? $"The text of {store}.*";
+
+    private static bool IsPem(ReadOnlySpan<byte> content) => content.IndexOf("-----BEGIN "u8) >= 0;
+
+    [GeneratedRegex("-----(?:BEGIN|END) [A-Z ]+-----")]
+    private static partial Regex Boundary();
+}

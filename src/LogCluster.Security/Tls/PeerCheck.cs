@@ -1,0 +1,85 @@
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using LogCluster.Core;
+
+namespace LogCluster.Security.Tls;
+
+/// <summary>Judges the certificate of the peer in one handshake, and keeps the reason for a refusal.</summary>
+/// <param name="trusted">Null for the authorities of the system.</param>
+internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfServer)
+{
+    private const X509ChainStatusFlags Unanchored = X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot;
+
+    /// <summary>The name that the certificate must have; null for any.</summary>
+    public string? Host { get; init; }
+
+    public bool IsOptional { get; init; }
+
+    /// <summary>One sentence; null unless the peer was refused.</summary>
+    public string? Fault { get; private set; }
+
+    /// <summary>Downloads nothing: the addresses would be those of a stranger.</summary>
+    public X509ChainPolicy CreatePolicy()
+    {
+        var policy = new X509ChainPolicy
+        {
+            RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
+            TrustMode = trusted is null ? X509ChainTrustMode.System : X509ChainTrustMode.CustomRootTrust,
+        };
+        policy.CustomTrustStore.AddRange(trusted ?? []);
+        policy.ApplicationPolicy.Add(new Oid(isOfServer ? "1.3.6.1.5.5.7.3.1" : "1.3.6.1.5.5.7.3.2"));
+        return policy;
+    }
+
+    public bool Judge(object _, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+    {
+        if (certificate is not X509Certificate2 shown || chain is null)
+            Fault = IsOptional && certificate is null ? null : "The peer has shown no certificate, but one is required.";
+        else if (FaultOf(shown, chain, errors) is { } fault)
+            Fault = $"The certificate {Printable(shown.Subject)} {fault}.";
+        return Fault is null;
+    }
+
+    private string? FaultOf(X509Certificate2 shown, X509Chain chain, SslPolicyErrors errors)
+    {
+        if (errors.HasFlag(SslPolicyErrors.RemoteCertificateChainErrors) && FaultOfChain(shown, chain) is { } fault)
+            return fault;
+        if (Host is null || !errors.HasFlag(SslPolicyErrors.RemoteCertificateNameMismatch))
+            return null;
+        var names = shown
+            .Extensions.OfType<X509SubjectAlternativeNameExtension>()
+            .SelectMany(all => all.EnumerateDnsNames().Concat(all.EnumerateIPAddresses().Select(address => $"{address}")));
+        return $"is not for {Host}, but for {Printable(string.Join(", ", names.DefaultIfEmpty("its common name")))}";
+    }
+
+    private string? FaultOfChain(X509Certificate2 shown, X509Chain chain)
+    {
+        var flags = chain.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, (all, one) => all | one.Status);
+        if ((flags & Unanchored) != X509ChainStatusFlags.NoError)
+        {
+            // As in Java, each certificate of a trust store is an anchor, not only a root.
+            if (!chain.ChainElements.Any(link => IsTrusted(link.Certificate)))
+                return $"was issued by {Printable(shown.Issuer)}, which is not trusted here (ssl.truststore.location)";
+            flags &= ~Unanchored;
+            if (flags == X509ChainStatusFlags.NoError)
+                return null;
+        }
+
+        return flags switch
+        {
+            X509ChainStatusFlags.NotTimeValid when shown.NotAfter < DateTime.Now => $"expired at {shown.NotAfter.ToUniversalTime():u}",
+            X509ChainStatusFlags.NotTimeValid when shown.NotBefore > DateTime.Now =>
+                $"is not valid before {shown.NotBefore.ToUniversalTime():u}",
+            X509ChainStatusFlags.NotTimeValid => "has an issuer that has expired or is not valid yet",
+            X509ChainStatusFlags.NotValidForUsage => $"lacks the extended key usage {(isOfServer ? "serverAuth" : "clientAuth")}",
+            _ => $"is invalid: {flags}",
+        };
+    }
+
+    private bool IsTrusted(X509Certificate2 link) =>
+        trusted is not null && trusted.Any(anchor => anchor.RawDataMemory.Span.SequenceEqual(link.RawDataMemory.Span));
+
+    private static string Printable(string text) => string.Concat(Excerpt.Of(text).Where(letter => !char.IsControl(letter)));
+}

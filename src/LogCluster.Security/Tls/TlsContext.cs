@@ -1,0 +1,195 @@
+using System.Net.Security;
+using System.Security.Authentication;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Security.Settings;
+
+namespace LogCluster.Security.Tls;
+
+/// <summary>
+/// The certificates and rules for the handshakes of one listener or client. A handshake reads the stores again, once a second at most.
+/// Open connections are not affected, and a store that cannot be used leaves the former one in force. Thread-safe.
+/// </summary>
+public sealed class TlsContext
+{
+    private static readonly TimeSpan ReloadInterval = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private readonly SecuritySettings _settings;
+    private readonly TimeProvider _time;
+    private readonly SslProtocols _protocols;
+    private readonly CipherSuitesPolicy? _ciphers;
+    private CertificateStores _stores;
+    private Material _material;
+    private string? _fault;
+    private long _readAt;
+
+    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    public TlsContext(SecuritySettings settings, TimeProvider time)
+    {
+        OpenSsl.Require();
+        (_settings, _time, _readAt) = (settings, time, time.GetTimestamp());
+        _protocols = ProtocolsOf(settings.List("ssl.enabled.protocols"));
+        if (settings.List("ssl.cipher.suites") is [_, ..] suites)
+            _ciphers = OperatingSystem.IsLinux()
+                ? new CipherSuitesPolicy(suites.Select(SuiteOf))
+                : throw new InvalidDataException("ssl.cipher.suites works only on Linux.");
+        _stores = new CertificateStores(settings);
+        _material = Material.Of(_stores);
+    }
+
+    /// <summary>Learns of each change of the stores: null if it is in force, otherwise why not.</summary>
+    public Action<string?>? Reloaded { get; init; }
+
+    /// <summary>When the own certificate, or an intermediate one of its chain, expires; null without a key store.</summary>
+    public DateTimeOffset? ExpiresAt =>
+        Refresh().Own is { } own
+            ? new DateTimeOffset(own.IntermediateCertificates.Append(own.TargetCertificate).Min(link => link.NotAfter.ToUniversalTime()))
+            : null;
+
+    internal bool HasTrustStore => _material.Trusted is not null;
+
+    /// <summary>The client's side. Throws <see cref="LoginException"/>.</summary>
+    public async Task ConnectAsync(SslStream stream, PeerAddress server)
+    {
+        var (options, check) = ForClient(server.Host);
+        try
+        {
+            await stream.AuthenticateAsClientAsync(options);
+        }
+        catch (Exception e) when (e is IOException || IsRefusal(e))
+        {
+            var reason = e is IOException ? "It closed the connection, as a listener without TLS does." : e.GetBaseException().Message;
+            throw new LoginException($"No TLS with {server}: {check.Fault ?? reason}", e);
+        }
+    }
+
+    /// <summary>For an HTTP client.</summary>
+    public SslClientAuthenticationOptions OptionsFor(string host) => ForClient(host).Options;
+
+    internal async Task AcceptAsync(SslStream stream, bool asksForCertificate, bool requiresCertificate)
+    {
+        var material = Refresh();
+        var check = new PeerCheck(material.Trusted, isOfServer: false) { IsOptional = !requiresCertificate };
+        try
+        {
+            await stream.AuthenticateAsServerAsync(
+                new SslServerAuthenticationOptions
+                {
+                    ServerCertificateContext = material.Own,
+                    ClientCertificateRequired = asksForCertificate,
+                    CertificateChainPolicy = check.CreatePolicy(),
+                    RemoteCertificateValidationCallback = check.Judge,
+                    EnabledSslProtocols = _protocols,
+                    CipherSuitesPolicy = _ciphers,
+                    AllowRenegotiation = false,
+                    // A resumed session would lack the intermediate certificates of its client.
+                    AllowTlsResume = false,
+                }
+            );
+        }
+        catch (Exception e) when (e is IOException || IsRefusal(e))
+        {
+            throw new LoginException(check.Fault ?? Explain(e), e);
+        }
+    }
+
+    private static string Explain(Exception failure) =>
+        failure.GetBaseException().Message switch
+        {
+            _ when failure is IOException => "The client left during the TLS handshake; it may not accept the certificate of this node.",
+            var text when text.Contains("alert", StringComparison.Ordinal) =>
+                $"The client refused the certificate or the TLS settings of this node ({text}).",
+            var text => $"The TLS handshake failed ({text}).",
+        };
+
+    /// <summary>The parser of a malformed hello throws more than the documented type.</summary>
+    private static bool IsRefusal(Exception e) =>
+        e is AuthenticationException or CryptographicException or ArgumentException or IndexOutOfRangeException or NotSupportedException;
+
+    private (SslClientAuthenticationOptions Options, PeerCheck Check) ForClient(string host)
+    {
+        var material = Refresh();
+        var check = new PeerCheck(material.Trusted, isOfServer: true)
+        {
+            Host = _settings.Raw("ssl.endpoint.identification.algorithm") is "" ? null : host,
+        };
+        var options = new SslClientAuthenticationOptions
+        {
+            TargetHost = host,
+            ClientCertificateContext = material.Own,
+            CertificateChainPolicy = check.CreatePolicy(),
+            RemoteCertificateValidationCallback = check.Judge,
+            EnabledSslProtocols = _protocols,
+            CipherSuitesPolicy = _ciphers,
+            AllowRenegotiation = false,
+            AllowTlsResume = false,
+        };
+        return (options, check);
+    }
+
+    private Material Refresh()
+    {
+        lock (_lock)
+        {
+            if (_time.GetElapsedTime(_readAt) < ReloadInterval)
+                return _material;
+            _readAt = _time.GetTimestamp();
+            try
+            {
+                // By content: Kubernetes swaps a link above the files, and tools keep times.
+                var stores = new CertificateStores(_settings);
+                if (stores.HasSameContent(_stores))
+                    return _material;
+                _stores = stores;
+                (_material, _fault) = (Material.Of(stores), null);
+                Reloaded?.Invoke(null);
+            }
+            catch (InvalidDataException e)
+            {
+                if (e.Message != _fault)
+                    Reloaded?.Invoke(e.Message);
+                _fault = e.Message;
+            }
+
+            return _material;
+        }
+    }
+
+    private static SslProtocols ProtocolsOf(string[] names)
+    {
+        var protocols = IfNamed("TLSv1.2", SslProtocols.Tls12) | IfNamed("TLSv1.3", SslProtocols.Tls13);
+        return protocols != SslProtocols.None
+            ? protocols
+            : throw new InvalidDataException("ssl.enabled.protocols must name TLSv1.2 or TLSv1.3.");
+
+        SslProtocols IfNamed(string name, SslProtocols protocol) =>
+            names.Length == 0 || names.Contains(name, StringComparer.Ordinal) ? protocol : SslProtocols.None;
+    }
+
+    private static TlsCipherSuite SuiteOf(string name) =>
+        Enum.TryParse<TlsCipherSuite>(name, out var suite)
+            ? suite
+            : throw new InvalidDataException($"ssl.cipher.suites names the unknown suite {name}.");
+
+    private sealed record Material(SslStreamCertificateContext? Own, X509Certificate2Collection? Trusted)
+    {
+        public static Material Of(CertificateStores stores)
+        {
+            var own = stores.OpenOwn();
+            try
+            {
+                return new(
+                    own is null ? null : SslStreamCertificateContext.Create(own.First(link => link.HasPrivateKey), own, offline: true),
+                    stores.OpenTrusted()
+                );
+            }
+            catch (Exception e) when (e is NotSupportedException or CryptographicException)
+            {
+                throw new InvalidDataException("The key store must have a certificate with an RSA or ECDSA key.", e);
+            }
+        }
+    }
+}

@@ -1,0 +1,35 @@
+using System.Net.Security;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Security.Settings;
+
+namespace LogCluster.Security.Tls;
+
+/// <summary>The server's side of TLS on one listener, and the users that certificates stand for. Thread-safe.</summary>
+public sealed class TlsServer
+{
+    private readonly TlsContext _context;
+    private readonly PrincipalRules _rules;
+    private readonly bool _asksForCertificate;
+
+    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    /// <param name="clientAuth">A value of <c>ssl.client.auth</c>; null for none.</param>
+    public TlsServer(TlsContext context, SecuritySettings settings, string? clientAuth)
+    {
+        (_context, _asksForCertificate, RequiresCertificate) = (context, clientAuth is not (null or "none"), clientAuth is "required");
+        _rules = new PrincipalRules(settings.Text(PrincipalRules.Key) ?? "DEFAULT");
+        if (context.ExpiresAt is null)
+            throw new InvalidDataException("TLS needs a certificate: set ssl.keystore.location.");
+        if (_asksForCertificate && !context.HasTrustStore)
+            throw new InvalidDataException("ssl.client.auth needs ssl.truststore.location, or any public certificate would be let in.");
+    }
+
+    public bool RequiresCertificate { get; }
+
+    /// <summary>Throws <see cref="LoginException"/>.</summary>
+    public Task AcceptAsync(SslStream stream) => _context.AcceptAsync(stream, _asksForCertificate, RequiresCertificate);
+
+    /// <summary>Throws <see cref="LoginException"/> if no rule names the user.</summary>
+    public Principal PrincipalOf(PeerCertificate? certificate) =>
+        certificate is null ? Principal.Anonymous : Principal.User(_rules.Apply(DistinguishedName.Of(certificate.Subject)));
+}
