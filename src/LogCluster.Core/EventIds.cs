@@ -109,4 +109,9 @@ public static class EventIds
     public const int TransactionsMoved = 7002;
     public const int TransactionTopicMissing = 7003;
     public const int TransactionTimedOut = 7004;
+
+    // 8100: audit
+    public const int AccessDenied = 8101;
+    public const int ChangeMade = 8102;
+    public const int ManyDenials = 8103;
 }

@@ -5,7 +5,7 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// Records of features that this node does not support: quotas, access control. Snapshots must contain them, or
+/// Records of features that this node does not support: quotas. Snapshots must contain them, or
 /// other kinds of nodes in the cluster would lose them. Immutable.
 /// </summary>
 public sealed class CarriedRecords
@@ -24,8 +24,6 @@ public sealed class CarriedRecords
         record switch
         {
             ClientQuotaRecord quota => quota.Remove ? Without(KeyOf(quota)) : Set(KeyOf(quota), quota),
-            AccessControlEntryRecord entry => Set($"acl {entry.Id}", entry),
-            RemoveAccessControlEntryRecord entry => Without($"acl {entry.Id}"),
             _ => this,
         };
 

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Metadata.Images;
@@ -37,6 +38,8 @@ public sealed record MetadataImage
     public long NextProducerId { get; init; }
 
     public CredentialsImage Credentials { get; init; } = CredentialsImage.Empty;
+
+    public AclImage Acls { get; init; } = AclImage.Empty;
 
     /// <summary>Records that this node keeps without using them.</summary>
     public CarriedRecords Carried { get; init; } = CarriedRecords.None;
@@ -89,6 +92,15 @@ public readonly record struct ConfigResource(sbyte Type, string Name) : ICompara
 
     /// <summary>The default for every broker without a value of its own.</summary>
     public static ConfigResource AllBrokers { get; } = new(BrokerType, "");
+
+    /// <summary>The resource whose ACLs apply.</summary>
+    public Resource Protected =>
+        Type switch
+        {
+            TopicType => Resource.Topic(Name),
+            GroupType => Resource.Group(Name),
+            _ => Resource.Cluster,
+        };
 
     public int CompareTo(ConfigResource other) => Type != other.Type ? Type.CompareTo(other.Type) : string.CompareOrdinal(Name, other.Name);
 

@@ -134,6 +134,7 @@ public sealed class MetadataImageBuilder
                 _image = _image with
                 {
                     Brokers = BrokerChanges.Apply(_image.Brokers, record),
+                    Acls = _image.Acls.With(record),
                     Credentials = _image.Credentials.With(record),
                     Carried = _image.Carried.With(record),
                 };

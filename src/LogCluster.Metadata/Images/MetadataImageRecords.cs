@@ -47,6 +47,8 @@ public static class MetadataImageRecords
             yield return carried;
         foreach (var credential in image.Credentials.Records())
             yield return credential;
+        foreach (var acl in image.Acls.Records())
+            yield return acl;
     }
 
     /// <summary>

@@ -1,0 +1,88 @@
+namespace LogCluster.Core.Security;
+
+/// <summary>One rule: it allows or denies a principal at a host an operation on the resources of a pattern (KIP-11, KIP-290).</summary>
+/// <param name="Name">The literal name <c>*</c> stands for all resources of the type.</param>
+/// <param name="Principal">Such as <c>User:alice</c>; <c>User:*</c> stands for everybody.</param>
+/// <param name="Host">A numeric address, or <c>*</c> for all.</param>
+public sealed record Acl(
+    ResourceType Type,
+    string Name,
+    PatternType Pattern,
+    string Principal,
+    string Host,
+    AclOperation Operation,
+    PermissionType Permission
+)
+{
+    public const string Wildcard = "*";
+
+    /// <summary>Such as <c>topic/orders</c>, or <c>topic/shop.*</c> for a prefix.</summary>
+    public string Resources => $"{new Resource(Type, Name)}{(Pattern == PatternType.Prefixed ? Wildcard : "")}";
+
+    public bool CoversName(string name) =>
+        Pattern == PatternType.Prefixed ? name.StartsWith(Name, StringComparison.Ordinal) : Name == name || Name == Wildcard;
+
+    /// <summary>A caller that may use or change a resource may also describe it. A denial implies nothing.</summary>
+    public bool Covers(AclOperation operation) =>
+        (Operation, operation) switch
+        {
+            (AclOperation.All, _) => true,
+            (AclOperation.Read or AclOperation.Write or AclOperation.Delete or AclOperation.Alter, AclOperation.Describe)
+            or (AclOperation.AlterConfigs, AclOperation.DescribeConfigs) => Permission == PermissionType.Allow,
+            _ => Operation == operation,
+        };
+
+    public override string ToString() =>
+        $"{AclWords.Of(Permission)} {Principal} {AclWords.Of(Operation)} {Resources}{(Host == Wildcard ? "" : $" from {Host}")}";
+}
+
+/// <summary>Selects ACLs to list or to delete. Null and <c>Any</c> match all; a wildcard matches only a wildcard.</summary>
+public sealed record AclFilter(
+    ResourceType Type = ResourceType.Any,
+    string? Name = null,
+    PatternType Pattern = PatternType.Any,
+    string? Principal = null,
+    string? Host = null,
+    AclOperation Operation = AclOperation.Any,
+    PermissionType Permission = PermissionType.Any
+)
+{
+    /// <summary>A part has a number that this version does not know.</summary>
+    public bool HasUnknown => !(IsKnown(Type) && IsKnown(Pattern) && IsKnown(Operation) && IsKnown(Permission));
+
+    public static AclFilter Exactly(Acl acl) =>
+        new(acl.Type, acl.Name, acl.Pattern, acl.Principal, acl.Host, acl.Operation, acl.Permission);
+
+    public bool Matches(Acl acl) =>
+        (Type == ResourceType.Any || Type == acl.Type)
+        && (Pattern is PatternType.Any or PatternType.Match || Pattern == acl.Pattern)
+        && (Name is null || (Pattern == PatternType.Match ? acl.CoversName(Name) : Name == acl.Name))
+        && (Principal is null || Principal == acl.Principal)
+        && (Host is null || Host == acl.Host)
+        && (Operation == AclOperation.Any || Operation == acl.Operation)
+        && (Permission == PermissionType.Any || Permission == acl.Permission);
+
+    private static bool IsKnown<T>(T value)
+        where T : struct, Enum => Enum.IsDefined(value) && !value.Equals(default(T));
+}
+
+/// <summary>
+/// With Kafka's numbers (KIP-290). Only filters have <see cref="Any"/>, and <see cref="Match"/>: all that cover the name.
+/// </summary>
+public enum PatternType
+{
+    Unknown,
+    Any,
+    Match,
+    Literal,
+    Prefixed,
+}
+
+/// <summary>With Kafka's numbers (KIP-140). <see cref="Any"/> is for filters only.</summary>
+public enum PermissionType
+{
+    Unknown,
+    Any,
+    Deny,
+    Allow,
+}

@@ -1,0 +1,57 @@
+using System.Collections.Immutable;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.Metadata.Images;
+
+/// <summary>The ACLs of the cluster (KIP-801). Immutable.</summary>
+public sealed class AclImage
+{
+    private readonly Lazy<AclSet> _set;
+
+    private AclImage(ImmutableSortedDictionary<Uuid, Acl> byId) => (ById, _set) = (byId, new(() => new AclSet(byId.Values)));
+
+    public static AclImage Empty { get; } = new(ImmutableSortedDictionary<Uuid, Acl>.Empty);
+
+    public ImmutableSortedDictionary<Uuid, Acl> ById { get; }
+
+    /// <summary>Built at its first use, so a replay of many records builds it once.</summary>
+    public AclSet Set => _set.Value;
+
+    /// <summary>Returns itself for a record of another kind.</summary>
+    public AclImage With(IMetadataRecord record) =>
+        record switch
+        {
+            AccessControlEntryRecord added => new(ById.SetItem(added.Id, AclOf(added))),
+            RemoveAccessControlEntryRecord removed => new(ById.Remove(removed.Id)),
+            _ => this,
+        };
+
+    /// <summary>The records for a snapshot.</summary>
+    public IEnumerable<IMetadataRecord> Records() => ById.Select(entry => RecordOf(entry.Key, entry.Value));
+
+    public static AccessControlEntryRecord RecordOf(Uuid id, Acl acl) =>
+        new()
+        {
+            Id = id,
+            ResourceType = (sbyte)acl.Type,
+            ResourceName = acl.Name,
+            PatternType = (sbyte)acl.Pattern,
+            Principal = acl.Principal,
+            Host = acl.Host,
+            Operation = (sbyte)acl.Operation,
+            PermissionType = (sbyte)acl.Permission,
+        };
+
+    private static Acl AclOf(AccessControlEntryRecord record) =>
+        new(
+            (ResourceType)record.ResourceType,
+            record.ResourceName,
+            (PatternType)record.PatternType,
+            record.Principal,
+            record.Host,
+            (AclOperation)record.Operation,
+            (PermissionType)record.PermissionType
+        );
+}
