@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Fetching;
 using LogCluster.Broker.Groups;
@@ -49,6 +50,7 @@ public sealed class BrokerNode(
     private ConnectionServer? _controllerServer;
     private BrokerService? _service;
 
+    private Authorizer? _authorizer;
     private volatile RecoveryProgress? _recovery;
     private volatile StopCheck? _stopCheck;
     private volatile DirectoryStalls? _stalls;
@@ -56,6 +58,12 @@ public sealed class BrokerNode(
     private volatile bool _isStopping;
 
     private ILogger Log => _logging.Of(LogArea.Node);
+
+    /// <summary>HTTP requests may need it before the start.</summary>
+    private Authorizer Authorizer =>
+        LazyInitializer.EnsureInitialized(ref _authorizer, () =>
+            new(policy: null, new AuditLog(_logging.Of(LogArea.Audit), time, _metrics?.Denials))
+        );
 
     public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
@@ -196,7 +204,7 @@ public sealed class BrokerNode(
             storage.IsBlank
             && settings.DiscoversItsCluster
             && (settings.MayCreateCluster || !settings.IsController || clusterId is not null);
-        _discovery = discovers ? new ClusterDiscovery(runtime, settings) : null;
+        _discovery = discovers ? new ClusterDiscovery(runtime, settings, Authorizer) : null;
         var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
         new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.Int(CopiedNode.RestoreKey))).RefuseOrRestore();
@@ -304,6 +312,7 @@ public sealed class BrokerNode(
             Time = time,
             Logging = _logging,
             Metadata = metadata,
+            Authorizer = Authorizer,
             Raft = quorum.Raft,
             ControllerClient = quorum.OpenClient("admin", timeout, timeout, waitsUntilApplied: true),
             Partitions = replicas.Partitions,
@@ -341,7 +350,7 @@ public sealed class BrokerNode(
         if (quorum.LocalController is not { } controller || settings.ControllerListeners.Count == 0)
             return null;
         var asController = environment with { AnswersAsController = true, ControllerClient = quorum.LocalClient() };
-        var table = new ApiTable(HandlerSet.ForController(asController, quorum.Endpoint, controller), _metrics?.Requests);
+        var table = new ApiTable(HandlerSet.ForController(asController, quorum.Endpoint, controller), Authorizer, _metrics?.Requests);
         var server = (runtime with { Network = runtime.Network.ForControllers() }).Serve(table, ControllerLimits(settings, runtime));
         foreach (var listener in settings.ControllerListeners)
             server.Listen(listener.Name, listener.Address);

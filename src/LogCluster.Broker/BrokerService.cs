@@ -49,7 +49,7 @@ internal sealed class BrokerService : IDisposable
             runtime.Time,
             runtime.Logging.Of(LogArea.Node)
         );
-        var table = new ApiTable(HandlerSet.ForBroker(environment, runtime.Random), environment.Metrics?.Requests)
+        var table = new ApiTable(HandlerSet.ForBroker(environment, runtime.Random), environment.Authorizer, environment.Metrics?.Requests)
         {
             Gate = _lifecycle.Gate,
         };

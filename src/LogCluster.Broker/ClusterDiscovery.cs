@@ -1,3 +1,4 @@
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Logging;
 using LogCluster.Broker.Requests;
 using LogCluster.Broker.Runtime;
@@ -15,7 +16,7 @@ namespace LogCluster.Broker;
 /// lowest id creates a new cluster, and the others join that. While a server does not respond, no cluster is created: that server may have
 /// the data of the existing one. Decision 0013 has the reasons. Used once, before a node formats its directories.
 /// </summary>
-internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings settings)
+internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings settings, Authorizer authorizer)
 {
     /// <summary>Of DescribeCluster: since this version a client can ask for controllers.</summary>
     private const short Version = 1;
@@ -36,7 +37,7 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
     /// <param name="limits">For the connections of other blank nodes.</param>
     public async Task<DiscoveredCluster> RunAsync(ConnectionLimits limits)
     {
-        var server = runtime.Serve(new ApiTable([new BlankControllerHandler(settings.Self)], metrics: null), limits);
+        var server = runtime.Serve(new ApiTable([new BlankControllerHandler(settings.Self)], authorizer, metrics: null), limits);
         foreach (var listener in settings.ControllerListeners)
             server.Listen(listener.Name, listener.Address);
         var clients = settings
@@ -155,6 +156,9 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
     /// <summary>DescribeCluster on a controller without a cluster: an empty cluster id, and the controller itself.</summary>
     private sealed class BlankControllerHandler(NodeId self) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
     {
+        protected override Verdict Authorize(DescribeClusterRequest request, RequestContext context) =>
+            RequireNode(context, fault => new() { ErrorCode = fault.Code });
+
         protected override ValueTask<DescribeClusterResponse?> HandleAsync(DescribeClusterRequest request, RequestContext context) =>
             new(
                 new DescribeClusterResponse

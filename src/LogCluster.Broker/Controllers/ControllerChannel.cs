@@ -45,35 +45,25 @@ internal sealed class ControllerChannel(QuorumPeers peers, INetwork network, str
         return errorOf(response.Body) == ErrorCode.NotController ? throw NotActive(controller) : response.Body;
     }
 
-    /// <summary>Forwards a client's request in the client's version: another version may lack fields that the request has.</summary>
+    /// <summary>Forwards a client's request in its name.</summary>
     public async Task<TResponse> ForwardAsync<TRequest, TResponse>(
         NodeId controller,
         IRequest<TRequest, TResponse> request,
-        short version,
+        ClientCall call,
         Func<TResponse, ErrorCode> errorOf
     )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
-        using var inner = new WireWriter();
-        RequestHeader.Write(inner, TRequest.Key, version, correlationId: 0, clientId);
-        request.Write(inner, version);
-        using var response = await CallAsync(
-            controller,
-            new EnvelopeRequest
-            {
-                RequestData = inner.WrittenMemory,
-                RequestPrincipal = Principal.Anonymous,
-                ClientHostAddress = Principal.AnyAddress,
-            }
-        );
+        using var response = await CallAsync(controller, call.Wrap(request));
         if (response.Body.ErrorCode == ErrorCode.NotController)
             throw NotActive(controller);
         if (response.Body.ErrorCode != ErrorCode.None || response.Body.ResponseData is not { } data)
             throw new LeaderUnavailableException($"Controller {controller} rejected {TRequest.Key}: {response.Body.ErrorCode}.");
-        var reader = new WireReader(data);
-        _ = ResponseHeader.Read(ref reader, TRequest.Key, version);
-        var answer = TResponse.Read(ref reader, version);
+        // Fields of bytes are slices of what they were read from, and the response outlives its frame.
+        var reader = new WireReader(data.ToArray());
+        _ = ResponseHeader.Read(ref reader, TRequest.Key, call.Version);
+        var answer = TResponse.Read(ref reader, call.Version);
         if (reader.Failed)
             throw new LeaderUnavailableException(
                 $"Controller {controller} answered {TRequest.Key} with a malformed message: {reader.Error}."
@@ -100,19 +90,4 @@ internal sealed class ControllerChannel(QuorumPeers peers, INetwork network, str
     private static LeaderUnavailableException NotActive(NodeId node) => new($"Node {node} is not the active controller.");
 
     public void Dispose() => _client.Dispose();
-}
-
-/// <summary>The user on whose behalf a request is forwarded (KIP-590). Without authentication that is always User:ANONYMOUS.</summary>
-internal static class Principal
-{
-    public static ReadOnlyMemory<byte> Anonymous { get; } = Write(new DefaultPrincipalData { Type = "User", Name = "ANONYMOUS" });
-
-    public static ReadOnlyMemory<byte> AnyAddress { get; } = new byte[4];
-
-    private static byte[] Write(DefaultPrincipalData principal)
-    {
-        using var writer = new WireWriter();
-        VersionPrefix.Write(writer, principal, version: 0);
-        return writer.WrittenMemory.ToArray();
-    }
 }

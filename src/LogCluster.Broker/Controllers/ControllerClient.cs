@@ -30,71 +30,71 @@ internal sealed class ControllerClient(
 
     private volatile bool _isDisposed;
 
-    public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request, short version) =>
+    public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,
-            version,
+            call,
             response => First(response.Topics, topic => topic.ErrorCode),
             machine => machine.CreateTopics(request)
         );
 
-    /// <summary>For a topic that this broker creates on behalf of a client.</summary>
+    /// <summary>For a topic that this broker creates in its own name.</summary>
     public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
-        CreateTopicsAsync(request, ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion);
+        SendCommandAsync(request, response => First(response.Topics, topic => topic.ErrorCode), machine => machine.CreateTopics(request));
 
-    public Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request, short version) =>
+    public Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,
-            version,
+            call,
             response => First(response.Responses, topic => topic.ErrorCode),
             machine => machine.DeleteTopics(request)
         );
 
-    public Task<CreatePartitionsResponse> CreatePartitionsAsync(CreatePartitionsRequest request, short version) =>
+    public Task<CreatePartitionsResponse> CreatePartitionsAsync(CreatePartitionsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,
-            version,
+            call,
             response => First(response.Results, topic => topic.ErrorCode),
             machine => machine.CreatePartitions(request)
         );
 
-    public Task<IncrementalAlterConfigsResponse> AlterConfigsAsync(IncrementalAlterConfigsRequest request, short version) =>
+    public Task<IncrementalAlterConfigsResponse> AlterConfigsAsync(IncrementalAlterConfigsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,
-            version,
+            call,
             response => First(response.Responses, resource => resource.ErrorCode),
             machine => machine.AlterConfigs(request)
         );
 
-    public Task<AlterConfigsResponse> AlterConfigsAsync(AlterConfigsRequest request, short version) =>
+    public Task<AlterConfigsResponse> AlterConfigsAsync(AlterConfigsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,
-            version,
+            call,
             response => First(response.Responses, resource => resource.ErrorCode),
             machine => machine.AlterConfigs(request)
         );
 
-    public Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request, short version) =>
-        ForwardCommandAsync(request, version, response => response.ErrorCode, machine => machine.ElectLeaders(request));
+    public Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request, ClientCall call) =>
+        ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.ElectLeaders(request));
 
     public Task<AlterPartitionReassignmentsResponse> AlterPartitionReassignmentsAsync(
         AlterPartitionReassignmentsRequest request,
-        short version
-    ) => ForwardCommandAsync(request, version, response => response.ErrorCode, machine => machine.AlterPartitionReassignments(request));
+        ClientCall call
+    ) => ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.AlterPartitionReassignments(request));
 
     public Task<ListPartitionReassignmentsResponse> ListPartitionReassignmentsAsync(
         ListPartitionReassignmentsRequest request,
-        short version
-    ) => ForwardCommandAsync(request, version, response => response.ErrorCode, machine => machine.ListPartitionReassignments(request));
+        ClientCall call
+    ) => ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.ListPartitionReassignments(request));
 
-    public Task<UpdateFeaturesResponse> UpdateFeaturesAsync(UpdateFeaturesRequest request, short version) =>
-        ForwardAsync(request, version, response => response.ErrorCode, local => local.UpdateFeaturesAsync(request));
+    public Task<UpdateFeaturesResponse> UpdateFeaturesAsync(UpdateFeaturesRequest request, ClientCall call) =>
+        ForwardAsync(request, call, response => response.ErrorCode, local => local.UpdateFeaturesAsync(request));
 
-    public Task<UnregisterBrokerResponse> UnregisterBrokerAsync(UnregisterBrokerRequest request, short version) =>
-        ForwardCommandAsync(request, version, response => response.ErrorCode, machine => machine.UnregisterBroker(request));
+    public Task<UnregisterBrokerResponse> UnregisterBrokerAsync(UnregisterBrokerRequest request, ClientCall call) =>
+        ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.UnregisterBroker(request));
 
-    public Task<DescribeQuorumResponse> DescribeQuorumAsync(DescribeQuorumRequest request, short version) =>
-        ForwardAsync(request, version, response => response.ErrorCode, local => Task.FromResult(local.Describe(request)));
+    public Task<DescribeQuorumResponse> DescribeQuorumAsync(DescribeQuorumRequest request, ClientCall call) =>
+        ForwardAsync(request, call, response => response.ErrorCode, local => Task.FromResult(local.Describe(request)));
 
     /// <summary>The metadata quorum, as its leader describes it.</summary>
     /// <param name="stopping">This node, if it announces its stop.</param>
@@ -102,17 +102,21 @@ internal sealed class ControllerClient(
     {
         var partition = new DescribeQuorumRequest.PartitionData { PartitionIndex = 0, StoppingNode = (stopping ?? NodeId.None).Value };
         var request = new DescribeQuorumRequest { Topics = [new() { TopicName = TopicNames.Metadata, Partitions = [partition] }] };
-        var response = await DescribeQuorumAsync(request, ApiVersions.Get(ApiKey.DescribeQuorum).HighestStableVersion);
+        var response = await SendAsync(
+            request,
+            response => response.Topics is [{ Partitions: [var only] }] ? OfLeader(only.ErrorCode) : response.ErrorCode,
+            local => Task.FromResult(local.Describe(request))
+        );
         return response.Topics is [{ Partitions: [{ ErrorCode: ErrorCode.None } described] }]
             ? described
             : throw new LeaderUnavailableException($"The controller does not describe its quorum: {response.ErrorCode}.");
     }
 
-    public Task<AddRaftVoterResponse> AddVoterAsync(AddRaftVoterRequest request, short version) =>
-        ForwardAsync(request, version, response => response.ErrorCode, local => local.AddVoterAsync(request));
+    public Task<AddRaftVoterResponse> AddVoterAsync(AddRaftVoterRequest request, ClientCall call) =>
+        ForwardAsync(request, call, response => response.ErrorCode, local => local.AddVoterAsync(request));
 
-    public Task<RemoveRaftVoterResponse> RemoveVoterAsync(RemoveRaftVoterRequest request, short version) =>
-        ForwardAsync(request, version, response => response.ErrorCode, local => local.RemoveVoterAsync(request));
+    public Task<RemoveRaftVoterResponse> RemoveVoterAsync(RemoveRaftVoterRequest request, ClientCall call) =>
+        ForwardAsync(request, call, response => response.ErrorCode, local => local.RemoveVoterAsync(request));
 
     /// <summary>For the controller on this node, which wants to become a voter.</summary>
     public Task<AddRaftVoterResponse> JoinVotersAsync(AddRaftVoterRequest request) =>
@@ -164,13 +168,13 @@ internal sealed class ControllerClient(
 
     private Task<TResponse> ForwardCommandAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> request,
-        short version,
+        ClientCall call,
         Func<TResponse, ErrorCode> errorOf,
         Func<ClusterController, Decision<TResponse>> command
     )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse> =>
-        ForwardAsync(request, version, errorOf, controller => controller.RunAsync((machine, _) => command(machine)));
+        ForwardAsync(request, call, errorOf, controller => controller.RunAsync((machine, _) => command(machine)));
 
     private Task<TResponse> SendCommandAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> request,
@@ -182,18 +186,18 @@ internal sealed class ControllerClient(
         SendAsync(request, errorOf, controller => controller.RunAsync((machine, _) => command(machine)));
 
     /// <summary>
-    /// Forwards a client's request, which came in <paramref name="version"/>. <paramref name="errorOf"/> returns where NOT_CONTROLLER would
-    /// be.
+    /// Forwards a client's request. This node has authorized it; a controller on another node does so again. <paramref name="errorOf"/>
+    /// returns where NOT_CONTROLLER would be.
     /// </summary>
     private Task<TResponse> ForwardAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> request,
-        short version,
+        ClientCall call,
         Func<TResponse, ErrorCode> errorOf,
         Func<LocalController, Task<TResponse>> here
     )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse> =>
-        RunOnActiveControllerAsync(here, controller => channel!.ForwardAsync(controller, request, version, errorOf));
+        RunOnActiveControllerAsync(here, controller => channel!.ForwardAsync(controller, request, call, errorOf));
 
     /// <summary>Sends a request of this broker itself. <paramref name="errorOf"/> returns the error of the whole response.</summary>
     private Task<TResponse> SendAsync<TRequest, TResponse>(

@@ -11,11 +11,12 @@ namespace LogCluster.Broker.Controllers;
 /// <param name="isOnlyNode">No other node is configured, so the replication factor may be smaller than configured.</param>
 internal sealed class TopicCreator(ControllerClient controller, MetadataCache metadata, NodeConfig config, bool isOnlyNode)
 {
-    /// <summary>For the request of a client, in its version.</summary>
-    public Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, short version) =>
-        controller.CreateTopicsAsync(Completed(request), version);
+    /// <summary>For the request of a client.</summary>
+    public Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, ClientCall call) =>
+        controller.CreateTopicsAsync(Completed(request), call);
 
-    public Task<CreateTopicsResponse> CreateWithDefaultsAsync(IEnumerable<string> names)
+    /// <param name="call">The client that wants the topics; null for those that this broker needs itself.</param>
+    public Task<CreateTopicsResponse> CreateWithDefaultsAsync(IEnumerable<string> names, ClientCall? call)
     {
         var topics = names.Select(name => new CreateTopicsRequest.CreatableTopic
         {
@@ -23,7 +24,10 @@ internal sealed class TopicCreator(ControllerClient controller, MetadataCache me
             NumPartitions = -1,
             ReplicationFactor = -1,
         });
-        return controller.CreateTopicsAsync(Completed(new() { Topics = [.. topics] }));
+        var request = Completed(new() { Topics = [.. topics] });
+        return call is { } client
+            ? controller.CreateTopicsAsync(request, client with { Version = ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion })
+            : controller.CreateTopicsAsync(request);
     }
 
     private CreateTopicsRequest Completed(CreateTopicsRequest request)

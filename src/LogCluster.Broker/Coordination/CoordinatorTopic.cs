@@ -28,7 +28,7 @@ internal sealed class CoordinatorTopic(
             return found;
         try
         {
-            var response = await creator.CreateWithDefaultsAsync([kind.Name]);
+            var response = await creator.CreateWithDefaultsAsync([kind.Name], call: null);
             if (response.Topics is [{ ErrorCode: ErrorCode.None or ErrorCode.TopicAlreadyExists }])
                 await metadata.WaitUntilAsync(image => image.FindTopic(kind.Name) is not null);
             else if (response.Topics is [var refused])

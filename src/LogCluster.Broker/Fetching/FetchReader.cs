@@ -1,5 +1,7 @@
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
@@ -14,6 +16,7 @@ namespace LogCluster.Broker.Fetching;
 /// <param name="replicaEpoch">The epoch of the replica's broker; -1 if the request has none.</param>
 internal sealed class FetchReader(
     BrokerEnvironment broker,
+    Access access,
     NodeId replica,
     long replicaEpoch,
     bool readCommitted,
@@ -32,6 +35,7 @@ internal sealed class FetchReader(
 
     public static FetchReader Of(
         BrokerEnvironment broker,
+        Access access,
         FetchRequest request,
         bool hasReplicaState,
         bool mayReadFromFollower,
@@ -43,6 +47,7 @@ internal sealed class FetchReader(
         var replica = id >= 0 ? new NodeId(id) : NodeId.None;
         return new FetchReader(
             broker,
+            access,
             replica,
             hasReplicaState ? request.ReplicaState?.ReplicaEpoch ?? InSyncMember.UnknownEpoch : InSyncMember.UnknownEpoch,
             request.IsolationLevel == ReadCommitted,
@@ -58,9 +63,20 @@ internal sealed class FetchReader(
     {
         var round = new FetchRound(targets.Count);
         var bytesLeft = bytesMax;
+        FetchKey? checkedTopic = null;
+        Fault? denial = null;
         foreach (var target in targets)
         {
             var key = target.Key;
+            // The partitions of a topic mostly follow each other.
+            if (!access.IsUnlimited && checkedTopic != key with { Partition = 0 })
+                (checkedTopic, denial) = (key with { Partition = 0 }, Check(key));
+            if (denial is not null)
+            {
+                round.Add(target, null, PartitionRead.Failed(denial.Code), isUrgent: true);
+                continue;
+            }
+
             var partition = target.Partition;
             if (partition is not { IsClosed: false })
                 target.Partition = partition = usesTopicIds
@@ -85,6 +101,14 @@ internal sealed class FetchReader(
         }
 
         return round;
+    }
+
+    /// <summary>A caller that only claims to be a replica gets the error of a topic, as in Kafka.</summary>
+    private Fault? Check(FetchKey key)
+    {
+        if (!IsReplica)
+            return access.CheckTopic(AclOperation.Read, usesTopicIds, key.TopicId, key.TopicName);
+        return access.Check(AclOperation.ClusterAction, Resource.Cluster) is null ? null : Resource.Topic(key.TopicName).Denial;
     }
 
     private PartitionRead Read(Partition partition, FetchTarget target, int limitBytes, bool minOneBatch, bool isFirst)

@@ -1,3 +1,4 @@
+using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -8,13 +9,16 @@ namespace LogCluster.Broker.Fetching;
 /// An incremental fetch session (KIP-227): the partitions that a client fetches, so that its requests have only changes. A partition whose
 /// records were sent moves to the end, so each gets its turn. One fetch at a time: see <see cref="FetchSessionCache"/>.
 /// </summary>
-internal sealed class FetchSession(int id, bool usesTopicIds, TimeProvider time)
+internal sealed class FetchSession(int id, Principal owner, bool usesTopicIds, TimeProvider time)
 {
     private readonly Dictionary<FetchKey, FetchTarget> _byKey = [];
     private volatile bool _isOvertaken;
     private bool _isClosed;
 
     public int Id { get; } = id;
+
+    /// <summary>No other user may continue or end the session: its responses name its topics.</summary>
+    public Principal Owner { get; } = owner;
 
     /// <summary>Whether the session names topics by id. It cannot change.</summary>
     public bool UsesTopicIds { get; } = usesTopicIds;

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 
@@ -46,13 +47,14 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
             session = null;
             if (request.SessionEpoch is FinalEpoch or InitialEpoch)
             {
-                TryRemove(request.SessionId);
+                if (_sessions.GetValueOrDefault(request.SessionId)?.Owner == connection.Caller.Principal)
+                    TryRemove(request.SessionId);
                 if (request.SessionEpoch == InitialEpoch)
-                    session = TryAdd(usesTopicIds);
+                    session = TryAdd(connection.Caller.Principal, usesTopicIds);
             }
             else
             {
-                if (!_sessions.TryGetValue(request.SessionId, out session))
+                if (!_sessions.TryGetValue(request.SessionId, out session) || session.Owner != connection.Caller.Principal)
                     return ErrorCode.FetchSessionIdNotFound;
                 if (session.UsesTopicIds != usesTopicIds)
                     return ErrorCode.FetchSessionTopicIdError;
@@ -124,7 +126,7 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
         return true;
     }
 
-    private FetchSession? TryAdd(bool usesTopicIds)
+    private FetchSession? TryAdd(Principal owner, bool usesTopicIds)
     {
         foreach (var idle in _sessions.Values.Where(other => !other.IsInUse && time.GetElapsedTime(other.LastUsed) > ExpireAfter).ToList())
             TryRemove(idle.Id);
@@ -140,7 +142,7 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
         {
             id = random.Next(1, int.MaxValue);
         } while (_sessions.ContainsKey(id));
-        return _sessions[id] = new FetchSession(id, usesTopicIds, time) { LastUsed = time.GetTimestamp() };
+        return _sessions[id] = new FetchSession(id, owner, usesTopicIds, time) { LastUsed = time.GetTimestamp() };
     }
 
     private bool TryEvict()

@@ -2,6 +2,7 @@ using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Requests;
 using LogCluster.Broker.Settings;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -33,8 +34,8 @@ internal sealed class AlterConfigsHandler(BrokerEnvironment node)
             resource.Configs.Find(config => config.Name == CordonedDirectories.Key)?.Value
         );
 
-    protected override Task<AlterConfigsResponse> SendAsync(ControllerClient controller, AlterConfigsRequest request, short version) =>
-        controller.AlterConfigsAsync(request, version);
+    protected override Task<AlterConfigsResponse> SendAsync(ControllerClient controller, AlterConfigsRequest request, ClientCall call) =>
+        controller.AlterConfigsAsync(request, call);
 
     protected override AlterConfigsResponse.AlterConfigsResourceResponse Answer(ConfigResource resource, Fault fault) =>
         new()
@@ -87,8 +88,8 @@ internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
     protected override Task<IncrementalAlterConfigsResponse> SendAsync(
         ControllerClient controller,
         IncrementalAlterConfigsRequest request,
-        short version
-    ) => controller.AlterConfigsAsync(request, version);
+        ClientCall call
+    ) => controller.AlterConfigsAsync(request, call);
 
     protected override IncrementalAlterConfigsResponse.AlterConfigsResourceResponse Answer(ConfigResource resource, Fault fault) =>
         new()
@@ -130,12 +131,19 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
 
     protected abstract RequestedChange Describe(TResource resource);
 
-    protected abstract Task<TResponse> SendAsync(ControllerClient controller, TRequest request, short version);
+    protected abstract Task<TResponse> SendAsync(ControllerClient controller, TRequest request, ClientCall call);
 
     protected abstract TResult Answer(ConfigResource resource, Fault fault);
 
     /// <summary>Changes loggers of this node, which no other node knows. Returns null when that is done.</summary>
     protected virtual Fault? ChangeLoggers(TRequest request, TResource resource) => UnknownType(ConfigResource.BrokerLoggerType);
+
+    protected override Verdict Authorize(TRequest request, RequestContext context) =>
+        Split(
+            ResourcesOf(request),
+            resource => context.Access.Check(AclOperation.AlterConfigs, Describe(resource).Resource.Protected),
+            (response, resource, fault) => ResultsOf(response).Add(Answer(Describe(resource).Resource, fault))
+        );
 
     protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context)
     {
@@ -160,7 +168,7 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
             return response;
         try
         {
-            results.AddRange(ResultsOf(await SendAsync(node.ControllerClient, request, context.Version)));
+            results.AddRange(ResultsOf(await SendAsync(node.ControllerClient, request, context.Call)));
         }
         catch (Exception e) when (e.IsControllerFault())
         {

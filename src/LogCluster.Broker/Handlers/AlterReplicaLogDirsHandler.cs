@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Storage.Directories;
 
@@ -12,7 +13,18 @@ namespace LogCluster.Broker.Handlers;
 internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker)
     : ApiHandler<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>
 {
-    protected override ValueTask<AlterReplicaLogDirsResponse?> HandleAsync(AlterReplicaLogDirsRequest request, RequestContext context)
+    protected override Verdict Authorize(AlterReplicaLogDirsRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault => Respond(request, (_, _) => fault.Code));
+
+    protected override IEnumerable<string> ChangesOf(AlterReplicaLogDirsRequest request, AlterReplicaLogDirsResponse response) =>
+        from topic in response.Results
+        where topic.Partitions.Exists(partition => partition.ErrorCode is ErrorCode.None or ErrorCode.ReplicaNotAvailable)
+        select $"chose log directories for topic/{topic.TopicName}";
+
+    protected override ValueTask<AlterReplicaLogDirsResponse?> HandleAsync(AlterReplicaLogDirsRequest request, RequestContext context) =>
+        new(Respond(request, Move));
+
+    private static AlterReplicaLogDirsResponse Respond(AlterReplicaLogDirsRequest request, Func<TopicPartition, string, ErrorCode> move)
     {
         var results = request
             .Dirs.SelectMany(directory =>
@@ -23,34 +35,32 @@ internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker)
                             (
                                 Topic: topic.Name,
                                 Index: index,
-                                Error: Move(new TopicPartition(topic.Name, index), Path.TrimEndingDirectorySeparator(directory.Path))
+                                Error: move(new TopicPartition(topic.Name, index), Path.TrimEndingDirectorySeparator(directory.Path))
                             )
                         )
                 )
             )
             .ToList();
-        return new(
-            new AlterReplicaLogDirsResponse
-            {
-                Results =
-                [
-                    .. results
-                        .GroupBy(result => result.Topic, StringComparer.Ordinal)
-                        .Select(topic => new AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult
-                        {
-                            TopicName = topic.Key,
-                            Partitions =
-                            [
-                                .. topic.Select(result => new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult
-                                {
-                                    PartitionIndex = result.Index,
-                                    ErrorCode = result.Error,
-                                }),
-                            ],
-                        }),
-                ],
-            }
-        );
+        return new AlterReplicaLogDirsResponse
+        {
+            Results =
+            [
+                .. results
+                    .GroupBy(result => result.Topic, StringComparer.Ordinal)
+                    .Select(topic => new AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult
+                    {
+                        TopicName = topic.Key,
+                        Partitions =
+                        [
+                            .. topic.Select(result => new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult
+                            {
+                                PartitionIndex = result.Index,
+                                ErrorCode = result.Error,
+                            }),
+                        ],
+                    }),
+            ],
+        };
     }
 
     private ErrorCode Move(TopicPartition name, string path)

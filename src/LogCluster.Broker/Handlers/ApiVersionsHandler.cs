@@ -13,6 +13,8 @@ namespace LogCluster.Broker.Handlers;
 /// </summary>
 internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<ApiVersionsRequest, ApiVersionsResponse>
 {
+    protected override Verdict Authorize(ApiVersionsRequest request, RequestContext context) => Allowed;
+
     protected override ValueTask<ApiVersionsResponse?> HandleAsync(ApiVersionsRequest request, RequestContext context)
     {
         if (context.Version >= 3 && !(IsSoftwareName(request.ClientSoftwareName) && IsSoftwareName(request.ClientSoftwareVersion)))

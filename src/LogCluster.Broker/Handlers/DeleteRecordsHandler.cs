@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -12,6 +13,31 @@ namespace LogCluster.Broker.Handlers;
 internal sealed class DeleteRecordsHandler(BrokerEnvironment broker) : ApiHandler<DeleteRecordsRequest, DeleteRecordsResponse>
 {
     private const long NoOffset = -1;
+
+    protected override Verdict Authorize(DeleteRecordsRequest request, RequestContext context) =>
+        Split(
+            request.Topics,
+            topic => context.Access.Check(AclOperation.Delete, Resource.Topic(topic.Name)),
+            (response, topic, fault) =>
+                response.Topics.Add(
+                    new()
+                    {
+                        Name = topic.Name,
+                        Partitions = topic.Partitions.ConvertAll(partition => new DeleteRecordsResponse.DeleteRecordsPartitionResult
+                        {
+                            PartitionIndex = partition.PartitionIndex,
+                            LowWatermark = NoOffset,
+                            ErrorCode = fault.Code,
+                        }),
+                    }
+                )
+        );
+
+    protected override IEnumerable<string> ChangesOf(DeleteRecordsRequest request, DeleteRecordsResponse response) =>
+        from topic in response.Topics
+        from partition in topic.Partitions
+        where partition.ErrorCode is ErrorCode.None or ErrorCode.RequestTimedOut
+        select $"deleted records of topic/{topic.Name}, partition {partition.PartitionIndex}";
 
     protected override async ValueTask<DeleteRecordsResponse?> HandleAsync(DeleteRecordsRequest request, RequestContext context)
     {

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -15,18 +16,21 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
 
     private sbyte OwnEndpointType => node.AnswersAsController ? ControllersEndpointType : BrokersEndpointType;
 
+    /// <summary>Every client needs the brokers, but only administrators need the controllers.</summary>
+    protected override Verdict Authorize(DescribeClusterRequest request, RequestContext context) =>
+        node.AnswersAsController
+            ? Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault =>
+                new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }
+            )
+            : Allowed;
+
     protected override ValueTask<DescribeClusterResponse?> HandleAsync(DescribeClusterRequest request, RequestContext context)
     {
         if (request.EndpointType != OwnEndpointType)
             return new(Reject(request.EndpointType, context.Version));
-        var response = new DescribeClusterResponse
-        {
-            EndpointType = EndpointTypeIn(context.Version),
-            ClusterId = node.ClusterId,
-            ClusterAuthorizedOperations = request.IncludeClusterAuthorizedOperations
-                ? AuthorizedOperations.OnCluster
-                : AuthorizedOperations.NotAsked,
-        };
+        var response = new DescribeClusterResponse { EndpointType = EndpointTypeIn(context.Version), ClusterId = node.ClusterId };
+        if (request.IncludeClusterAuthorizedOperations)
+            response.ClusterAuthorizedOperations = context.Access.OperationsOn(Resource.Cluster);
         if (node.AnswersAsController)
             AddControllers(response, context);
         else

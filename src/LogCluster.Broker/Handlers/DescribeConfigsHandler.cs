@@ -1,6 +1,7 @@
 using System.Globalization;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
@@ -19,6 +20,26 @@ internal sealed class DescribeConfigsHandler(BrokerEnvironment broker) : ApiHand
         "This most likely occurs because of a request being malformed by the client library or the message was sent to an "
             + "incompatible broker. See the broker logs for more details."
     );
+
+    protected override Verdict Authorize(DescribeConfigsRequest request, RequestContext context) =>
+        Split(
+            request.Resources,
+            resource =>
+                context.Access.Check(
+                    AclOperation.DescribeConfigs,
+                    new ConfigResource(resource.ResourceType, resource.ResourceName).Protected
+                ),
+            (response, resource, fault) =>
+                response.Results.Add(
+                    new()
+                    {
+                        ResourceType = resource.ResourceType,
+                        ResourceName = resource.ResourceName,
+                        ErrorCode = fault.Code,
+                        ErrorMessage = fault.Message,
+                    }
+                )
+        );
 
     protected override ValueTask<DescribeConfigsResponse?> HandleAsync(DescribeConfigsRequest request, RequestContext context) =>
         new(new DescribeConfigsResponse { Results = [.. request.Resources.Select(resource => Describe(resource, request))] });

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage.Directories;
@@ -15,6 +16,9 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
 {
     /// <summary>The first version with the size of the disk.</summary>
     private const short CapacityVersion = 4;
+
+    protected override Verdict Authorize(DescribeLogDirsRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Describe, Resource.Cluster), fault => new() { ErrorCode = fault.Code });
 
     protected override ValueTask<DescribeLogDirsResponse?> HandleAsync(DescribeLogDirsRequest request, RequestContext context)
     {

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Storage.Producers;
@@ -9,6 +10,16 @@ namespace LogCluster.Broker.Handlers;
 /// <summary>DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas.</summary>
 internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>
 {
+    protected override Verdict Authorize(DescribeProducersRequest request, RequestContext context) =>
+        Split(
+            request.Topics,
+            topic => context.Access.Check(AclOperation.Read, Resource.Topic(topic.Name)),
+            (response, topic, fault) =>
+                response.Topics.Add(
+                    new() { Name = topic.Name, Partitions = topic.PartitionIndexes.ConvertAll(index => Reject(index, fault)) }
+                )
+        );
+
     protected override ValueTask<DescribeProducersResponse?> HandleAsync(DescribeProducersRequest request, RequestContext context)
     {
         var response = new DescribeProducersResponse();

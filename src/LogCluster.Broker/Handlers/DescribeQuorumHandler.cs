@@ -1,6 +1,7 @@
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -11,11 +12,24 @@ internal sealed class DescribeQuorumHandler(BrokerEnvironment broker) : ApiHandl
     /// <summary>The first version with directories and nodes.</summary>
     private const short NodesVersion = 2;
 
+    /// <summary>Only a node may announce a stop, because that delays the stops of others.</summary>
+    protected override Verdict Authorize(DescribeQuorumRequest request, RequestContext context)
+    {
+        var announcesStop = request.Topics.Exists(topic =>
+            topic.Partitions.Exists(partition => partition.StoppingNode != NodeId.None.Value)
+        );
+        return Require(
+            context.Access.Check(AclOperation.Describe, Resource.Cluster)
+                ?? (announcesStop ? context.Access.Check(AclOperation.ClusterAction, Resource.Cluster) : null),
+            fault => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }
+        );
+    }
+
     protected override async ValueTask<DescribeQuorumResponse?> HandleAsync(DescribeQuorumRequest request, RequestContext context)
     {
         try
         {
-            return InVersion(await broker.ControllerClient.DescribeQuorumAsync(request, context.Version), context.Version);
+            return InVersion(await broker.ControllerClient.DescribeQuorumAsync(request, context.Call), context.Version);
         }
         catch (Exception e) when (e.IsControllerFault())
         {

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -15,6 +16,8 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker)
 {
     private readonly int _partitionsMax = broker.Config.Int("max.request.partition.size.limit");
 
+    protected override Verdict Authorize(DescribeTopicPartitionsRequest request, RequestContext context) => CheckedByHandler;
+
     protected override ValueTask<DescribeTopicPartitionsResponse?> HandleAsync(
         DescribeTopicPartitionsRequest request,
         RequestContext context
@@ -23,7 +26,7 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker)
         var image = broker.Metadata.Current;
         var names =
             request.Topics.Count == 0
-                ? image.Topics.Keys
+                ? image.Topics.Keys.Where(name => context.Access.Allows(AclOperation.Describe, Resource.Topic(name)))
                 : request.Topics.Select(topic => topic.Name).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
         var cursor = request.Cursor;
         if (cursor is not null && FaultOf(cursor, request) is { } fault)
@@ -33,9 +36,16 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker)
         var unknown = new List<DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic>();
         foreach (var name in names.Where(name => cursor is null || string.CompareOrdinal(name, cursor.TopicName) >= 0))
         {
+            if (context.Access.Check(AclOperation.Describe, Resource.Topic(name)) is { } denial)
+            {
+                unknown.Add(Reject(name, denial.Code));
+                continue;
+            }
+
+            var operations = context.Access.OperationsOn(Resource.Topic(name));
             if (image.FindTopic(name) is not { } topic)
             {
-                unknown.Add(Unknown(name));
+                unknown.Add(Unknown(name, operations));
                 continue;
             }
 
@@ -48,7 +58,7 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker)
 
             var page = topic.Partitions.Where(partition => partition.Key >= from).Take(left).ToList();
             left -= page.Count;
-            response.Topics.Add(Describe(image, topic, page));
+            response.Topics.Add(Describe(image, topic, operations, page));
             if (page.Count > 0 && page[^1].Key + 1 < topic.Partitions.Count)
             {
                 response.NextCursor = new() { TopicName = name, PartitionIndex = page[^1].Key + 1 };
@@ -69,16 +79,17 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker)
     private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic Reject(string name, ErrorCode error) =>
         new() { Name = name, ErrorCode = error };
 
-    private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic Unknown(string name)
+    private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic Unknown(string name, int operations)
     {
         var topic = Reject(name, TopicNames.FaultOf(name) is null ? ErrorCode.UnknownTopicOrPartition : ErrorCode.InvalidTopicException);
-        topic.TopicAuthorizedOperations = AuthorizedOperations.OnTopics;
+        topic.TopicAuthorizedOperations = operations;
         return topic;
     }
 
     private static DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic Describe(
         MetadataImage image,
         TopicImage topic,
+        int operations,
         IEnumerable<KeyValuePair<int, PartitionImage>> partitions
     ) =>
         new()
@@ -86,7 +97,7 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker)
             Name = topic.Name,
             TopicId = topic.Id,
             IsInternal = topic.IsInternal,
-            TopicAuthorizedOperations = AuthorizedOperations.OnTopics,
+            TopicAuthorizedOperations = operations,
             Partitions = [.. partitions.Select(partition => Describe(image, partition.Key, partition.Value))],
         };
 

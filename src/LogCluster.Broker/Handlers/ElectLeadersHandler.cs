@@ -1,6 +1,7 @@
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -13,11 +14,19 @@ internal sealed class ElectLeadersHandler(BrokerEnvironment broker) : ApiHandler
 {
     private const short ErrorVersion = 1;
 
+    protected override Verdict Authorize(ElectLeadersRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault => Fail(request, fault, context.Version));
+
+    protected override IEnumerable<string> ChangesOf(ElectLeadersRequest request, ElectLeadersResponse response) =>
+        from topic in response.ReplicaElectionResults
+        where topic.PartitionResult.Exists(partition => partition.ErrorCode == ErrorCode.None)
+        select $"elected leaders of topic/{topic.Topic}";
+
     protected override async ValueTask<ElectLeadersResponse?> HandleAsync(ElectLeadersRequest request, RequestContext context)
     {
         try
         {
-            return await broker.ControllerClient.ElectLeadersAsync(request, context.Version);
+            return await broker.ControllerClient.ElectLeadersAsync(request, context.Call);
         }
         catch (Exception e) when (e.IsControllerFault())
         {

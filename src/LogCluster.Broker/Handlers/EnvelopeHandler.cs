@@ -9,22 +9,27 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// Envelope 0 (KIP-590): a broker forwards the request of a client to the active controller, which handles it as if it had come to this
-/// listener. Only the APIs that Kafka's brokers forward are allowed.
+/// Envelope 0 (KIP-590): a broker forwards the request of a client to the active controller, which handles it as if that client had come to
+/// this listener. Only the APIs that Kafka's brokers forward are allowed.
 /// </summary>
 internal sealed class EnvelopeHandler(LocalController controller) : ApiHandler<EnvelopeRequest, EnvelopeResponse>
 {
+    protected override Verdict Authorize(EnvelopeRequest request, RequestContext context) =>
+        RequireNode(context, fault => new() { ErrorCode = fault.Code });
+
     protected override async ValueTask<EnvelopeResponse?> HandleAsync(EnvelopeRequest request, RequestContext context)
     {
-        if (!controller.IsActive)
+        if (!controller.IsActive || !context.Table.Authorizer.IsReady)
             return new EnvelopeResponse { ErrorCode = ErrorCode.NotController };
-        if (!IsForwardable(request.RequestData))
+        if (!IsForwardable(request.RequestData) || ClientCall.HostOf(request) is not { } host)
             return new EnvelopeResponse { ErrorCode = ErrorCode.InvalidRequest };
+        if (ClientCall.CallerOf(request, host) is not { } caller)
+            return new EnvelopeResponse { ErrorCode = ErrorCode.PrincipalDeserializationFailure };
         var frame = new PooledBuffer(request.RequestData.Length);
         request.RequestData.CopyTo(frame.Memory);
         try
         {
-            using var answer = await context.Table.Start(frame, context.Connection).Response;
+            using var answer = await context.Table.Start(frame, context.Connection, caller).Response;
             return new EnvelopeResponse { ResponseData = answer?.WrittenMemory[Frame.SizeFieldBytes..].ToArray() };
         }
         catch (InvalidFrameException)

@@ -52,6 +52,9 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
 
     public override bool IsPipelined => true;
 
+    /// <summary><see cref="FetchReader"/> checks before each read: a session and a long poll outlast changes of the ACLs.</summary>
+    protected override Verdict Authorize(FetchRequest request, RequestContext context) => CheckedByHandler;
+
     protected override ValueTask<FetchResponse?> HandleAsync(FetchRequest request, RequestContext context)
     {
         if (context.Connection.InFlight < PipelinedMax)
@@ -81,13 +84,14 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         {
             var reader = FetchReader.Of(
                 _broker,
+                context.Access,
                 request,
                 context.Version >= ReplicaStateVersion,
                 context.Version >= FollowerReadVersion,
                 usesTopicIds,
                 _bytesMax
             );
-            if (reader.IsReplica)
+            if (reader.IsReplica && context.Access.IsNode)
                 context.Connection.UseBudget(_broker.InterBrokerBudget);
             using var round = await ReadEnoughAsync(request, reader, session, session?.Targets ?? targets!, wait.Time, context.Connection);
             if (_broker.Metrics is { } metrics)

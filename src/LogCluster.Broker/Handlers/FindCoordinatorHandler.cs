@@ -4,6 +4,7 @@ using LogCluster.Broker.Logging;
 using LogCluster.Broker.Requests;
 using LogCluster.Broker.Transactions;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -40,12 +41,20 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
     private static CoordinatorTopic TopicOf(InternalTopic kind, BrokerEnvironment broker, Action<string> reportMissing) =>
         new(kind, broker.Metadata, broker.TopicCreator, broker.Config, reportMissing);
 
+    protected override Verdict Authorize(FindCoordinatorRequest request, RequestContext context) => CheckedByHandler;
+
     protected override async ValueTask<FindCoordinatorResponse?> HandleAsync(FindCoordinatorRequest request, RequestContext context)
     {
         var keys = context.Version < SeveralKeysVersion ? [request.Key] : request.CoordinatorKeys;
         var found = new List<FindCoordinatorResponse.Coordinator>(keys.Count);
         foreach (var key in keys)
-            found.Add(await FindAsync(request.KeyType, key, context.Connection));
+        {
+            var denial = Check(request.KeyType, key, context);
+            found.Add(
+                denial is null ? await FindAsync(request.KeyType, key, context.Connection) : Rejected(key, denial.Code, denial.Message!)
+            );
+        }
+
         if (context.Version >= SeveralKeysVersion)
             return new FindCoordinatorResponse { Coordinators = found };
         var only = found[0];
@@ -58,6 +67,14 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
             Port = only.Port,
         };
     }
+
+    private static Fault? Check(sbyte type, string key, RequestContext context) =>
+        type switch
+        {
+            GroupType => context.Access.Check(AclOperation.Describe, Resource.Group(key)),
+            TransactionType => context.Access.Check(AclOperation.Describe, Resource.TransactionalId(key)),
+            _ => context.Access.Check(AclOperation.ClusterAction, Resource.Cluster),
+        };
 
     private async ValueTask<FindCoordinatorResponse.Coordinator> FindAsync(sbyte type, string key, Connection connection) =>
         type switch

@@ -2,6 +2,7 @@ using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -38,6 +39,11 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
 {
     /// <summary>The first version in which the protocol may be null.</summary>
     private const short NullProtocolVersion = 7;
+
+    protected override Verdict Authorize(JoinGroupRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault =>
+            new() { ErrorCode = fault.Code, ProtocolName = context.Version < NullProtocolVersion ? "" : null }
+        );
 
     protected override async ValueTask<JoinGroupResponse?> HandleAsync(JoinGroupRequest request, RequestContext context)
     {
@@ -82,6 +88,9 @@ internal sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget wai
     /// <summary>The first version that must name type and protocol (KIP-559).</summary>
     private const short ProtocolVersion = 5;
 
+    protected override Verdict Authorize(SyncGroupRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
+
     protected override async ValueTask<SyncGroupResponse?> HandleAsync(SyncGroupRequest request, RequestContext context)
     {
         if (context.Version >= ProtocolVersion && (request.ProtocolType is null || request.ProtocolName is null))
@@ -106,6 +115,9 @@ internal sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget wai
 /// <summary>Heartbeat 0-4: keeps the session of a member. REBALANCE_IN_PROGRESS asks the member to join again.</summary>
 internal sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<HeartbeatRequest, HeartbeatResponse>
 {
+    protected override Verdict Authorize(HeartbeatRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
+
     protected override async ValueTask<HeartbeatResponse?> HandleAsync(HeartbeatRequest request, RequestContext context) =>
         await groups.HeartbeatAsync(request);
 }
@@ -115,6 +127,9 @@ internal sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Le
 {
     /// <summary>The first version that names several members.</summary>
     private const short SeveralMembersVersion = 3;
+
+    protected override Verdict Authorize(LeaveGroupRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<LeaveGroupResponse?> HandleAsync(LeaveGroupRequest request, RequestContext context)
     {
@@ -134,6 +149,13 @@ internal sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Le
 /// </summary>
 internal sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
 {
+    protected override Verdict Authorize(ListGroupsRequest request, RequestContext context) =>
+        context.Access.Allows(AclOperation.Describe, Resource.Cluster)
+            ? Allowed
+            : Filter(response =>
+                response.Groups.RemoveAll(group => !context.Access.Allows(AclOperation.Describe, Resource.Group(group.GroupId)))
+            );
+
     protected override async ValueTask<ListGroupsResponse?> HandleAsync(ListGroupsRequest request, RequestContext context) =>
         await groups.ListGroupsAsync(request);
 }
@@ -143,11 +165,18 @@ internal sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<Li
 /// </summary>
 internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandler<DescribeGroupsRequest, DescribeGroupsResponse>
 {
+    protected override Verdict Authorize(DescribeGroupsRequest request, RequestContext context) =>
+        Split(
+            request.Groups,
+            id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
+            (response, id, fault) => response.Groups.Add(new() { GroupId = id, ErrorCode = fault.Code })
+        );
+
     protected override async ValueTask<DescribeGroupsResponse?> HandleAsync(DescribeGroupsRequest request, RequestContext context)
     {
         var response = await groups.DescribeGroupsAsync(request, context.Version);
         foreach (var group in response.Groups.Where(group => request.IncludeAuthorizedOperations && group.ErrorCode == ErrorCode.None))
-            group.AuthorizedOperations = AuthorizedOperations.OnGroups;
+            group.AuthorizedOperations = context.Access.OperationsOn(Resource.Group(group.GroupId));
         return response;
     }
 }
@@ -155,6 +184,16 @@ internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandle
 /// <summary>DeleteGroups 0-2: deletes groups without members, together with their committed offsets.</summary>
 internal sealed class DeleteGroupsHandler(GroupCoordinator groups) : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
 {
+    protected override Verdict Authorize(DeleteGroupsRequest request, RequestContext context) =>
+        Split(
+            request.GroupsNames,
+            id => context.Access.Check(AclOperation.Delete, Resource.Group(id)),
+            (response, id, fault) => response.Results.Add(new() { GroupId = id, ErrorCode = fault.Code })
+        );
+
+    protected override IEnumerable<string> ChangesOf(DeleteGroupsRequest request, DeleteGroupsResponse response) =>
+        response.Results.Where(group => group.ErrorCode == ErrorCode.None).Select(group => $"deleted group/{group.GroupId}");
+
     protected override async ValueTask<DeleteGroupsResponse?> HandleAsync(DeleteGroupsRequest request, RequestContext context) =>
         await groups.DeleteGroupsAsync(request);
 }

@@ -51,6 +51,7 @@ internal static class HandlerSet
             new ApiVersionsHandler(node),
             new CreateTopicsHandler(node),
             new DeleteTopicsHandler(node),
+            new CreatePartitionsHandler(node),
             new DescribeConfigsHandler(node),
             new AlterConfigsHandler(node),
             new IncrementalAlterConfigsHandler(node),

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -13,6 +14,17 @@ internal sealed class InitProducerIdHandler(BrokerEnvironment broker) : ApiHandl
     private const long NoProducerId = -1;
     private const short NoProducerEpoch = -1;
     private const short FencedVersion = 4;
+
+    protected override Verdict Authorize(InitProducerIdRequest request, RequestContext context)
+    {
+        if (request.TransactionalId is not null)
+            return Require(context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId)), fault =>
+                Reject(fault.Code)
+            );
+        return context.Access.AllowsAny(AclOperation.Write, ResourceType.Topic)
+            ? Allowed
+            : Require(context.Access.Check(AclOperation.IdempotentWrite, Resource.Cluster), fault => Reject(fault.Code));
+    }
 
     protected override async ValueTask<InitProducerIdResponse?> HandleAsync(InitProducerIdRequest request, RequestContext context)
     {

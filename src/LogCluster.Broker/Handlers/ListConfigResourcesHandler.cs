@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 
@@ -20,6 +21,9 @@ internal sealed class ListConfigResourcesHandler(BrokerEnvironment broker)
         ConfigResource.ClientMetricsType,
         ConfigResource.GroupType,
     ];
+
+    protected override Verdict Authorize(ListConfigResourcesRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.DescribeConfigs, Resource.Cluster), fault => new() { ErrorCode = fault.Code });
 
     protected override ValueTask<ListConfigResourcesResponse?> HandleAsync(ListConfigResourcesRequest request, RequestContext context)
     {

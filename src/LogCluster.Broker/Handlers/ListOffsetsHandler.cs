@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -22,6 +23,29 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
 
     /// <summary>The first version with the leader epoch of the result (KIP-320).</summary>
     private const short LeaderEpochVersion = 4;
+
+    /// <summary>Only nodes see beyond the high watermark. Others are not refused, because some clients leave the replica id at 0.</summary>
+    protected override Verdict Authorize(ListOffsetsRequest request, RequestContext context)
+    {
+        if (request.ReplicaId != ConsumerReplicaId && !context.Access.IsNode)
+            request.ReplicaId = ConsumerReplicaId;
+        return Split(
+            request.Topics,
+            topic => context.Access.Check(AclOperation.Describe, Resource.Topic(topic.Name)),
+            (response, topic, fault) =>
+                response.Topics.Add(
+                    new()
+                    {
+                        Name = topic.Name,
+                        Partitions = topic.Partitions.ConvertAll(partition => new ListOffsetsResponse.ListOffsetsPartitionResponse
+                        {
+                            PartitionIndex = partition.PartitionIndex,
+                            ErrorCode = fault.Code,
+                        }),
+                    }
+                )
+        );
+    }
 
     protected override ValueTask<ListOffsetsResponse?> HandleAsync(ListOffsetsRequest request, RequestContext context)
     {
@@ -96,6 +120,26 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
 internal sealed class OffsetForLeaderEpochHandler(BrokerEnvironment broker)
     : ApiHandler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
 {
+    protected override Verdict Authorize(OffsetForLeaderEpochRequest request, RequestContext context) =>
+        context.Access.IsNode
+            ? Allowed
+            : Split(
+                request.Topics,
+                topic => context.Access.Check(AclOperation.Describe, Resource.Topic(topic.Topic)),
+                (response, topic, fault) =>
+                    response.Topics.Add(
+                        new()
+                        {
+                            Topic = topic.Topic,
+                            Partitions = topic.Partitions.ConvertAll(partition => new OffsetForLeaderEpochResponse.EpochEndOffset
+                            {
+                                Partition = partition.Partition,
+                                ErrorCode = fault.Code,
+                            }),
+                        }
+                    )
+            );
+
     protected override ValueTask<OffsetForLeaderEpochResponse?> HandleAsync(OffsetForLeaderEpochRequest request, RequestContext context)
     {
         var response = new OffsetForLeaderEpochResponse();

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -18,15 +19,19 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
 
     private readonly bool _autoCreate = broker.Config.Flag("auto.create.topics.enable");
 
+    protected override Verdict Authorize(MetadataRequest request, RequestContext context) => CheckedByHandler;
+
     protected override async ValueTask<MetadataResponse?> HandleAsync(MetadataRequest request, RequestContext context)
     {
         // Version 0 has no null list: there an empty one means all topics.
         var wanted = context.Version == 0 && request.Topics is { Count: 0 } ? null : request.Topics;
-        var failures = wanted is not null && _autoCreate && request.AllowAutoTopicCreation ? await CreateMissingAsync(wanted) : null;
+        var failures =
+            wanted is not null && _autoCreate && request.AllowAutoTopicCreation ? await CreateMissingAsync(wanted, context) : null;
         var image = broker.Metadata.Current;
+        var access = context.Access;
         var response = new MetadataResponse { ClusterId = broker.ClusterId };
         if (request.IncludeClusterAuthorizedOperations)
-            response.ClusterAuthorizedOperations = AuthorizedOperations.OnCluster;
+            response.ClusterAuthorizedOperations = access.OperationsOn(Resource.Cluster);
         foreach (var registered in image.Brokers.Values.Where(registered => !registered.IsFenced))
         {
             if (broker.Advertised.AddressOf(registered, context.Connection) is { } address)
@@ -43,27 +48,53 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
 
         response.ControllerId = broker.ControllerAmong([.. response.Brokers.Select(listed => listed.NodeId)]);
         response.Topics = wanted is null
-            ? [.. image.Topics.Values.Select(topic => Describe(image, topic))]
-            : [.. wanted.DistinctBy(topic => (topic.Name, topic.TopicId)).Select(topic => Find(image, topic, failures, context.Version))];
-        foreach (var topic in response.Topics.Where(_ => request.IncludeTopicAuthorizedOperations))
-            topic.TopicAuthorizedOperations = AuthorizedOperations.OnTopics;
+            ?
+            [
+                .. image
+                    .Topics.Values.Where(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)))
+                    .Select(topic => Describe(image, topic)),
+            ]
+            : [.. wanted.DistinctBy(topic => (topic.Name, topic.TopicId)).Select(topic => Find(image, topic, failures, context))];
+        foreach (
+            var topic in response.Topics.Where(topic =>
+                request.IncludeTopicAuthorizedOperations && topic.ErrorCode != ErrorCode.TopicAuthorizationFailed
+            )
+        )
+            topic.TopicAuthorizedOperations = access.OperationsOn(Resource.Topic(topic.Name ?? ""));
         return response;
     }
 
-    private async Task<SortedDictionary<string, ErrorCode>?> CreateMissingAsync(List<MetadataRequest.MetadataRequestTopic> wanted)
+    private async Task<SortedDictionary<string, ErrorCode>?> CreateMissingAsync(
+        List<MetadataRequest.MetadataRequestTopic> wanted,
+        RequestContext context
+    )
     {
         var image = broker.Metadata.Current;
         var missing = wanted
             .Where(topic => topic.TopicId.IsZero && topic.Name is not null && image.FindTopic(topic.Name) is null)
             .Select(topic => topic.Name!)
             .Distinct(StringComparer.Ordinal)
+            .Where(name => context.Access.Allows(AclOperation.Describe, Resource.Topic(name)))
             .ToList();
         if (missing.Count == 0)
             return null;
         var failures = new SortedDictionary<string, ErrorCode>(StringComparer.Ordinal);
+        foreach (var name in missing)
+        {
+            if (context.Access.CheckCreation(name) is { } denial)
+                failures[name] = denial.Code;
+        }
+
+        missing.RemoveAll(failures.ContainsKey);
+        if (missing.Count == 0)
+            return failures;
         try
         {
-            var created = await broker.TopicCreator.CreateWithDefaultsAsync(missing);
+            var created = await broker.TopicCreator.CreateWithDefaultsAsync(missing, context.Call);
+            if (context.IsAudited)
+                context.Audit(
+                    created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}")
+                );
             foreach (var result in created.Topics.Where(result => result.ErrorCode != ErrorCode.None))
                 failures[result.Name] =
                     result.ErrorCode == ErrorCode.InvalidTopicException ? result.ErrorCode : ErrorCode.UnknownTopicOrPartition;
@@ -84,22 +115,23 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
         MetadataImage image,
         MetadataRequest.MetadataRequestTopic wanted,
         SortedDictionary<string, ErrorCode>? failures,
-        short version
+        RequestContext context
     )
     {
         var byId = wanted.Name is null || !wanted.TopicId.IsZero;
         var topic = byId ? image.FindTopic(wanted.TopicId) : image.FindTopic(wanted.Name!);
-        if (topic is not null)
+        var denial = context.Access.CheckTopic(AclOperation.Describe, byId, wanted.TopicId, wanted.Name);
+        if (topic is not null && denial is null)
             return Describe(image, topic);
         var error =
             byId ? ErrorCode.UnknownTopicId
             : TopicNames.FaultOf(wanted.Name!) is not null ? ErrorCode.InvalidTopicException
             : failures is not null && failures.TryGetValue(wanted.Name!, out var failure) ? failure
             : ErrorCode.UnknownTopicOrPartition;
-        var unnamed = version >= NullNameVersion ? null : "";
+        var unnamed = context.Version >= NullNameVersion ? null : "";
         return new()
         {
-            ErrorCode = error,
+            ErrorCode = denial?.Code ?? error,
             Name = byId ? unnamed : wanted.Name,
             TopicId = wanted.TopicId,
         };

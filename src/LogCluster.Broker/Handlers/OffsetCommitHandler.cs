@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -12,6 +13,28 @@ internal sealed class OffsetCommitHandler(BrokerEnvironment broker) : ApiHandler
 {
     /// <summary>The first version with topic ids (KIP-516).</summary>
     private const short TopicIdVersion = 10;
+
+    protected override Verdict Authorize(OffsetCommitRequest request, RequestContext context)
+    {
+        var ofGroup = context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId));
+        return Split(
+            request.Topics,
+            topic => ofGroup ?? context.Access.CheckTopic(AclOperation.Read, context.Version >= TopicIdVersion, topic.TopicId, topic.Name),
+            (response, topic, fault) =>
+                response.Topics.Add(
+                    new()
+                    {
+                        Name = topic.Name,
+                        TopicId = topic.TopicId,
+                        Partitions = topic.Partitions.ConvertAll(partition => new OffsetCommitResponse.OffsetCommitResponsePartition
+                        {
+                            PartitionIndex = partition.PartitionIndex,
+                            ErrorCode = fault.Code,
+                        }),
+                    }
+                )
+        );
+    }
 
     protected override async ValueTask<OffsetCommitResponse?> HandleAsync(OffsetCommitRequest request, RequestContext context)
     {

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -10,6 +11,25 @@ namespace LogCluster.Broker.Handlers;
 /// </summary>
 internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler<OffsetDeleteRequest, OffsetDeleteResponse>
 {
+    protected override Verdict Authorize(OffsetDeleteRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Delete, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code })
+            .Then(() =>
+                Split(
+                    request.Topics,
+                    topic => context.Access.Check(AclOperation.Read, Resource.Topic(topic.Name)),
+                    (response, topic, fault) =>
+                    {
+                        if (response.ErrorCode == ErrorCode.None)
+                            response.Topics.Add(Reject(topic.Name, topic.Partitions, fault.Code));
+                    }
+                )
+            );
+
+    protected override IEnumerable<string> ChangesOf(OffsetDeleteRequest request, OffsetDeleteResponse response) =>
+        from topic in response.Topics
+        where topic.Partitions.Exists(partition => partition.ErrorCode == ErrorCode.None)
+        select $"deleted offsets of group/{request.GroupId} for topic/{topic.Name}";
+
     protected override async ValueTask<OffsetDeleteResponse?> HandleAsync(OffsetDeleteRequest request, RequestContext context)
     {
         var image = broker.Metadata.Current;
@@ -25,7 +45,7 @@ internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler
             if (there.Count > 0 || missing.Count == 0)
                 known.Add(new() { Name = topic.Name, Partitions = there });
             if (missing.Count > 0)
-                unknown.Add(Unknown(topic.Name, missing));
+                unknown.Add(Reject(topic.Name, missing, ErrorCode.UnknownTopicOrPartition));
 
             bool Exists(OffsetDeleteRequest.OffsetDeleteRequestPartition partition) =>
                 partitions?.ContainsKey(partition.PartitionIndex) == true;
@@ -50,9 +70,10 @@ internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler
         }
     }
 
-    private static OffsetDeleteResponse.OffsetDeleteResponseTopic Unknown(
+    private static OffsetDeleteResponse.OffsetDeleteResponseTopic Reject(
         string name,
-        List<OffsetDeleteRequest.OffsetDeleteRequestPartition> partitions
+        List<OffsetDeleteRequest.OffsetDeleteRequestPartition> partitions,
+        ErrorCode error
     ) =>
         new()
         {
@@ -62,7 +83,7 @@ internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler
                 .. partitions.Select(partition => new OffsetDeleteResponse.OffsetDeleteResponsePartition
                 {
                     PartitionIndex = partition.PartitionIndex,
-                    ErrorCode = ErrorCode.UnknownTopicOrPartition,
+                    ErrorCode = error,
                 }),
             ],
         };

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -18,12 +19,14 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
 
     private const long NoOffset = -1;
 
+    protected override Verdict Authorize(OffsetFetchRequest request, RequestContext context) => CheckedByHandler;
+
     protected override async ValueTask<OffsetFetchResponse?> HandleAsync(OffsetFetchRequest request, RequestContext context)
     {
         if (context.Version < SeveralGroupsVersion)
-            return await FetchOneAsync(request, context.Version);
+            return await FetchOneAsync(request, context);
         var running = request
-            .Groups.Select(group => FetchAsync(group.GroupId, group.Topics, request.RequireStable, context.Version >= TopicIdVersion))
+            .Groups.Select(group => FetchAllowedAsync(group.GroupId, group.Topics, request.RequireStable, context))
             .ToList();
         var response = new OffsetFetchResponse();
         foreach (var group in running)
@@ -31,18 +34,18 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
         return response;
     }
 
-    private async Task<OffsetFetchResponse> FetchOneAsync(OffsetFetchRequest request, short version)
+    private async Task<OffsetFetchResponse> FetchOneAsync(OffsetFetchRequest request, RequestContext context)
     {
         var topics = request.Topics?.Select(topic => new OffsetFetchRequest.OffsetFetchRequestTopics
         {
             Name = topic.Name,
             PartitionIndexes = topic.PartitionIndexes,
         });
-        var group = await FetchAsync(request.GroupId, topics?.ToList(), request.RequireStable, byId: false);
+        var group = await FetchAllowedAsync(request.GroupId, topics?.ToList(), request.RequireStable, context);
         if (group.ErrorCode == ErrorCode.None)
             return new OffsetFetchResponse { Topics = [.. group.Topics.Select(topic => Downgrade(topic.Name, topic.Partitions))] };
         var rejected = new OffsetFetchResponse { ErrorCode = group.ErrorCode };
-        if (version < GroupErrorVersion)
+        if (context.Version < GroupErrorVersion)
             rejected.Topics =
             [
                 .. request.Topics!.Select(topic =>
@@ -50,6 +53,30 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
                 ),
             ];
         return rejected;
+    }
+
+    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAllowedAsync(
+        string groupId,
+        List<OffsetFetchRequest.OffsetFetchRequestTopics>? asked,
+        bool requireStable,
+        RequestContext context
+    )
+    {
+        if (context.Access.Check(AclOperation.Describe, Resource.Group(groupId)) is { } fault)
+            return new() { GroupId = groupId, ErrorCode = fault.Code };
+        var byId = context.Version >= TopicIdVersion;
+        var byDenial = asked?.ToLookup(topic => context.Access.CheckTopic(AclOperation.Describe, byId, topic.TopicId, topic.Name));
+        var group = await FetchAsync(groupId, byDenial?[null].ToList(), requireStable, byId);
+        if (byDenial is null)
+            group.Topics.RemoveAll(topic => !context.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)));
+        else if (group.ErrorCode == ErrorCode.None)
+            group.Topics.AddRange(
+                from denied in byDenial
+                where denied.Key is not null
+                from topic in denied
+                select Rejected(topic, denied.Key!.Code)
+            );
+        return group;
     }
 
     private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAsync(
@@ -88,7 +115,9 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
         if (asked is null)
             NameById(group);
         else
-            group.Topics.AddRange(asked.Where(topic => image.FindTopic(topic.TopicId) is null).Select(Unknown));
+            group.Topics.AddRange(
+                asked.Where(topic => image.FindTopic(topic.TopicId) is null).Select(topic => Rejected(topic, ErrorCode.UnknownTopicId))
+            );
         return group;
     }
 
@@ -110,11 +139,15 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
             topic.TopicId = image.FindTopic(topic.Name)!.Id;
     }
 
-    private static OffsetFetchResponse.OffsetFetchResponseTopics Unknown(OffsetFetchRequest.OffsetFetchRequestTopics asked) =>
+    private static OffsetFetchResponse.OffsetFetchResponseTopics Rejected(
+        OffsetFetchRequest.OffsetFetchRequestTopics asked,
+        ErrorCode error
+    ) =>
         new()
         {
+            Name = asked.Name,
             TopicId = asked.TopicId,
-            Partitions = [.. asked.PartitionIndexes.Select(index => Rejected(index, ErrorCode.UnknownTopicId))],
+            Partitions = [.. asked.PartitionIndexes.Select(index => Rejected(index, error))],
         };
 
     private static OffsetFetchResponse.OffsetFetchResponsePartitions Rejected(int index, ErrorCode error) =>

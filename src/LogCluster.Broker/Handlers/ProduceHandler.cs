@@ -1,5 +1,7 @@
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -26,6 +28,43 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(30);
 
     public override bool IsPipelined => true;
+
+    protected override Verdict Authorize(ProduceRequest request, RequestContext context)
+    {
+        var access = context.Access;
+        var byId = context.Version >= TopicIdVersion;
+        var ofTransaction = request.TransactionalId is { } id ? access.Check(AclOperation.Write, Resource.TransactionalId(id)) : null;
+        // An allowed request allocates nothing here.
+        foreach (var topic in request.TopicData)
+        {
+            var denial = ofTransaction ?? access.CheckTopic(AclOperation.Write, byId, topic.TopicId, topic.Name);
+            if (denial is not null)
+                return Split(request, topic, denial, access, byId);
+        }
+
+        return Allowed;
+    }
+
+    /// <summary>The denial of the topic <paramref name="first"/> is counted already. That of a transaction is for all topics.</summary>
+    private static Verdict Split(ProduceRequest request, ProduceRequest.TopicProduceData first, Fault denial, Access access, bool byId) =>
+        Split(
+            request.TopicData,
+            topic =>
+                topic == first || denial.Code == ErrorCode.TransactionalIdAuthorizationFailed
+                    ? denial
+                    : access.CheckTopic(AclOperation.Write, byId, topic.TopicId, topic.Name),
+            (response, topic, fault) =>
+                response.Responses.Add(
+                    new()
+                    {
+                        Name = topic.Name,
+                        TopicId = topic.TopicId,
+                        PartitionResponses = topic.PartitionData.ConvertAll(data =>
+                            Describe(data.Index, ProduceResult.Refused(fault.Code))
+                        ),
+                    }
+                )
+        );
 
     protected override async ValueTask<ProduceResponse?> HandleAsync(ProduceRequest request, RequestContext context)
     {

@@ -37,6 +37,9 @@ internal static class QuorumApis
 /// <summary>Vote 0-2 (KIP-595), from version 2 on also a pre-vote (KIP-996): a candidate asks a voter.</summary>
 internal sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest, VoteResponse>
 {
+    protected override Verdict Authorize(VoteRequest request, RequestContext context) =>
+        RequireNode(context, fault => new() { ErrorCode = fault.Code });
+
     protected override async ValueTask<VoteResponse?> HandleAsync(VoteRequest request, RequestContext context)
     {
         if (!quorum.Wire.IsOurs(request.ClusterId))
@@ -62,6 +65,9 @@ internal sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest,
 /// <summary>BeginQuorumEpoch 0-1 (KIP-595): a new leader announces itself, from version 1 on with its address (KIP-853).</summary>
 internal sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<BeginQuorumEpochRequest, BeginQuorumEpochResponse>
 {
+    protected override Verdict Authorize(BeginQuorumEpochRequest request, RequestContext context) =>
+        RequireNode(context, fault => new() { ErrorCode = fault.Code });
+
     protected override async ValueTask<BeginQuorumEpochResponse?> HandleAsync(BeginQuorumEpochRequest request, RequestContext context)
     {
         if (!quorum.Wire.IsOurs(request.ClusterId))
@@ -89,6 +95,9 @@ internal sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<
 /// <summary>EndQuorumEpoch 0-1 (KIP-595): a leader resigns and names its preferred successors.</summary>
 internal sealed class EndQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<EndQuorumEpochRequest, EndQuorumEpochResponse>
 {
+    protected override Verdict Authorize(EndQuorumEpochRequest request, RequestContext context) =>
+        RequireNode(context, fault => new() { ErrorCode = fault.Code });
+
     protected override async ValueTask<EndQuorumEpochResponse?> HandleAsync(EndQuorumEpochRequest request, RequestContext context)
     {
         if (!quorum.Wire.IsOurs(request.ClusterId))

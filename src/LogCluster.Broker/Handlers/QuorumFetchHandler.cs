@@ -24,6 +24,9 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
 
     public override bool IsPipelined => true;
 
+    protected override Verdict Authorize(FetchRequest request, RequestContext context) =>
+        RequireNode(context, fault => new() { ErrorCode = fault.Code });
+
     protected override async ValueTask<FetchResponse?> HandleAsync(FetchRequest request, RequestContext context)
     {
         if (!quorum.Wire.IsOurs(request.ClusterId))
@@ -87,6 +90,9 @@ internal sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<Fet
 
     /// <summary>The largest part, whatever the request asks for.</summary>
     private static int BytesMax => Knob.Of(8 << 20, min: 256);
+
+    protected override Verdict Authorize(FetchSnapshotRequest request, RequestContext context) =>
+        RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
     protected override ValueTask<FetchSnapshotResponse?> HandleAsync(FetchSnapshotRequest request, RequestContext context)
     {

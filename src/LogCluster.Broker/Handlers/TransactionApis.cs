@@ -2,6 +2,7 @@ using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -45,6 +46,30 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
 
     /// <summary>Other brokers ask for many producers over one connection. Their commands are posted before the first wait.</summary>
     public override bool IsPipelined => true;
+
+    protected override Verdict Authorize(AddPartitionsToTxnRequest request, RequestContext context)
+    {
+        if (context.Version >= BrokerVersion)
+            return RequireNode(context, fault => new() { ErrorCode = fault.Code });
+        var topics = request.V3AndBelowTopics;
+        var ofTransaction = context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.V3AndBelowTransactionalId));
+        var denials = topics
+            .Select(topic => topic.Name)
+            .Distinct(StringComparer.Ordinal)
+            .ToDictionary(
+                name => name,
+                name => ofTransaction ?? context.Access.Check(AclOperation.Write, Resource.Topic(name)),
+                StringComparer.Ordinal
+            );
+        return Require(ofTransaction ?? denials.Values.FirstOrDefault(denial => denial is not null), _ =>
+            new()
+            {
+                ResultsByTopicV3AndBelow = Describe(topics, partition =>
+                    denials[partition.Topic]?.Code ?? Check(partition, ofBroker: false)
+                ),
+            }
+        );
+    }
 
     protected override async ValueTask<AddPartitionsToTxnResponse?> HandleAsync(AddPartitionsToTxnRequest request, RequestContext context)
     {
@@ -128,19 +153,19 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
     )
     {
         var asked = topics.SelectMany(topic => topic.Partitions.Select(partition => new TopicPartition(topic.Name, partition))).ToHashSet();
-        var image = broker.Metadata.Current;
-        var results = asked.ToDictionary(partition => partition, Check);
-        return results.Values.All(error => error == ErrorCode.OperationNotAttempted) ? await run(asked) : results;
 
-        ErrorCode Check(TopicPartition partition)
-        {
-            // Brokers may add __consumer_offsets, but never __transaction_state: a transaction there could never complete.
-            if (ofBroker ? partition.Topic == InternalTopic.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
-                return ErrorCode.TopicAuthorizationFailed;
-            return image.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true
-                ? ErrorCode.OperationNotAttempted
-                : ErrorCode.UnknownTopicOrPartition;
-        }
+        var results = asked.ToDictionary(partition => partition, partition => Check(partition, ofBroker));
+        return results.Values.All(error => error == ErrorCode.OperationNotAttempted) ? await run(asked) : results;
+    }
+
+    private ErrorCode Check(TopicPartition partition, bool ofBroker)
+    {
+        // Brokers may add __consumer_offsets, but never __transaction_state: a transaction there could never complete.
+        if (ofBroker ? partition.Topic == InternalTopic.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
+            return ErrorCode.TopicAuthorizationFailed;
+        return broker.Metadata.Current.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true
+            ? ErrorCode.OperationNotAttempted
+            : ErrorCode.UnknownTopicOrPartition;
     }
 
     private static List<AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult> Describe(
@@ -167,6 +192,13 @@ internal sealed class AddOffsetsToTxnHandler(BrokerEnvironment broker) : ApiHand
 
     private readonly CoordinatorTopic _offsetsTopic = FindCoordinatorHandler.OffsetsTopicOf(broker);
 
+    protected override Verdict Authorize(AddOffsetsToTxnRequest request, RequestContext context) =>
+        Require(
+            context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId))
+                ?? context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)),
+            fault => new() { ErrorCode = fault.Code }
+        );
+
     protected override async ValueTask<AddOffsetsToTxnResponse?> HandleAsync(AddOffsetsToTxnRequest request, RequestContext context)
     {
         // A producer looks for the coordinator of the group only after this request, so the topic may not exist yet.
@@ -189,6 +221,11 @@ internal sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHa
 
     private const short OwnEpochVersion = 5;
 
+    protected override Verdict Authorize(EndTxnRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId)), fault =>
+            new() { ErrorCode = fault.Code }
+        );
+
     protected override async ValueTask<EndTxnResponse?> HandleAsync(EndTxnRequest request, RequestContext context)
     {
         var response = await transactions.EndAsync(request, hasOwnEpoch: context.Version >= OwnEpochVersion);
@@ -210,10 +247,32 @@ internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHand
     /// </summary>
     public override bool IsPipelined => true;
 
+    /// <summary>Administrators abort hanging transactions with it (KIP-1037).</summary>
+    protected override Verdict Authorize(WriteTxnMarkersRequest request, RequestContext context) =>
+        context.Access.Allows(AclOperation.Alter, Resource.Cluster)
+            ? Allowed
+            : RequireNode(context, fault => new() { Markers = request.Markers.ConvertAll(marker => Reject(marker, fault)) });
+
+    private static WriteTxnMarkersResponse.WritableTxnMarkerResult Reject(WriteTxnMarkersRequest.WritableTxnMarker marker, Fault fault) =>
+        new()
+        {
+            ProducerId = marker.ProducerId,
+            Topics = marker.Topics.ConvertAll(topic => new WriteTxnMarkersResponse.WritableTxnMarkerTopicResult
+            {
+                Name = topic.Name,
+                Partitions = topic.PartitionIndexes.ConvertAll(index => new WriteTxnMarkersResponse.WritableTxnMarkerPartitionResult
+                {
+                    PartitionIndex = index,
+                    ErrorCode = fault.Code,
+                }),
+            }),
+        };
+
     protected override async ValueTask<WriteTxnMarkersResponse?> HandleAsync(WriteTxnMarkersRequest request, RequestContext context)
     {
         // Markers must not wait for memory that clients hold.
-        context.Connection.UseBudget(broker.InterBrokerBudget);
+        if (context.Access.IsNode)
+            context.Connection.UseBudget(broker.InterBrokerBudget);
         var writing = request.Markers.ConvertAll(asked =>
         {
             var end = new EndTransactionMarker(asked.TransactionResult, asked.CoordinatorEpoch);
@@ -258,6 +317,20 @@ internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHand
 internal sealed class DescribeTransactionsHandler(TransactionCoordinator transactions)
     : ApiHandler<DescribeTransactionsRequest, DescribeTransactionsResponse>
 {
+    protected override Verdict Authorize(DescribeTransactionsRequest request, RequestContext context) =>
+        Split(
+                request.TransactionalIds,
+                id => context.Access.Check(AclOperation.Describe, Resource.TransactionalId(id)),
+                (response, id, fault) => response.TransactionStates.Add(new() { TransactionalId = id, ErrorCode = fault.Code })
+            )
+            .Then(() =>
+                Filter(response =>
+                    response.TransactionStates.ForEach(state =>
+                        state.Topics.RemoveAll(topic => !context.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Topic)))
+                    )
+                )
+            );
+
     protected override async ValueTask<DescribeTransactionsResponse?> HandleAsync(
         DescribeTransactionsRequest request,
         RequestContext context
@@ -268,6 +341,13 @@ internal sealed class DescribeTransactionsHandler(TransactionCoordinator transac
 internal sealed class ListTransactionsHandler(TransactionCoordinator transactions)
     : ApiHandler<ListTransactionsRequest, ListTransactionsResponse>
 {
+    protected override Verdict Authorize(ListTransactionsRequest request, RequestContext context) =>
+        Filter(response =>
+            response.TransactionStates.RemoveAll(state =>
+                !context.Access.Allows(AclOperation.Describe, Resource.TransactionalId(state.TransactionalId))
+            )
+        );
+
     protected override async ValueTask<ListTransactionsResponse?> HandleAsync(ListTransactionsRequest request, RequestContext context) =>
         await transactions.ListAsync(request);
 }

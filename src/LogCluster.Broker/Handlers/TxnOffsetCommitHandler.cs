@@ -1,6 +1,7 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 
@@ -17,6 +18,20 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
 
     /// <summary>The first version with TRANSACTION_ABORTABLE.</summary>
     private const short AbortableVersion = 4;
+
+    protected override Verdict Authorize(TxnOffsetCommitRequest request, RequestContext context) =>
+        Require(
+                context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId))
+                    ?? context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)),
+                fault => Respond(request.Topics, _ => fault.Code)
+            )
+            .Then(() =>
+                Split(
+                    request.Topics,
+                    topic => context.Access.Check(AclOperation.Read, Resource.Topic(topic.Name)),
+                    (response, topic, fault) => response.Topics.AddRange(Respond([topic], _ => fault.Code).Topics)
+                )
+            );
 
     protected override async ValueTask<TxnOffsetCommitResponse?> HandleAsync(TxnOffsetCommitRequest request, RequestContext context)
     {

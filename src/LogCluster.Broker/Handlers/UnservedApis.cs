@@ -47,6 +47,8 @@ internal sealed class UnservedHandler<TRequest, TResponse>(Func<TRequest, ErrorC
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
+    protected override Verdict Authorize(TRequest request, RequestContext context) => Allowed;
+
     protected override ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context) =>
         new(reject(request, ErrorCode.UnsupportedVersion));
 }

@@ -15,6 +15,7 @@ public enum LogArea
     Groups,
     Network,
     Transactions,
+    Audit,
 }
 
 /// <summary>

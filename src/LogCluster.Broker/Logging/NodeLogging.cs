@@ -27,8 +27,9 @@ internal sealed class NodeLogging
     {
         private readonly RepeatedEvents _repeated = new(output, time);
 
-        /// <summary>Each of these names another loss, and its source already limits how often it repeats.</summary>
-        private static bool IsNeverLeftOut(EventId eventId) => eventId.Id is EventIds.UnexpectedFailure or EventIds.CommittedRecordsLost;
+        /// <summary>Each of these names another loss or is for the audit, and its source already limits how often it repeats.</summary>
+        private static bool IsNeverLeftOut(EventId eventId) =>
+            eventId.Id is EventIds.UnexpectedFailure or EventIds.CommittedRecordsLost or EventIds.AccessDenied or EventIds.ChangeMade;
 
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => output.BeginScope(state);

@@ -57,6 +57,8 @@ public sealed class BrokerMetrics
         foreach (var result in Enum.GetValues<TransactionResult>())
             CountEnded(0, result);
         Failures = _meter.CreateCounter<long>("logcluster.failures", null, "Unexpected failures from which a part of the node recovered.");
+        Denials = _meter.CreateCounter<long>("logcluster.authorization.denials", null, "Operations that the authorizer denied.");
+        Denials.Add(0);
     }
 
     internal RequestMetrics Requests { get; }
@@ -68,6 +70,8 @@ public sealed class BrokerMetrics
     internal ClusterMetrics Cluster { get; }
 
     internal Counter<long> Failures { get; }
+
+    internal Counter<long> Denials { get; }
 
     /// <summary>These instruments are read when somebody collects them.</summary>
     internal void Observe(PartitionTable partitions, ConnectionServer connections, IEnumerable<MemoryBudget> budgets)

@@ -1,3 +1,6 @@
+using LogCluster.Broker.Authorization;
+using LogCluster.Broker.Controllers;
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
@@ -18,7 +21,9 @@ internal interface IApiHandler
     ValueTask<WireWriter?> RunAsync(RequestContext context, ref WireReader reader);
 }
 
-/// <summary>The common part of all handlers: decode, handle, encode. Stateless between requests; many connections use it at once.</summary>
+/// <summary>
+/// The common part of all handlers: decode, authorize, handle, encode. Stateless between requests; many connections use it at once.
+/// </summary>
 internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
@@ -26,6 +31,43 @@ internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     public ApiKey Key => TRequest.Key;
 
     public virtual bool IsPipelined => false;
+
+    /// <summary>The whole request goes on to <see cref="HandleAsync"/>.</summary>
+    protected static Verdict Allowed => default;
+
+    /// <summary>The same, but the handler checks each resource where it meets it.</summary>
+    protected static Verdict CheckedByHandler => default;
+
+    /// <summary>The access that the request needs. Not called for a caller whose access is unlimited.</summary>
+    protected abstract Verdict Authorize(TRequest request, RequestContext context);
+
+    /// <summary>For the audit log: what the request has changed, each a phrase such as "deleted topic/orders". Never a secret.</summary>
+    protected virtual IEnumerable<string> ChangesOf(TRequest request, TResponse response) => [];
+
+    /// <summary>All or nothing: with a denial, the request gets the response of <paramref name="reject"/>.</summary>
+    protected static Verdict Require(Fault? denial, Func<Fault, TResponse> reject) => denial is null ? Allowed : new(reject(denial), null);
+
+    /// <summary>Only for callers with CLUSTER_ACTION.</summary>
+    protected static Verdict RequireNode(RequestContext context, Func<Fault, TResponse> reject) =>
+        Require(context.Access.Check(AclOperation.ClusterAction, Resource.Cluster), reject);
+
+    /// <summary>Removes from the response what the caller may not see.</summary>
+    protected static Verdict Filter(Action<TResponse> filter) => new(null, filter);
+
+    /// <summary>
+    /// Removes the denied <paramref name="resources"/> from the request, so the handler never sees them. <paramref name="reject"/> later
+    /// adds the result of each to the handler's response.
+    /// </summary>
+    protected static Verdict Split<T>(List<T> resources, Func<T, Fault?> check, Action<TResponse, T, Fault> reject)
+    {
+        var results = resources.ConvertAll(resource => (Resource: resource, Denial: check(resource)));
+        var denied = results.FindAll(result => result.Denial is not null);
+        if (denied.Count == 0)
+            return Allowed;
+        resources.Clear();
+        resources.AddRange(results.Where(result => result.Denial is null).Select(result => result.Resource));
+        return new(null, response => denied.ForEach(result => reject(response, result.Resource, result.Denial!)));
+    }
 
     /// <summary>Null sends no response.</summary>
     protected abstract ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context);
@@ -44,11 +86,40 @@ internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     {
         try
         {
-            return await HandleAsync(request, context) is { } response ? context.Write(response, context.Version) : null;
+            var verdict = context.Access.IsUnlimited ? Allowed : Authorize(request, context);
+            // Clients take a denial for final, but retry after a closed connection.
+            if (!verdict.IsAllowed && !context.Table.Authorizer.IsReady)
+                throw new InvalidFrameException(
+                    $"{context.Caller.Principal} is not in super.users, and this node has not loaded the ACLs yet."
+                );
+            var response = verdict.Refusal ?? await HandleAsync(request, context);
+            if (response is null)
+                return verdict.IsAllowed ? null : throw new InvalidFrameException($"A {Key} request without a response was denied.");
+            if (verdict.Refusal is null && context.IsAudited)
+                context.Audit(ChangesOf(request, response));
+            verdict.Amend?.Invoke(response);
+            return context.Write(response, context.Version);
         }
         finally
         {
             context.ReleaseRequest();
+        }
+    }
+
+    /// <summary>What becomes of a request after its access has been checked.</summary>
+    /// <param name="Refusal">The whole response; the handler does not run.</param>
+    /// <param name="Amend">Changes the response of the handler.</param>
+    protected readonly record struct Verdict(TResponse? Refusal, Action<TResponse>? Amend)
+    {
+        public bool IsAllowed => Refusal is null && Amend is null;
+
+        /// <summary>Applies a further rule, unless this one has refused the request.</summary>
+        public Verdict Then(Func<Verdict> rule)
+        {
+            if (Refusal is not null)
+                return this;
+            var next = rule();
+            return next with { Amend = Amend + next.Amend };
         }
     }
 }
@@ -67,6 +138,11 @@ internal sealed class RequestContext(
     PooledBuffer frame
 )
 {
+    private static readonly string[] ApiNames =
+    [
+        .. Enumerable.Range(0, (int)Enum.GetValues<ApiKey>()[^1] + 1).Select(key => ((ApiKey)key).ToString()),
+    ];
+
     private readonly int _correlationId = header.CorrelationId;
 
     public ApiTable Table { get; } = table;
@@ -82,6 +158,14 @@ internal sealed class RequestContext(
     /// <summary>For a forwarded request this is the client, while the connection is that of its broker.</summary>
     public Caller Caller { get; } = caller;
 
+    public Access Access => new(Table.Authorizer, Caller, ApiNames[(int)Api]);
+
+    /// <summary>For a request that goes on to the controller.</summary>
+    public ClientCall Call => new(Caller, ClientId, Version);
+
+    /// <summary>Changes are audited on a node with an authorizer, and for every caller with a name.</summary>
+    public bool IsAudited => Table.Authorizer.Policy is not null || Caller.Principal != Principal.Anonymous;
+
     /// <summary>
     /// The next request of the connection starts when this completes. A pipelined handler that has to wait before it appends sets it before
     /// its first wait.
@@ -92,6 +176,16 @@ internal sealed class RequestContext(
     public int RequestBytes => frame.Length;
 
     public void ReleaseRequest() => frame.Dispose();
+
+    public void Audit(IEnumerable<string> changes)
+    {
+        foreach (var change in changes)
+            Table.Authorizer.Audit.Changed(
+                Caller,
+                ReferenceEquals(Caller, Connection.Caller) ? $"{Api}" : $"{Api}, forwarded by {Connection.Caller}",
+                change
+            );
+    }
 
     /// <summary>The frame of a response. Its version is the request's, but for an ApiVersions request of an unknown version.</summary>
     public WireWriter Write<TResponse>(TResponse response, short version)

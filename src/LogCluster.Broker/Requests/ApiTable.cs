@@ -1,8 +1,10 @@
 using System.Collections.Frozen;
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -13,11 +15,13 @@ namespace LogCluster.Broker.Requests;
 /// The APIs that a listener offers. A request of another API or version closes its connection, as in Kafka. The exception is ApiVersions,
 /// whose response says which version to use instead.
 /// </summary>
-internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics? metrics) : IRequestProcessor
+internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer authorizer, RequestMetrics? metrics) : IRequestProcessor
 {
     private readonly FrozenDictionary<short, IApiHandler> _handlers = handlers
         .ToDictionary(handler => (short)handler.Key)
         .ToFrozenDictionary();
+
+    public Authorizer Authorizer => authorizer;
 
     /// <summary>Requests wait here before they start. Null lets all pass.</summary>
     public FencingGate? Gate { get; init; }
@@ -33,11 +37,14 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics
         return NodeClientIds.Contains(RequestHeader.Read(ref reader).ClientId) && !reader.Failed;
     }
 
-    public RequestRun Start(PooledBuffer frame, Connection connection)
+    public RequestRun Start(PooledBuffer frame, Connection connection) => Start(frame, connection, connection.Caller);
+
+    /// <summary>For a request that came in an Envelope.</summary>
+    public RequestRun Start(PooledBuffer frame, Connection connection, Caller caller)
     {
         try
         {
-            return StartRequest(frame, connection);
+            return StartRequest(frame, connection, caller);
         }
         catch
         {
@@ -46,7 +53,7 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics
         }
     }
 
-    private RequestRun StartRequest(PooledBuffer frame, Connection connection)
+    private RequestRun StartRequest(PooledBuffer frame, Connection connection, Caller caller)
     {
         var reader = new WireReader(frame.Memory);
         var header = RequestHeader.Read(ref reader);
@@ -54,7 +61,7 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, RequestMetrics
             throw new InvalidFrameException($"The request header is malformed: {reader.Error}.");
         if (!_handlers.TryGetValue(header.RequestApiKey, out var handler))
             throw new InvalidFrameException($"The API key {header.RequestApiKey} is not offered.");
-        var context = new RequestContext(this, handler.Key, header, connection, connection.Caller, frame);
+        var context = new RequestContext(this, handler.Key, header, connection, caller, frame);
         if (!ApiVersions.Get(handler.Key).Supports(context.Version))
             return RejectVersion(context);
         var size = frame.Memory.Length;

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Logging;
@@ -38,6 +39,8 @@ internal sealed record BrokerEnvironment
     public required NodeLogging Logging { get; init; }
 
     public required MetadataCache Metadata { get; init; }
+
+    public required Authorizer Authorizer { get; init; }
 
     /// <summary>This node's replica of the metadata log.</summary>
     public required RaftDriver Raft { get; init; }
@@ -108,22 +111,4 @@ internal sealed record BrokerEnvironment
             ? ErrorCode.NotLeaderOrFollower
             : ErrorCode.UnknownTopicOrPartition;
     }
-}
-
-/// <summary>
-/// What a client may do, as bits by Kafka's operation numbers (KIP-430). Without an authorizer that is everything that the resource has.
-/// </summary>
-internal static class AuthorizedOperations
-{
-    /// <summary>Read, write, create, delete, alter, describe, describe configs, alter configs.</summary>
-    public const int OnTopics = (1 << 3) | (1 << 4) | (1 << 5) | (1 << 6) | (1 << 7) | (1 << 8) | (1 << 10) | (1 << 11);
-
-    /// <summary>Read, delete, describe, describe configs, alter configs.</summary>
-    public const int OnGroups = (1 << 3) | (1 << 6) | (1 << 8) | (1 << 10) | (1 << 11);
-
-    /// <summary>Create, alter, describe, cluster action, describe configs, alter configs, idempotent write.</summary>
-    public const int OnCluster = (1 << 5) | (1 << 7) | (1 << 8) | (1 << 9) | (1 << 10) | (1 << 11) | (1 << 12);
-
-    /// <summary>The client did not ask.</summary>
-    public const int NotAsked = int.MinValue;
 }
