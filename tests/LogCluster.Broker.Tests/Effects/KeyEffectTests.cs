@@ -45,10 +45,8 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Failures/StalledDiskTests.cs", ["log.dir.failure.timeout.ms"]),
         ("LogCluster.Broker.Tests/Metrics/ClusterMetricsTests.cs", ["logcluster.metrics.groups.max"]),
         ("LogCluster.Interop.Tests/Nodes/ConfigurationTests.cs", ["logcluster.log.format"]),
-        (
-            "LogCluster.Interop.Tests/Nodes/HttpTests.cs",
-            ["logcluster.http.listener", "logcluster.metrics.topics.max", "logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]
-        ),
+        ("LogCluster.Interop.Tests/Nodes/HttpTests.cs", ["logcluster.http.listener", "logcluster.metrics.topics.max"]),
+        ("LogCluster.Server.Tests/Metrics/OtlpTests.cs", ["logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]),
         (
             "LogCluster.Server.Tests/ConfigSourcesTests.cs",
             [
@@ -102,7 +100,7 @@ public sealed class KeyEffectTests
         AssertEffect(effect, before, created);
     }
 
-    /// <summary>The rows write anew after the restart. Here the state must outlive the start.</summary>
+    /// <summary>The rows write again after the restart. Here the state must outlive the start.</summary>
     [Fact]
     public void A_restart_keeps_a_producer_that_only_the_default_would_expire()
     {
