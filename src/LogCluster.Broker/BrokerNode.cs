@@ -11,6 +11,7 @@ using LogCluster.Broker.Requests;
 using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Settings;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Storage.Checkpoints;
@@ -61,8 +62,9 @@ public sealed class BrokerNode(
 
     /// <summary>HTTP requests may need it before the start.</summary>
     private Authorizer Authorizer =>
-        LazyInitializer.EnsureInitialized(ref _authorizer, () =>
-            new(policy: null, new AuditLog(_logging.Of(LogArea.Audit), time, _metrics?.Denials))
+        _authorizer
+        ?? LazyInitializer.EnsureInitialized(ref _authorizer, () =>
+            new(AuthorizerSettings.PolicyOf(config), new AuditLog(_logging.Of(LogArea.Audit), time, _metrics?.Denials))
         );
 
     public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
@@ -155,6 +157,9 @@ public sealed class BrokerNode(
         return NodeSettings.From(config, baseDirectory).WithOwnDefaults(config);
     }
 
+    /// <summary>What a caller may do on a page over HTTP. From any thread.</summary>
+    public Access AccessOf(Caller caller, string page) => new(Authorizer, caller, page);
+
     /// <summary>Updates the metrics that are not counted as things happen. Call it before metrics are read. From any thread.</summary>
     public Task RefreshMetricsAsync() => _metrics?.RefreshAsync() ?? Task.CompletedTask;
 
@@ -217,6 +222,9 @@ public sealed class BrokerNode(
         var identity = Identify(settings, storage);
         var metadata = new MetadataCache(settings.IsBroker ? (Self, identity.IncarnationId) : null, time, (image, touched) =>
         {
+            // A broker gets no image before its own registration. A controller's registration shows in the same way that it has caught up.
+            if (settings.IsBroker || Authorizer.IsReady || _quorum?.IsRegisteredIn(image) == true)
+                Authorizer.Image = image;
             replicas.Apply(image, touched);
             _metrics?.Cluster.OnImage(Self, image, touched);
         });

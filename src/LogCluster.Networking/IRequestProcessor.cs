@@ -12,7 +12,7 @@ public interface IRequestProcessor
     /// <summary>
     /// Whether this request comes from another node of the cluster. Asked for the first one of a connection beyond the limits.
     /// </summary>
-    bool IsFromNode(PooledBuffer frame) => false;
+    bool IsFromNode(PooledBuffer frame, Connection connection) => false;
 
     /// <summary>
     /// Starts a request and takes ownership of its frame. For an invalid frame, this call or one of the stages throws

@@ -67,6 +67,10 @@ public readonly struct Access
     public bool AllowsAny(AclOperation operation, ResourceType type) =>
         IsUnlimited || _authorizer.Policy!.AllowsAny(Acls, _caller, operation, type);
 
+    /// <inheritdoc cref="AccessPolicy.AllowsAll"/>
+    public bool AllowsAll(AclOperation operation, ResourceType type) =>
+        IsUnlimited || _authorizer.Policy!.AllowsAll(Acls, _caller, operation, type);
+
     /// <summary>Null if the operation is allowed.</summary>
     public Fault? Check(AclOperation operation, Resource resource)
     {

@@ -42,6 +42,22 @@ internal sealed class ControllerClient(
     public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
         SendCommandAsync(request, response => First(response.Topics, topic => topic.ErrorCode), machine => machine.CreateTopics(request));
 
+    public Task<CreateAclsResponse> CreateAclsAsync(CreateAclsRequest request, ClientCall call) =>
+        ForwardCommandAsync(
+            request,
+            call,
+            response => First(response.Results, result => result.ErrorCode),
+            machine => machine.CreateAcls(request)
+        );
+
+    public Task<DeleteAclsResponse> DeleteAclsAsync(DeleteAclsRequest request, ClientCall call) =>
+        ForwardCommandAsync(
+            request,
+            call,
+            response => First(response.FilterResults, result => result.ErrorCode),
+            machine => machine.DeleteAcls(request)
+        );
+
     public Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,

@@ -8,6 +8,7 @@ using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Replication;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Snapshots;
@@ -40,6 +41,7 @@ internal sealed partial class MetadataQuorum : IDisposable
     private ClusterEvents? _clusterEvents;
     private Task _resignation = Task.CompletedTask;
     private VoterMembership? _membership;
+    private Uuid _incarnation;
     private readonly Func<SortedDictionary<string, short>> _storedLevels;
     private readonly string _clusterId;
     private readonly List<ControllerClient> _clients = [];
@@ -122,6 +124,9 @@ internal sealed partial class MetadataQuorum : IDisposable
 
     /// <summary>The controller on this node; null on a node without one.</summary>
     public LocalController? LocalController { get; }
+
+    /// <summary>Whether the image has the registration that this process made for its controller.</summary>
+    public bool IsRegisteredIn(MetadataImage image) => image.Controllers.GetValueOrDefault(Raft.Self.Id)?.IncarnationId == _incarnation;
 
     /// <summary>
     /// Opens the log. Throws <see cref="IOException"/> or <see cref="InvalidDataException"/> with one plain sentence when that is not
@@ -277,13 +282,14 @@ internal sealed partial class MetadataQuorum : IDisposable
         var timers = _settings.Quorum.Timers;
         var timeout = TimeSpan.FromMilliseconds(timers.RequestTimeoutMs);
         var client = OpenClient("registration", timeout, timeout, waitsUntilApplied: false);
+        _incarnation = Uuid.Random(_runtime.OwnRandom());
         var registration = new ControllerRegistration(
             Raft,
             _cache,
             _metadataLoader.Applied,
             client,
             _settings.ControllerEndpoints,
-            Uuid.Random(_runtime.OwnRandom())
+            _incarnation
         );
         _ = _runtime.Loops.RunAsync("controller registration", registration.RunAsync);
         var membership = _membership = new VoterMembership(

@@ -34,6 +34,14 @@ internal sealed class AlterConfigsHandler(BrokerEnvironment node)
             resource.Configs.Find(config => config.Name == CordonedDirectories.Key)?.Value
         );
 
+    protected override IEnumerable<string> ChangesOf(AlterConfigsRequest request, AlterConfigsResponse response) =>
+        ChangesOf(
+            request,
+            from result in response.Responses
+            where result.ErrorCode == ErrorCode.None && !request.ValidateOnly
+            select new ConfigResource(result.ResourceType, result.ResourceName)
+        );
+
     protected override Task<AlterConfigsResponse> SendAsync(ControllerClient controller, AlterConfigsRequest request, ClientCall call) =>
         controller.AlterConfigsAsync(request, call);
 
@@ -84,6 +92,14 @@ internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
         IncrementalAlterConfigsRequest request,
         IncrementalAlterConfigsRequest.AlterConfigsResource resource
     ) => BrokerLoggers.Change(Node.Logging, resource.Configs, request.ValidateOnly);
+
+    protected override IEnumerable<string> ChangesOf(IncrementalAlterConfigsRequest request, IncrementalAlterConfigsResponse response) =>
+        ChangesOf(
+            request,
+            from result in response.Responses
+            where result.ErrorCode == ErrorCode.None && !request.ValidateOnly
+            select new ConfigResource(result.ResourceType, result.ResourceName)
+        );
 
     protected override Task<IncrementalAlterConfigsResponse> SendAsync(
         ControllerClient controller,
@@ -177,6 +193,25 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
 
         return response;
     }
+
+    /// <summary>Names only the keys: a value may be a secret.</summary>
+    protected IEnumerable<string> ChangesOf(TRequest request, IEnumerable<ConfigResource> changed)
+    {
+        var asked = ResourcesOf(request)
+            .Select(Describe)
+            .ToLookup(change => change.Resource, change => $": {string.Join(", ", change.Keys)}");
+        return changed.Select(resource => $"configured {KindOf(resource.Type)}/{resource.Name}{string.Concat(asked[resource])}");
+    }
+
+    private static string KindOf(sbyte type) =>
+        type switch
+        {
+            ConfigResource.TopicType => "topic",
+            ConfigResource.GroupType => "group",
+            ConfigResource.BrokerType => "broker",
+            ConfigResource.BrokerLoggerType => "loggers",
+            _ => "client-metrics",
+        };
 
     private Fault? FaultOf(in RequestedChange change)
     {

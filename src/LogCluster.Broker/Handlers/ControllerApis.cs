@@ -19,7 +19,7 @@ internal static class ControllerApis
             new ControllerHandler<AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse>(
                 AclOperation.Alter,
                 controller.AlterPartitionReassignmentsAsync,
-                (_, fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }
+                Reject
             )
             {
                 Changes = (_, response) =>
@@ -30,7 +30,7 @@ internal static class ControllerApis
             new ControllerHandler<ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse>(
                 AclOperation.Describe,
                 controller.ListPartitionReassignmentsAsync,
-                (_, fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }
+                Reject
             ),
             // UpdateFeatures 0-2 (KIP-584). The controller changes all features of a request or none.
             new ControllerHandler<UpdateFeaturesRequest, UpdateFeaturesResponse>(
@@ -111,6 +111,38 @@ internal static class ControllerApis
                 (_, fault) => new() { ErrorCode = fault.Code }
             ),
         ];
+
+    private static AlterPartitionReassignmentsResponse Reject(AlterPartitionReassignmentsRequest request, Fault fault) =>
+        new()
+        {
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+            Responses = request.Topics.ConvertAll(topic => new AlterPartitionReassignmentsResponse.ReassignableTopicResponse
+            {
+                Name = topic.Name,
+                Partitions = topic.Partitions.ConvertAll(partition => new AlterPartitionReassignmentsResponse.ReassignablePartitionResponse
+                {
+                    PartitionIndex = partition.PartitionIndex,
+                    ErrorCode = fault.Code,
+                    ErrorMessage = fault.Message,
+                }),
+            }),
+        };
+
+    private static ListPartitionReassignmentsResponse Reject(ListPartitionReassignmentsRequest request, Fault fault) =>
+        new()
+        {
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+            Topics = (request.Topics ?? []).ConvertAll(topic => new ListPartitionReassignmentsResponse.OngoingTopicReassignment
+            {
+                Name = topic.Name,
+                Partitions = topic.PartitionIndexes.ConvertAll(index => new ListPartitionReassignmentsResponse.OngoingPartitionReassignment
+                {
+                    PartitionIndex = index,
+                }),
+            }),
+        };
 }
 
 /// <summary>Sends a request to the active controller and returns its response, or an error if no controller can answer.</summary>

@@ -21,10 +21,12 @@ internal sealed class EnvelopeHandler(LocalController controller) : ApiHandler<E
     {
         if (!controller.IsActive || !context.Table.Authorizer.IsReady)
             return new EnvelopeResponse { ErrorCode = ErrorCode.NotController };
-        if (!IsForwardable(request.RequestData) || ClientCall.HostOf(request) is not { } host)
+        if (ClientCall.HostOf(request) is not { } host)
             return new EnvelopeResponse { ErrorCode = ErrorCode.InvalidRequest };
         if (ClientCall.CallerOf(request, host) is not { } caller)
             return new EnvelopeResponse { ErrorCode = ErrorCode.PrincipalDeserializationFailure };
+        if (!IsForwardable(request.RequestData))
+            return new EnvelopeResponse { ErrorCode = ErrorCode.InvalidRequest };
         var frame = new PooledBuffer(request.RequestData.Length);
         request.RequestData.CopyTo(frame.Memory);
         try

@@ -51,7 +51,9 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
         {
             var denial = Check(request.KeyType, key, context);
             found.Add(
-                denial is null ? await FindAsync(request.KeyType, key, context.Connection) : Rejected(key, denial.Code, denial.Message!)
+                denial is null
+                    ? await FindAsync(request.KeyType, key, context.Connection)
+                    : Rejected(key, denial.Code, context.Version < SeveralKeysVersion ? denial.Message! : "")
             );
         }
 

@@ -47,6 +47,7 @@ internal static class HandlerSet
 
     private static IReadOnlyList<IApiHandler> OfEveryNode(BrokerEnvironment node) =>
         [
+            .. AclApis.Of(node),
             .. ControllerApis.ForClients(node.ControllerClient),
             new ApiVersionsHandler(node),
             new CreateTopicsHandler(node),

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Quorum;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Wire;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;
@@ -25,7 +26,27 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
     public override bool IsPipelined => true;
 
     protected override Verdict Authorize(FetchRequest request, RequestContext context) =>
-        RequireNode(context, fault => new() { ErrorCode = fault.Code });
+        RequireNode(context, fault =>
+            new()
+            {
+                ErrorCode = fault.Code,
+                Responses = context.Version < TopicIdVersion ? request.Topics.ConvertAll(topic => Reject(topic, fault)) : [],
+            }
+        );
+
+    /// <summary>The oldest versions have no error for the whole response.</summary>
+    private static FetchResponse.FetchableTopicResponse Reject(FetchRequest.FetchTopic topic, Fault fault) =>
+        new()
+        {
+            Topic = topic.Topic,
+            Partitions = topic.Partitions.ConvertAll(partition => new FetchResponse.PartitionData
+            {
+                PartitionIndex = partition.Partition,
+                ErrorCode = fault.Code,
+                HighWatermark = -1,
+                Records = RecordData.Empty,
+            }),
+        };
 
     protected override async ValueTask<FetchResponse?> HandleAsync(FetchRequest request, RequestContext context)
     {

@@ -31,10 +31,12 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer aut
     /// <summary>In the order of their keys.</summary>
     public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
 
-    public bool IsFromNode(PooledBuffer frame)
+    public bool IsFromNode(PooledBuffer frame, Connection connection)
     {
         var reader = new WireReader(frame.Memory);
-        return NodeClientIds.Contains(RequestHeader.Read(ref reader).ClientId) && !reader.Failed;
+        return NodeClientIds.Contains(RequestHeader.Read(ref reader).ClientId)
+            && !reader.Failed
+            && new Access(authorizer, connection.Caller, "a reserved connection").IsNode;
     }
 
     public RequestRun Start(PooledBuffer frame, Connection connection) => Start(frame, connection, connection.Caller);

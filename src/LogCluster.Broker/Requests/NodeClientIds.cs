@@ -1,7 +1,8 @@
 namespace LogCluster.Broker.Requests;
 
 /// <summary>
-/// Recognises the client ids that nodes use among themselves, ours and Kafka's. It guards against accidents, not against liars.
+/// Recognises the client ids that nodes use among themselves, ours and Kafka's. It guards against accidents, and the authorizer against
+/// liars.
 /// </summary>
 internal static class NodeClientIds
 {

@@ -24,7 +24,6 @@ internal sealed record NodeSettings(
 
     private static readonly (string Key, string Promise)[] Protections =
     [
-        ("authorizer.class.name", "authorizers are not supported: every client may do everything"),
         ("create.topic.policy.class.name", "policies are not supported: every client may create any topic"),
         ("alter.config.policy.class.name", "policies are not supported: every client may change any setting"),
         ("client.quota.callback.class", "quotas of clients are not supported"),
@@ -149,6 +148,7 @@ internal sealed record NodeSettings(
         var controllerListeners = all.Where(spec => quorum.ListenerNames.Contains(spec.Name, StringComparer.Ordinal)).ToList();
         var listeners = all.Except(controllerListeners).ToList();
         CheckProtection(config);
+        _ = AuthorizerSettings.PolicyOf(config);
         if (isBroker && CordonedDirectories.FaultOf(config.Text(CordonedDirectories.Key), config) is { } fault)
             throw new BrokerConfigurationException(fault);
         var advertised = Parse(config, "advertised.listeners");

@@ -5,6 +5,9 @@ namespace LogCluster.Core.Security;
 /// <param name="AllowsWithoutAcl"><c>allow.everyone.if.no.acl.found</c></param>
 public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool AllowsWithoutAcl)
 {
+    /// <summary>The value of <c>authorizer.class.name</c> that turns it on.</summary>
+    public const string ClassName = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
     /// <summary>Added to a prefix, it gives a name that no longer pattern covers.</summary>
     private const string Unnamed = "\0";
 
@@ -33,10 +36,15 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
 
     /// <summary>Whether the caller may do this to at least one resource of the type, existing or not (KIP-679).</summary>
     public bool AllowsAny(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
-        (acls?.Of(caller, type) ?? [])
-            .Select(rule => rule.Pattern == PatternType.Prefixed ? rule.Name + Unnamed : rule.Name)
-            .Prepend(Unnamed)
-            .Any(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
+        SamplesOf(acls?.Of(caller, type)).Any(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
+
+    /// <summary>Whether the caller may do this to every resource of the type. It takes a look-up for each ACL.</summary>
+    public bool AllowsAll(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
+        SamplesOf(acls?.Of(type)).All(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
+
+    /// <summary>A name for each set of names that these rules treat alike.</summary>
+    private static IEnumerable<string> SamplesOf(IEnumerable<Acl>? rules) =>
+        (rules ?? []).Select(rule => rule.Pattern == PatternType.Prefixed ? rule.Name + Unnamed : rule.Name).Prepend(Unnamed);
 }
 
 /// <summary>Whether an operation is allowed, and why.</summary>

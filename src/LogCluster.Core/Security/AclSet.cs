@@ -42,6 +42,8 @@ public sealed class AclSet
     public bool Covers(Resource resource) =>
         _byType.TryGetValue(resource.Type, out var patterns) && patterns.Find(resource.Name, AclOperation.Any, null) is not null;
 
+    public IEnumerable<Acl> Of(ResourceType type) => _byType.GetValueOrDefault(type)?.All ?? [];
+
     /// <summary>All rules for this caller on resources of a type.</summary>
     public IEnumerable<Acl> Of(Caller caller, ResourceType type) =>
         Enumerable.Range(0, Subject.Forms).SelectMany(form => _bySubject.GetValueOrDefault(Subject.Of(caller, type, form))?.All ?? []);

@@ -77,11 +77,9 @@ public static class ForeignKeys
         "receive.message.max.bytes",
     ];
 
-    /// <summary>Keys of Kafka's authorizer, and other keys of clients that many examples have.</summary>
+    /// <summary>Other keys of clients that many examples have.</summary>
     private static readonly string[] OfOtherParts =
     [
-        "allow.everyone.if.no.acl.found",
-        "super.users",
         "acks",
         "auto.offset.reset",
         "batch.size",

@@ -105,6 +105,10 @@ public sealed class ClusterController : IStateMachine
 
     public Decision<CreateTopicsResponse> CreateTopics(CreateTopicsRequest request) => new TopicCreation(_state, _random).Decide(request);
 
+    public Decision<CreateAclsResponse> CreateAcls(CreateAclsRequest request) => AclAlteration.Create(Image.Acls, request, _random);
+
+    public Decision<DeleteAclsResponse> DeleteAcls(DeleteAclsRequest request) => AclAlteration.Delete(Image.Acls, request);
+
     public Decision<DeleteTopicsResponse> DeleteTopics(DeleteTopicsRequest request) => new TopicDeletion(Image).Decide(request);
 
     public Decision<CreatePartitionsResponse> CreatePartitions(CreatePartitionsRequest request) =>

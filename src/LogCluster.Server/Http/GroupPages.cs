@@ -1,14 +1,16 @@
 using System.Text;
 using System.Text.Json;
 using LogCluster.Broker;
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Groups;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 
 namespace LogCluster.Server.Http;
 
 /// <summary>
 /// <c>/groups</c> and <c>/groups/NAME/lag</c>: the groups that this node coordinates, as JSON. 503 while the node starts or loads groups,
-/// 404 for an unknown group. Thread-safe.
+/// 403 without permission, 404 for an unknown group. Thread-safe.
 /// </summary>
 internal sealed class GroupPages(BrokerNode node)
 {
@@ -23,14 +25,14 @@ internal sealed class GroupPages(BrokerNode node)
             && path.EndsWith(Suffix, StringComparison.Ordinal)
         );
 
-    public async Task<HttpPage> FindAsync(string path)
+    public async Task<HttpPage> FindAsync(Access access, string path)
     {
         if (node.Groups is not { } groups)
             return Error(503, "The node is starting.");
-        return path == "/groups" ? await ListAsync(groups) : await LagAsync(groups, path[Prefix.Length..^Suffix.Length]);
+        return path == "/groups" ? await ListAsync(groups, access) : await LagAsync(groups, access, path[Prefix.Length..^Suffix.Length]);
     }
 
-    private static async Task<HttpPage> ListAsync(GroupReports groups)
+    private static async Task<HttpPage> ListAsync(GroupReports groups, Access access)
     {
         var listed = await groups.ListAsync();
         if (listed.ErrorCode != ErrorCode.None)
@@ -38,7 +40,7 @@ internal sealed class GroupPages(BrokerNode node)
         return Page(json =>
         {
             json.WriteStartArray("groups");
-            foreach (var group in listed.Groups)
+            foreach (var group in listed.Groups.Where(group => access.ListsGroup(group.GroupId)))
             {
                 json.WriteStartObject();
                 json.WriteString("group", group.GroupId);
@@ -52,9 +54,12 @@ internal sealed class GroupPages(BrokerNode node)
         });
     }
 
-    private static async Task<HttpPage> LagAsync(GroupReports groups, string group)
+    private static async Task<HttpPage> LagAsync(GroupReports groups, Access access, string group)
     {
-        var (error, lags) = await groups.LagAsync(group);
+        if (access.Check(AclOperation.Describe, Resource.Group(group)) is not null)
+            return Error(403, $"This needs the permission to describe the group {group}.");
+        var (error, all) = await groups.LagAsync(group);
+        var lags = all.Where(lag => access.Allows(AclOperation.Describe, Resource.Topic(lag.Partition.Topic))).ToList();
         if (error != ErrorCode.None)
             return Error(
                 error == ErrorCode.GroupIdNotFound ? 404 : 503,

@@ -2,7 +2,9 @@ using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using LogCluster.Broker;
+using LogCluster.Broker.Authorization;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Server.Logging;
 using LogCluster.Server.Metrics;
 
@@ -24,22 +26,23 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
 
     /// <param name="query">With its question mark; empty without one.</param>
     /// <param name="aborted">Cancelled when the client no longer waits.</param>
-    public ValueTask<HttpPage> FindAsync(string method, string path, string query, CancellationToken aborted)
+    public ValueTask<HttpPage> FindAsync(Caller caller, string method, string path, string query, CancellationToken aborted)
     {
         if (method is not ("GET" or "HEAD"))
             return new(HttpPage.Json(405, """{"error":"Only GET and HEAD are allowed."}"""));
+        var access = node.AccessOf(caller, $"HTTP {Excerpt.Of(path)}");
         if (GroupPages.Knows(path))
-            return new(_groups.FindAsync(path));
+            return new(_groups.FindAsync(access, path));
         if (path == "/metrics")
-            return new(MetricsAsync());
+            return new(MetricsAsync(access));
         if (path == "/health/safe-to-stop")
-            return new(SafeToStopAsync(query, aborted));
+            return new(SafeToStopAsync(access, query, aborted));
         return new(
             path switch
             {
-                "/log" => new HttpPage(200, "text/plain; charset=utf-8", Encoding.UTF8.GetBytes(log.ToString())),
+                "/log" => Log(access),
                 "/health/live" => HttpPage.Json(200, """{"live":true}"""),
-                "/health/ready" => Health("ready", ("reasons", node.ReasonsNotReady)),
+                "/health/ready" => Health(access, "ready", ("reasons", node.ReasonsNotReady)),
                 _ => HttpPage.Json(
                     404,
                     """{"error":"There are /health/live, /health/ready, /health/safe-to-stop, /metrics, """
@@ -49,17 +52,22 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         );
     }
 
-    private async Task<HttpPage> MetricsAsync()
+    private HttpPage Log(Access access) =>
+        access.Check(AclOperation.Describe, Resource.Cluster) is null && access.SeesEverything()
+            ? new HttpPage(200, "text/plain; charset=utf-8", Encoding.UTF8.GetBytes(log.ToString()))
+            : HttpPage.Json(403, $$"""{"error":"{{PageAccess.Hidden}}"}""");
+
+    private async Task<HttpPage> MetricsAsync(Access access)
     {
         await node.RefreshMetricsAsync();
-        return new HttpPage(200, PrometheusBridge.ContentType, await metrics.ScrapeAsync());
+        return new HttpPage(200, PrometheusBridge.ContentType, access.VisibleSeries(await metrics.ScrapeAsync()));
     }
 
     /// <summary>
     /// <c>?wait=60</c> announces that the node will stop, and waits until it may, but at most for so many seconds: a preStop hook of
     /// Kubernetes asks only once.
     /// </summary>
-    private async Task<HttpPage> SafeToStopAsync(string query, CancellationToken aborted)
+    private async Task<HttpPage> SafeToStopAsync(Access access, string query, CancellationToken aborted)
     {
         var waitSeconds = 0;
         if (
@@ -76,11 +84,11 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
 
         var safety =
             query.Length > 0 ? await node.WaitForStopAsync(TimeSpan.FromSeconds(waitSeconds), aborted) : await node.CheckStopAsync();
-        return Health("safe", ("reasons", safety.Reasons), ("interruptions", safety.Interruptions));
+        return Health(access, "safe", ("reasons", safety.Reasons), ("interruptions", safety.Interruptions));
     }
 
-    /// <summary>Status 200 if the first list is empty, otherwise 503.</summary>
-    private static HttpPage Health(string name, params (string Name, IReadOnlyList<string> Sentences)[] lists)
+    /// <summary>Status 200 if the first list is empty, otherwise 503. Everybody gets the status: probes do not log in.</summary>
+    private static HttpPage Health(Access access, string name, params (string Name, IReadOnlyList<string> Sentences)[] lists)
     {
         var isGood = lists[0].Sentences.Count == 0;
         using var stream = new MemoryStream();
@@ -91,7 +99,11 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
             foreach (var list in lists)
             {
                 json.WriteStartArray(list.Name);
-                foreach (var sentence in list.Sentences)
+                foreach (
+                    var sentence in list.Sentences.Count == 0 || access.SeesEverything()
+                        ? list.Sentences
+                        : [$"The details are hidden. {PageAccess.Hidden}"]
+                )
                     json.WriteStringValue(sentence);
                 json.WriteEndArray();
             }

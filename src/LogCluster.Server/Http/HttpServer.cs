@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using LogCluster.Broker.Settings;
+using LogCluster.Core.Security;
 using LogCluster.Networking;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Http;
@@ -80,7 +81,9 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
     public async Task ProcessRequestAsync(HttpContext context)
     {
         _connections.OnRequest(context.Connection.Id, isRunning: true);
+        var remote = context.Connection.RemoteIpAddress!;
         var page = await _pages.FindAsync(
+            Caller.Anonymous($"{(remote.IsIPv4MappedToIPv6 ? remote.MapToIPv4() : remote)}"),
             context.Request.Method,
             context.Request.Path.Value ?? "/",
             context.Request.QueryString.Value ?? "",

@@ -1,0 +1,55 @@
+using System.Text;
+using LogCluster.Broker.Authorization;
+using LogCluster.Core.Security;
+
+namespace LogCluster.Server.Http;
+
+/// <summary>Keeps the names of topics and groups out of the pages of a caller who may not describe them.</summary>
+internal static class PageAccess
+{
+    public const string Hidden = "This needs the permission to describe the cluster and all its topics, groups and transactional ids.";
+
+    /// <summary>Log lines and reasons are free text, which may name anything.</summary>
+    public static bool SeesEverything(this Access access) =>
+        access.Allows(AclOperation.Describe, Resource.Cluster)
+        && access.AllowsAll(AclOperation.Describe, ResourceType.Topic)
+        && access.AllowsAll(AclOperation.Describe, ResourceType.Group)
+        && access.AllowsAll(AclOperation.Describe, ResourceType.TransactionalId);
+
+    /// <summary>The rule of ListGroups.</summary>
+    public static bool ListsGroup(this Access access, string group) =>
+        access.Allows(AclOperation.Describe, Resource.Cluster) || access.Allows(AclOperation.Describe, Resource.Group(group));
+
+    /// <summary>Removes the series of such topics and groups from a text in Prometheus' format.</summary>
+    public static ReadOnlyMemory<byte> VisibleSeries(this Access access, ReadOnlyMemory<byte> text)
+    {
+        if (access.IsUnlimited)
+            return text;
+        var lines = Encoding
+            .UTF8.GetString(text.Span)
+            .Split('\n')
+            .Where(line =>
+                IsVisible(ResourceType.Topic, ValueAfter("topic=\"", line)) && IsVisible(ResourceType.Group, ValueAfter("group=\"", line))
+            );
+        return Encoding.UTF8.GetBytes(string.Join('\n', lines));
+
+        bool IsVisible(ResourceType type, string? name) => name is null || access.Allows(AclOperation.Describe, new(type, name));
+    }
+
+    /// <summary>The value of a label, without its escapes; null if the line has no such label.</summary>
+    private static string? ValueAfter(string opening, string line)
+    {
+        var at = line.IndexOf(opening, StringComparison.Ordinal);
+        if (at < 0)
+            return null;
+        var value = new StringBuilder();
+        for (at += opening.Length; at < line.Length - 1 && line[at] != '"'; at++)
+        {
+            var isEscape = line[at] == '\\';
+            at += isEscape ? 1 : 0;
+            value.Append(isEscape && line[at] == 'n' ? '\n' : line[at]);
+        }
+
+        return value.ToString();
+    }
+}
