@@ -3,6 +3,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Nodes;
+using LogCluster.Admin.Security;
 using LogCluster.Admin.Topics;
 using LogCluster.Admin.Transactions;
 
@@ -23,6 +24,7 @@ public sealed class AdminClient : IDisposable
         Controllers = new(Cluster);
         Directories = new(Cluster);
         Configs = new(Cluster);
+        Acls = new(Cluster);
         Topics = new(Cluster);
         Offsets = new(Cluster);
         Reassignments = new(Cluster);
@@ -43,6 +45,8 @@ public sealed class AdminClient : IDisposable
     public DirectoryClient Directories { get; }
 
     public ConfigClient Configs { get; }
+
+    public AclClient Acls { get; }
 
     public TopicClient Topics { get; }
 

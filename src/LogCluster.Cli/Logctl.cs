@@ -9,6 +9,7 @@ using LogCluster.Cli.Commands.Groups;
 using LogCluster.Cli.Commands.Messages;
 using LogCluster.Cli.Commands.Moves;
 using LogCluster.Cli.Commands.Nodes;
+using LogCluster.Cli.Commands.Security;
 using LogCluster.Cli.Commands.Settings;
 using LogCluster.Cli.Commands.Topics;
 using LogCluster.Cli.Commands.Transactions;
@@ -123,6 +124,7 @@ internal static class CommandTree
         root.Subcommands.Add(RebalanceCommand.Create(common));
         root.Subcommands.Add(QuorumCommand.Create(common));
         root.Subcommands.Add(ConfigCommand.Create(common));
+        root.Subcommands.Add(AclsCommand.Create(common));
         root.Subcommands.Add(LogCommand.Create(common));
         root.Subcommands.Add(BenchCommand.Create(common));
         root.Subcommands.Add(DebugCommand.Create(common));

@@ -68,7 +68,8 @@ public sealed class UnusableTopicException(string message, string topic) : Admin
 {
     public string Topic => topic;
 
-    public static UnusableTopicException For(string topic, ErrorCode error) => new($"Topic {topic}: {error.Describe()}.", topic);
+    public static UnusableTopicException For(string topic, ErrorCode error) =>
+        new($"Topic {topic}: {error.Describe()}.", topic) { Error = error };
 }
 
 /// <summary>A broker in the metadata.</summary>

@@ -19,9 +19,17 @@ public static class ErrorNames
         return name.ToString();
     }
 
+    /// <summary>The authorizer refused. The broker's message then adds nothing, and Kafka's may repeat the whole request.</summary>
+    public static bool IsDenial(this ErrorCode code) =>
+        code
+            is ErrorCode.TopicAuthorizationFailed
+                or ErrorCode.GroupAuthorizationFailed
+                or ErrorCode.ClusterAuthorizationFailed
+                or ErrorCode.TransactionalIdAuthorizationFailed;
+
     /// <summary>The broker's own message, or else an explanation of the code.</summary>
     public static string Describe(this ErrorCode code, string? message = null) =>
-        !string.IsNullOrEmpty(message) ? $"{message.TrimEnd('.')} ({code.Name()})" : $"{Meaning(code)} ({code.Name()})";
+        !string.IsNullOrEmpty(message) && !code.IsDenial() ? $"{message.TrimEnd('.')} ({code.Name()})" : $"{Meaning(code)} ({code.Name()})";
 
     /// <summary>Throws <see cref="AdminException"/> with <paramref name="subject"/> and the explanation, unless the code is none.</summary>
     public static void ThrowIfError(this ErrorCode code, string subject, string? message = null)
@@ -34,6 +42,10 @@ public static class ErrorNames
         code switch
         {
             ErrorCode.UnknownTopicOrPartition => "the topic or partition does not exist",
+            ErrorCode.TopicAuthorizationFailed => "the ACLs of the topic do not allow your user to do this",
+            ErrorCode.GroupAuthorizationFailed => "the ACLs of the group do not allow your user to do this",
+            ErrorCode.ClusterAuthorizationFailed => "the ACLs of the cluster do not allow your user to do this",
+            ErrorCode.TransactionalIdAuthorizationFailed => "the ACLs of the transactional id do not allow your user to do this",
             ErrorCode.TopicAlreadyExists => "the topic already exists",
             ErrorCode.InvalidTopicException => "the topic name is invalid",
             ErrorCode.OffsetOutOfRange => "the log does not contain that offset",

@@ -170,7 +170,7 @@ internal sealed class LogctlCommand(string name, string description, params stri
                 {
                     return await action(context);
                 }
-                catch (UnusableTopicException e)
+                catch (UnusableTopicException e) when (!e.Error.IsDenial())
                 {
                     throw new LogctlException($"{e.Message}{await context.SuggestTopicAsync(e.Topic)}");
                 }

@@ -1,0 +1,82 @@
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Security;
+
+/// <summary>Lists, adds and deletes ACLs (KIP-140), and works out what they decide.</summary>
+public sealed class AclClient(Cluster cluster)
+{
+    public async Task<IReadOnlyList<Acl>> ListAsync(AclFilter filter)
+    {
+        using var response = await (await cluster.AnyAsync()).SendAsync(filter.ToRequest());
+        response.Body.ErrorCode.ThrowIfError("Listing ACLs", response.Body.ErrorMessage);
+        return [.. response.Body.Resources.SelectMany(resource => resource.ToAcls())];
+    }
+
+    /// <summary>An ACL that exists is no error. If one is invalid, the others are added all the same.</summary>
+    public async Task AddAsync(IReadOnlyList<Acl> acls)
+    {
+        using var response = await (await cluster.ControllerAsync()).SendAsync(
+            new CreateAclsRequest { Creations = [.. acls.Select(acl => acl.ToCreation())] }
+        );
+        foreach (var (acl, result) in acls.Zip(response.Body.Results))
+            result.ErrorCode.ThrowIfError($"Adding '{acl}'", result.ErrorMessage);
+    }
+
+    /// <summary>Returns the ACLs that were deleted.</summary>
+    public async Task<IReadOnlyList<Acl>> DeleteAsync(IEnumerable<AclFilter> filters)
+    {
+        using var response = await (await cluster.ControllerAsync()).SendAsync(
+            new DeleteAclsRequest { Filters = [.. filters.Select(filter => filter.ToDeletion())] }
+        );
+        foreach (var result in response.Body.FilterResults)
+            result.ErrorCode.ThrowIfError("Deleting ACLs", result.ErrorMessage);
+        var matches = response.Body.FilterResults.SelectMany(result => result.MatchingAcls).ToList();
+        foreach (var match in matches)
+            match.ErrorCode.ThrowIfError($"Deleting '{match.ToAcl()}'", match.ErrorMessage);
+        return [.. matches.Select(match => match.ToAcl()).Distinct()];
+    }
+
+    /// <summary>Decides with the code of a node, from the cluster's ACLs and the settings of one broker.</summary>
+    public async Task<AccessCheck> CheckAsync(Caller caller, AclOperation operation, Resource resource)
+    {
+        var acls = await ListAsync(new AclFilter(resource.Type, resource.Name, PatternType.Match));
+        var known = await FindPolicyAsync();
+        var policy = known ?? new AccessPolicy(new HashSet<Principal>(), AllowsWithoutAcl: false);
+        var set = new AclSet(acls);
+        var decision = policy.Decide(set, caller, operation, resource);
+        var others = acls.Select(acl => acl.Host)
+            .Distinct(StringComparer.Ordinal)
+            .Where(host =>
+                host != Acl.Wildcard && policy.Decide(set, caller with { Host = host }, operation, resource).IsAllowed != decision.IsAllowed
+            );
+        return new(decision, known is not null, [.. others.Order(StringComparer.Ordinal)]);
+    }
+
+    private async Task<AccessPolicy?> FindPolicyAsync()
+    {
+        var id = new NodeId((await cluster.DescribeAsync([])).Brokers.Keys.First());
+        var broker = await cluster.ConnectAsync(id);
+        try
+        {
+            var users = await ConfigClient.ReadAsync(broker, ResourceName.Broker(id), "super.users");
+            var isOpen = await ConfigClient.ReadAsync(broker, ResourceName.Broker(id), "allow.everyone.if.no.acl.found");
+            return users is not null && AccessPolicy.TryParseUsers(users) is { } parsed
+                ? new(parsed, "true".Equals(isOpen, StringComparison.OrdinalIgnoreCase))
+                : null;
+        }
+        catch (AdminException e) when (e.Error == ErrorCode.ClusterAuthorizationFailed)
+        {
+            return null;
+        }
+    }
+}
+
+/// <summary>What the cluster would decide.</summary>
+/// <param name="KnowsSettings">
+/// False if the broker hides the authorizer's settings, as Kafka does. The decision then assumes their defaults.
+/// </param>
+/// <param name="OppositeHosts">The hosts from which the same user gets the opposite decision.</param>
+public sealed record AccessCheck(AccessDecision Decision, bool KnowsSettings, IReadOnlyList<string> OppositeHosts);

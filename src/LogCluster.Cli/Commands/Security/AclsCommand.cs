@@ -1,0 +1,215 @@
+using System.CommandLine;
+using System.Net;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Core.Security;
+
+namespace LogCluster.Cli.Commands.Security;
+
+/// <summary><c>logctl acls</c></summary>
+internal static class AclsCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new(
+            "acls",
+            "Shows and changes what users may do.",
+            "logctl acls add alice read,write topic/orders",
+            "logctl acls check alice read topic/orders"
+        )
+        {
+            List(common),
+            Add(common),
+            Delete(common),
+            Check(common),
+        };
+
+    private static LogctlCommand List(CommonOptions common)
+    {
+        var resource = new Argument<string?>("resource")
+        {
+            Description = "Only the ACLs that cover it, such as topic/orders.",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        var user = new Option<string?>("--of") { Description = "Only the ACLs that name this user.", HelpName = "USER" };
+        return new LogctlCommand("list", "Lists ACLs.", "logctl acls list", "logctl acls list topic/orders --of alice")
+        {
+            resource,
+            user,
+        }.WithAction(common, async context =>
+        {
+            var filter = new AclFilter(Principal: context.Get(user) is { } name ? $"{AclArguments.ParseUser(name)}" : null);
+            if (context.Get(resource) is { } typed)
+            {
+                var (covered, _) = AclArguments.ParseResource(typed);
+                filter = filter with { Type = covered.Type, Name = covered.Name, Pattern = PatternType.Match };
+            }
+
+            Show(context, await context.Admin.Acls.ListAsync(filter));
+        });
+    }
+
+    private static LogctlCommand Add(CommonOptions common)
+    {
+        var words = new AclArguments();
+        return new LogctlCommand(
+            "add",
+            "Allows or denies a user operations on a resource.",
+            "logctl acls add alice read,write 'topic/shop.*'",
+            "logctl acls add '*' all topic/salaries --deny --host 10.0.0.7"
+        )
+        {
+            words.User,
+            words.Operations,
+            words.Target,
+            words.Host,
+            words.Deny,
+        }.WithChange(common, async context =>
+        {
+            var acls = words.Read(context);
+            await context.Admin.Acls.AddAsync(acls);
+            Show(context, acls);
+        });
+    }
+
+    private static LogctlCommand Delete(CommonOptions common)
+    {
+        var words = new AclArguments();
+        return new LogctlCommand(
+            "delete",
+            "Deletes the ACLs that add makes from the same words.",
+            "logctl acls delete alice write 'topic/shop.*'"
+        )
+        {
+            words.User,
+            words.Operations,
+            words.Target,
+            words.Host,
+            words.Deny,
+        }.WithChange(common, async context =>
+        {
+            var acls = words.Read(context);
+            var deleted = await context.Admin.Acls.DeleteAsync(acls.Select(AclFilter.Exactly));
+            if (deleted.Count > 0)
+                Show(context, deleted);
+            // Otherwise an operator would take a permission for revoked that another ACL still gives.
+            if (acls.Except(deleted).FirstOrDefault() is { } missing)
+                throw new LogctlException($"There is no ACL '{missing}'. See: logctl acls list");
+        });
+    }
+
+    private static LogctlCommand Check(CommonOptions common)
+    {
+        var words = new AclArguments();
+        return new LogctlCommand(
+            "check",
+            "Says whether a user may do something, and which rule decides. The exit code is 1 for a denial.",
+            "logctl acls check alice read topic/orders"
+        )
+        {
+            words.User,
+            words.Operations,
+            words.Target,
+            words.Host,
+        }.WithAction(common, async context =>
+        {
+            var asked = words.Read(context);
+            if (asked.Exists(one => one.Pattern != PatternType.Literal || one.Name == Acl.Wildcard || one.Operation == AclOperation.All))
+                throw new WrongCommandLineException("A check needs single operations and one resource, such as: read topic/orders");
+            var checks = await Task.WhenAll(
+                asked.Select(one =>
+                    context.Admin.Acls.CheckAsync(new(Principal.TryParse(one.Principal)!, one.Host), one.Operation, new(one.Type, one.Name))
+                )
+            );
+            if (!checks[0].KnowsSettings)
+                await CommandContext.Errors.WriteLineAsync(
+                    "Note: the broker hides super.users and allow.everyone.if.no.acl.found, which may allow more."
+                );
+            using var rows = context.Rows("operation", "decision", "because", "exceptFrom");
+            foreach (var (one, (decision, _, hosts)) in asked.Zip(checks))
+                rows.Write(AclWords.Of(one.Operation), decision.IsAllowed ? "allowed" : "denied", decision.Explanation, hosts.ToList());
+            return checks.All(check => check.Decision.IsAllowed) ? ExitCode.Done : ExitCode.Failed;
+        });
+    }
+
+    private static void Show(CommandContext context, IEnumerable<Acl> acls)
+    {
+        using var rows = context.List("There are no such ACLs.", "user", "permission", "operation", "resource", "pattern", "host");
+        foreach (var acl in acls.OrderBy(acl => $"{acl.Principal} {acl.Resources} {acl}", StringComparer.Ordinal))
+            rows.Write(
+                acl.Principal,
+                AclWords.Of(acl.Permission),
+                AclWords.Of(acl.Operation),
+                acl.Resources,
+                AclWords.Of(acl.Pattern),
+                acl.Host
+            );
+    }
+}
+
+/// <summary>The words that name ACLs: <c>alice read,write topic/orders</c>.</summary>
+internal sealed class AclArguments
+{
+    public Argument<string> User { get; } = new("user") { Description = "Such as alice or User:alice; * is everybody." };
+
+    public Argument<string> Operations { get; } =
+        new("operations") { Description = $"With commas between them: {WordsOf<AclOperation>()}." };
+
+    public Argument<string> Target { get; } =
+        new("resource") { Description = $"TYPE/NAME, TYPE/PREFIX*, TYPE/* or cluster. The types: {WordsOf<ResourceType>()}." };
+
+    public Option<string?> Host { get; } =
+        new("--host") { Description = "The numeric address of the client; any without it.", HelpName = "ADDRESS" };
+
+    public Option<bool> Deny { get; } = new("--deny") { Description = "An ACL that denies. It wins over all that allow." };
+
+    public List<Acl> Read(CommandContext context)
+    {
+        var (resource, pattern) = ParseResource(context.Get(Target));
+        var user = $"{ParseUser(context.Get(User))}";
+        var host = context.Get(Host) ?? Acl.Wildcard;
+        if (host != Acl.Wildcard && !IPAddress.IsValid(host))
+            throw new WrongCommandLineException($"--host needs a numeric address: an ACL for {host} would match no client.");
+        var permission = context.Get(Deny) ? PermissionType.Deny : PermissionType.Allow;
+        return
+        [
+            .. context
+                .Get(Operations)
+                .Split(',')
+                .Select(word => new Acl(
+                    resource.Type,
+                    resource.Name,
+                    pattern,
+                    user,
+                    host,
+                    Parse<AclOperation>(word, "operation"),
+                    permission
+                )),
+        ];
+    }
+
+    public static Principal ParseUser(string typed) => Principal.TryParse(typed) ?? Principal.User(typed);
+
+    public static (Resource Resource, PatternType Pattern) ParseResource(string typed)
+    {
+        if (typed == "cluster")
+            return (Resource.Cluster, PatternType.Literal);
+        if (typed.Split('/', 2) is not [var word, { Length: > 0 } name])
+            throw new WrongCommandLineException($"{typed} is no resource: write topic/NAME, group/NAME, transactional-id/NAME or cluster.");
+        var type = Parse<ResourceType>(word, "type of resource");
+        return name is [_, .., '*'] ? (new(type, name[..^1]), PatternType.Prefixed) : (new(type, name), PatternType.Literal);
+    }
+
+    /// <summary>The first two values, unknown and any, are in no ACL.</summary>
+    private static T[] ValuesOf<T>()
+        where T : struct, Enum => Enum.GetValues<T>()[2..];
+
+    private static string WordsOf<T>()
+        where T : struct, Enum => string.Join(", ", ValuesOf<T>().Select(AclWords.Of));
+
+    /// <summary>Also accepts Kafka's spellings: DescribeConfigs and DESCRIBE_CONFIGS.</summary>
+    private static T Parse<T>(string word, string kind)
+        where T : struct, Enum =>
+        Enum.TryParse<T>(string.Concat(word.Where(char.IsLetter)), ignoreCase: true, out var value) && ValuesOf<T>().Contains(value)
+            ? value
+            : throw new WrongCommandLineException($"{word} is no {kind}. There are: {WordsOf<T>()}.");
+}
