@@ -59,6 +59,8 @@ internal static class AcceptedDifferences
         new(ApiKey.CreateTopics, "", "flush.policy]", OwnConfig),
         new(ApiKey.CreateTopics, "", "Configs.Count", OwnConfig),
         new(ApiKey.DescribeConfigs, "a broker", "logcluster.", OwnConfig),
+        new(ApiKey.DescribeConfigs, "a broker", "[super.users]", OwnConfig),
+        new(ApiKey.DescribeConfigs, "a broker", "[allow.everyone.if.no.acl.found]", OwnConfig),
         new(ApiKey.DescribeConfigs, "a broker", "[log.dir]", OwnConfig),
         new(ApiKey.DescribeConfigs, "a broker", "[node.id]", OwnConfig),
         new(ApiKey.DescribeConfigs, "a broker", "[process.roles]", OwnConfig),
@@ -121,9 +123,25 @@ internal static class AcceptedDifferences
             "we write metadata in one format, so only one level of metadata.version is supported"
         ),
         new(ApiKey.AlterPartitionReassignments, "nothing", "ErrorMessage", "we return null instead of an empty message"),
+        new(ApiKey.ControllerRegistration, "Controller", "ErrorMessage", "we return null instead of an empty message"),
+        new(ApiKey.AddRaftVoter, "", "ErrorMessage", "our message does not repeat the ids of the clusters"),
+        new(ApiKey.RemoveRaftVoter, "", "ErrorMessage", "our message does not repeat the ids of the clusters"),
+        new(ApiKey.Metadata, "Broker that creates", "-automatic]", "we wait for a topic that we create; Kafka lets the client retry"),
+        new(ApiKey.DescribeCluster, "Controller", "EndpointType", "we name our type of endpoint when the request wants another"),
+        new(ApiKey.UpdateRaftVoter, "Controller", "CurrentLeader", "we give no address to a node of another cluster"),
+        new(ApiKey.BrokerHeartbeat, "Controller", "ErrorCode", "we tell an unknown broker from one with a stale epoch"),
+        new(ApiKey.AlterPartition, "Controller", "ErrorCode", "we check the broker also in a request without partitions"),
     ];
 
-    public static string? ReasonFor(Call call, Difference difference) => Array.Find(Rules, rule => rule.IsFor(call, difference))?.Reason;
+    public static string? ReasonFor(Call call, Difference difference) =>
+        difference switch
+        {
+            // No rule may hide that only one side denies.
+            _ when $"{difference.Kafka}{difference.Own}".Contains("AuthorizationFailed", StringComparison.Ordinal) => null,
+            { Own: "\"Cluster authorization failed.\"", Kafka: { } message }
+                when message.StartsWith("\"Request ", StringComparison.Ordinal) => "Kafka's message repeats the whole request",
+            _ => Array.Find(Rules, rule => rule.IsFor(call, difference))?.Reason,
+        };
 
     private sealed record Rule(ApiKey Api, string Call, string Part, string Reason)
     {

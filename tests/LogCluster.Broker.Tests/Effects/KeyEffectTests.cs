@@ -29,6 +29,10 @@ public sealed class KeyEffectTests
                 "controller.quorum.voters",
             ]
         ),
+        (
+            "LogCluster.Broker.Tests/Authorization/AuthorizerTests.cs",
+            ["authorizer.class.name", "super.users", "allow.everyone.if.no.acl.found"]
+        ),
         ("LogCluster.Broker.Tests/Support/BlankNodes.cs", ["controller.quorum.bootstrap.servers", "controller.quorum.auto.join.enable"]),
         ("LogCluster.Broker.Tests/Lifecycle/StockConfigurationTests.cs", ["broker.id", "log.dir"]),
         ("LogCluster.Broker.Tests/Lifecycle/RefusedStartTests.cs", ["logcluster.cluster.id", "initial.broker.registration.timeout.ms"]),

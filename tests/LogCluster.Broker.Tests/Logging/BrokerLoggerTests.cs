@@ -27,6 +27,7 @@ public sealed class BrokerLoggerTests
                     "groups=WARN",
                     "network=WARN",
                     "transactions=WARN",
+                    "audit=WARN",
                 ],
                 await DescribeAsync(connection, node)
             );
@@ -48,6 +49,7 @@ public sealed class BrokerLoggerTests
                     "groups=INFO",
                     "network=INFO",
                     "transactions=INFO",
+                    "audit=INFO",
                 ],
                 await DescribeAsync(connection, node)
             );

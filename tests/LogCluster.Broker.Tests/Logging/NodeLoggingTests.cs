@@ -45,7 +45,7 @@ public sealed class NodeLoggingTests
         var fault = Assert.Throws<BrokerConfigurationException>(() => LogLevels.From(NodeConfig.Of(("logcluster.log.levels", levels))));
         Assert.Equal(
             $"logcluster.log.levels has {levels}, but needs AREA:LEVEL with an area of node, controller, storage, replication, "
-                + "groups, network, transactions and a level of fatal, error, warn, info, debug, trace.",
+                + "groups, network, transactions, audit and a level of fatal, error, warn, info, debug, trace.",
             fault.Message
         );
     }

@@ -43,6 +43,15 @@ internal sealed class TestConnection(IFrameChannel channel) : IDisposable
         await channel.SendAsync(frame);
     }
 
+    /// <summary>Sends a whole request with its header, and returns the response.</summary>
+    public async Task<byte[]> CallRawAsync(byte[] request)
+    {
+        var frame = Frame.Begin();
+        frame.WriteRaw(request);
+        await channel.SendAsync(frame);
+        return await ReceiveRawAsync() ?? throw new IOException("The node closed the connection.");
+    }
+
     /// <summary>The answer to the oldest request without one.</summary>
     public async Task<TResponse> ReceiveAsync<TResponse>()
         where TResponse : class, IMessage<TResponse>

@@ -63,7 +63,7 @@ public sealed class UnservedVersionsTests
     }
 
     [Theory]
-    [InlineData("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")]
+    [InlineData("authorizer.class.name", "com.example.Authorizer")]
     [InlineData("create.topic.policy.class.name", "com.example.Policy")]
     [InlineData("alter.config.policy.class.name", "com.example.Policy")]
     [InlineData("client.quota.callback.class", "com.example.Quotas")]

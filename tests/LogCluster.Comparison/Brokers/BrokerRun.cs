@@ -120,14 +120,21 @@ internal sealed class LogClusterRun(string executable, int port, int nodeCount) 
 
     private readonly List<Process> _processes = [];
 
+    /// <summary>The only node is two processes: broker 1, which has to forward, and controller 2.</summary>
+    public bool IsSplit { get; init; }
+
     public bool HasEnded => _processes.Exists(process => process.HasExited);
 
     public override async Task StartAsync(IEnumerable<string> properties)
     {
-        for (var id = 1; id <= nodeCount; id++)
+        var processCount = IsSplit ? 2 : nodeCount;
+        for (var id = 1; id <= processCount; id++)
         {
-            string[] settings = [.. CommonOf(id).Concat(properties).SelectMany(property => new[] { "--set", property })];
-            if (nodeCount > 1)
+            string[] settings =
+            [
+                .. (IsSplit ? PartOf(id) : CommonOf(id)).Concat(properties).SelectMany(property => new[] { "--set", property }),
+            ];
+            if (processCount > 1)
                 (await RunAsync(executable, ["format", "--cluster-id", "Y29tcGFyZWQtY2x1c3Rlcg", .. settings], toItsEnd: true)).Dispose();
             _processes.Add(await RunAsync(executable, settings, toItsEnd: false));
         }
@@ -137,6 +144,19 @@ internal sealed class LogClusterRun(string executable, int port, int nodeCount) 
     }
 
     private int PortOf(int id) => Port + id - 1;
+
+    private string[] PartOf(int id)
+    {
+        var listener = id == 1 ? $"PLAINTEXT://127.0.0.1:{Port}" : $"CONTROLLER://127.0.0.1:{Port + 1000}";
+        return
+        [
+            .. CommonOf(id),
+            $"process.roles={(id == 1 ? "broker" : "controller")}",
+            $"controller.quorum.voters=2@127.0.0.1:{Port + 1000}",
+            $"listeners={listener}",
+            $"advertised.listeners={listener}",
+        ];
+    }
 
     private string[] CommonOf(int id) =>
         [

@@ -1,3 +1,6 @@
+using System.Buffers.Binary;
+using System.Net;
+using System.Net.Sockets;
 using LogCluster.Comparison.Responses;
 using LogCluster.Core;
 using LogCluster.Networking;
@@ -84,6 +87,28 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
             var response = await SendAsync(request, version);
             remember?.Invoke(this, response);
             return ResponseLines.Of(response, normalization, isOrdered);
+        }
+        catch (IOException)
+        {
+            return ResponseLines.ClosedConnection();
+        }
+    }
+
+    /// <summary>Sends the bytes of a request on a new connection from a chosen address.</summary>
+    public async Task<ResponseLines> CallFromAsync(IPAddress source, int toPort, byte[] request, Func<ReadOnlyMemory<byte>, object> read)
+    {
+        using var limit = new CancellationTokenSource(Patience);
+        using var client = new TcpClient(new IPEndPoint(source, 0));
+        await client.ConnectAsync(IPAddress.Loopback, toPort, limit.Token);
+        var (stream, size) = (client.GetStream(), new byte[Frame.SizeFieldBytes]);
+        BinaryPrimitives.WriteInt32BigEndian(size, request.Length);
+        try
+        {
+            await stream.WriteAsync((byte[])[.. size, .. request], limit.Token);
+            await stream.ReadExactlyAsync(size, limit.Token);
+            var response = new byte[BinaryPrimitives.ReadInt32BigEndian(size)];
+            await stream.ReadExactlyAsync(response, limit.Token);
+            return ResponseLines.Of(read(response), normalization, isOrdered: false);
         }
         catch (IOException)
         {

@@ -1,3 +1,4 @@
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Comparison.Scenarios;
@@ -7,6 +8,18 @@ internal static class ClusterCalls
 {
     public static void Add(CallList calls)
     {
+        var acl = new Acl(
+            ResourceType.Topic,
+            "t",
+            PatternType.Literal,
+            "User:alice",
+            Acl.Wildcard,
+            AclOperation.Read,
+            PermissionType.Allow
+        );
+        calls.AddVersions("without an authorizer", 1, 3, (_, _) => new AclFilter().ToRequest());
+        calls.AddVersions("without an authorizer", 1, 3, (_, _) => new CreateAclsRequest { Creations = [acl.ToCreation()] });
+        calls.AddVersions("without an authorizer", 1, 3, (_, _) => new DeleteAclsRequest { Filters = [new AclFilter().ToDeletion()] });
         calls.AddVersions("brokers", 0, 2, (version, _) => new DescribeClusterRequest { IncludeClusterAuthorizedOperations = true });
         calls.Add("without authorized operations", 2, new DescribeClusterRequest { IncludeFencedBrokers = true });
         calls.Add("controllers, of a broker", 1, new DescribeClusterRequest { EndpointType = 2 });

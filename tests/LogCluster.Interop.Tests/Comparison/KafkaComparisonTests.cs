@@ -16,6 +16,14 @@ public sealed class KafkaComparisonTests
     [Trait("Category", "Long")]
     public Task Followers_and_other_brokers_respond_as_those_of_Kafka() => CompareAsync("--cluster");
 
+    [KafkaClusterFact]
+    [Trait("Category", "Long")]
+    public async Task Every_permission_allows_what_it_allows_in_Kafka()
+    {
+        await CompareAsync("--access");
+        await CompareAsync("--access-split");
+    }
+
     private static async Task CompareAsync(params string[] options)
     {
         var configuration = new DirectoryInfo(AppContext.BaseDirectory).Name;

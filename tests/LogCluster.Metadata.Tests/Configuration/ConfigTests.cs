@@ -69,7 +69,7 @@ public sealed class ConfigTests
             "listener.name.in.max.connections",
             "listener.name.in.scram-sha-256.sasl.jaas.config",
             "log.remote.copy.lag.ms",
-            "super.users",
+            "sasl.mechanism",
         ];
         var config = NodeConfig.Of(foreign.Select(key => (key, "x")));
         Assert.Equal(foreign, config.Ignored);

@@ -116,5 +116,7 @@ internal static class GeneratedFiles
         }
     }
 
-    private static bool IsOwn(string key) => key.StartsWith("logcluster.", StringComparison.Ordinal) || key == "log.flush.policy";
+    private static bool IsOwn(string key) =>
+        key.StartsWith("logcluster.", StringComparison.Ordinal)
+        || key is "log.flush.policy" or "super.users" or "allow.everyone.if.no.acl.found";
 }
