@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Broker.Authentication;
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Fetching;
 using LogCluster.Broker.Groups;
@@ -11,6 +12,7 @@ using LogCluster.Broker.Requests;
 using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Settings;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Storage.Checkpoints;
@@ -52,6 +54,7 @@ public sealed class BrokerNode(
     private ConnectionServer? _controllerServer;
     private BrokerService? _service;
 
+    private Authorizer? _authorizer;
     private volatile RecoveryProgress? _recovery;
     private volatile StopCheck? _stopCheck;
     private volatile DirectoryStalls? _stalls;
@@ -59,6 +62,13 @@ public sealed class BrokerNode(
     private volatile bool _isStopping;
 
     private ILogger Log => _logging.Of(LogArea.Node);
+
+    /// <summary>HTTP requests may need it before the start.</summary>
+    private Authorizer Authorizer =>
+        _authorizer
+        ?? LazyInitializer.EnsureInitialized(ref _authorizer, () =>
+            new(AuthorizerSettings.PolicyOf(config), new AuditLog(_logging.Of(LogArea.Audit), time, _metrics?.Denials))
+        );
 
     public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
@@ -156,6 +166,9 @@ public sealed class BrokerNode(
         return settings.WithOwnDefaults(config);
     }
 
+    /// <summary>What a caller may do on a page over HTTP. From any thread.</summary>
+    public Access AccessOf(Caller caller, string page) => new(Authorizer, caller, page);
+
     /// <summary>Updates the metrics that are not counted as things happen. Call it before metrics are read. From any thread.</summary>
     public Task RefreshMetricsAsync() => _metrics?.RefreshAsync() ?? Task.CompletedTask;
 
@@ -206,7 +219,7 @@ public sealed class BrokerNode(
             storage.IsBlank
             && settings.DiscoversItsCluster
             && (settings.MayCreateCluster || !settings.IsController || clusterId is not null);
-        _discovery = discovers ? new ClusterDiscovery(runtime, settings) : null;
+        _discovery = discovers ? new ClusterDiscovery(runtime, settings, Authorizer) : null;
         var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
         new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.Int(CopiedNode.RestoreKey))).RefuseOrRestore();
@@ -219,6 +232,9 @@ public sealed class BrokerNode(
         var identity = Identify(settings, storage);
         var metadata = new MetadataCache(settings.IsBroker ? (Self, identity.IncarnationId) : null, time, (image, touched) =>
         {
+            // A broker gets no image before its own registration. A controller's registration shows in the same way that it has caught up.
+            if (settings.IsBroker || Authorizer.IsReady || _quorum?.IsRegisteredIn(image) == true)
+                Authorizer.Image = image;
             replicas.Apply(image, touched);
             _metrics?.Cluster.OnImage(Self, image, touched);
         });
@@ -316,6 +332,7 @@ public sealed class BrokerNode(
             Time = time,
             Logging = _logging,
             Metadata = metadata,
+            Authorizer = Authorizer,
             Raft = quorum.Raft,
             ControllerClient = quorum.OpenClient("admin", timeout, timeout, waitsUntilApplied: true),
             Partitions = replicas.Partitions,
@@ -353,7 +370,7 @@ public sealed class BrokerNode(
         if (quorum.LocalController is not { } controller || settings.ControllerListeners.Count == 0)
             return null;
         var asController = environment with { AnswersAsController = true, ControllerClient = quorum.LocalClient() };
-        var table = new ApiTable(HandlerSet.ForController(asController, quorum.Endpoint, controller), _metrics?.Requests);
+        var table = new ApiTable(HandlerSet.ForController(asController, quorum.Endpoint, controller), Authorizer, _metrics?.Requests);
         var server = (runtime with { Network = runtime.Network.ForControllers() }).Serve(table, ControllerLimits(settings, runtime));
         foreach (var listener in settings.ControllerListeners)
             server.Listen(listener.Name, listener.Address);

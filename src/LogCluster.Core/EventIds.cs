@@ -117,4 +117,9 @@ public static class EventIds
     public const int CertificatesReloaded = 8004;
     public const int CertificatesKept = 8005;
     public const int CertificateExpired = 8006;
+
+    // 8100: audit
+    public const int AccessDenied = 8101;
+    public const int ChangeMade = 8102;
+    public const int ManyDenials = 8103;
 }

@@ -47,11 +47,13 @@ internal static class HandlerSet
 
     private static IReadOnlyList<IApiHandler> OfEveryNode(BrokerEnvironment node) =>
         [
+            .. AclApis.Of(node),
             .. ControllerApis.ForClients(node.ControllerClient),
             .. SaslApis.All,
             new ApiVersionsHandler(node),
             new CreateTopicsHandler(node),
             new DeleteTopicsHandler(node),
+            new CreatePartitionsHandler(node),
             new DescribeConfigsHandler(node),
             new AlterConfigsHandler(node),
             new IncrementalAlterConfigsHandler(node),

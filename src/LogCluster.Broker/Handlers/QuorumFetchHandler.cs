@@ -1,6 +1,7 @@
 using LogCluster.Broker.Quorum;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Wire;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;
@@ -23,6 +24,29 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
     private const int WaitMsMax = 10_000;
 
     public override bool IsPipelined => true;
+
+    protected override Verdict Authorize(FetchRequest request, RequestContext context) =>
+        RequireNode(context, fault =>
+            new()
+            {
+                ErrorCode = fault.Code,
+                Responses = context.Version < TopicIdVersion ? request.Topics.ConvertAll(topic => Reject(topic, fault)) : [],
+            }
+        );
+
+    /// <summary>The oldest versions have no error for the whole response.</summary>
+    private static FetchResponse.FetchableTopicResponse Reject(FetchRequest.FetchTopic topic, Fault fault) =>
+        new()
+        {
+            Topic = topic.Topic,
+            Partitions = topic.Partitions.ConvertAll(partition => new FetchResponse.PartitionData
+            {
+                PartitionIndex = partition.Partition,
+                ErrorCode = fault.Code,
+                HighWatermark = -1,
+                Records = RecordData.Empty,
+            }),
+        };
 
     protected override async ValueTask<FetchResponse?> HandleAsync(FetchRequest request, RequestContext context)
     {
@@ -87,6 +111,9 @@ internal sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<Fet
 
     /// <summary>The largest part, whatever the request asks for.</summary>
     private static int BytesMax => Knob.Of(8 << 20, min: 256);
+
+    protected override Verdict Authorize(FetchSnapshotRequest request, RequestContext context) =>
+        RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
     protected override ValueTask<FetchSnapshotResponse?> HandleAsync(FetchSnapshotRequest request, RequestContext context)
     {

@@ -97,6 +97,7 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
         }
 
         var page = await _pages.FindAsync(
+            HttpCaller.Of(context),
             context.Request.Method,
             context.Request.Path.Value ?? "/",
             context.Request.QueryString.Value ?? "",
