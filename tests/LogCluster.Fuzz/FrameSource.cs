@@ -83,7 +83,7 @@ internal sealed class FrameSource
         return writer.WrittenSpan.ToArray();
     }
 
-    private byte[] Mutate(byte[] frame, Random random)
+    public byte[] Mutate(byte[] frame, Random random)
     {
         var at = random.Next(frame.Length);
         var edge = Edges[random.Next(Edges.Length)];

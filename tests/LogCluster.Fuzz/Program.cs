@@ -22,12 +22,20 @@ if (options.Nodes > 0)
 
 var source = new FrameSource();
 Console.WriteLine($"seed {options.Seed}, {source.Count} golden requests, {options.Seconds} seconds");
+using var logins = new LoginCheck(source);
 var clock = Stopwatch.StartNew();
 long frames = 0,
     decoded = 0;
 var dearest = 0.0;
 for (var seed = options.Seed; clock.Elapsed.TotalSeconds < options.Seconds; seed = unchecked(seed + 1), frames++)
 {
+    var loginFault = seed % LoginCheck.SeedsPerRun == 0 ? await logins.RunAsync(new Random(seed)) : null;
+    if (loginFault is not null)
+    {
+        Console.WriteLine($"FAULT before a login with --seed {seed}: {loginFault}");
+        return 1;
+    }
+
     var frame = source.Next(new Random(seed));
     var outcome = FrameCheck.Run(frame);
     decoded += outcome.IsDecoded ? 1 : 0;
@@ -41,7 +49,7 @@ for (var seed = options.Seed; clock.Elapsed.TotalSeconds < options.Seconds; seed
 }
 
 Console.WriteLine(
-    $"{frames} frames, {decoded} decoded, {frames - decoded} refused; "
+    $"{frames} frames, {decoded} decoded, {frames - decoded} refused; {frames / LoginCheck.SeedsPerRun} hostile logins; "
         + $"at most {dearest:F1} bytes allocated for a byte beyond {FrameCheck.AllocatedBytesFixedMax}"
 );
 return 0;

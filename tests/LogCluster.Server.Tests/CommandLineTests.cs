@@ -48,7 +48,7 @@ public sealed class CommandLineTests
     [InlineData("serve --config", "--config")]
     [InlineData("format", "--cluster-id")]
     [InlineData("format --cluster-id", "--cluster-id")]
-    [InlineData("format --add-scram x", "does not support SCRAM")]
+    [InlineData("serve --add-scram x", "belongs to the command format")]
     [InlineData("serve --standalone", "--standalone")]
     [InlineData("serve --execute", "--execute")]
     [InlineData("--nodes 3", "belongs to the command dev")]

@@ -67,7 +67,7 @@ public sealed class ContainerImagesTests
     [Theory]
     [InlineData("KAFKA_CLIENT_PASSWORDS=secret", "", "KAFKA_CLIENT_PASSWORDS is set")]
     [InlineData("KAFKA_INTER_BROKER_PASSWORD_FILE=/secret", "", "KAFKA_INTER_BROKER_PASSWORD_FILE is set")]
-    [InlineData("KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092", "", "only PLAINTEXT")]
+    [InlineData("KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092", "", "GSSAPI")]
     [InlineData("KAFKA_CFG_AUTHORIZER_CLASS_NAME=Standard", "", "authorizers are not supported")]
     [InlineData("KAFKA_CFG_NUM_PARTITION=3", "", "the nearest known key is num.partitions")]
     [InlineData("KAFKA_NODE_ID_COMMAND=hostname", "", "KAFKA_NODE_ID_COMMAND")]

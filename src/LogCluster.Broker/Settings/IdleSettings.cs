@@ -8,7 +8,8 @@ internal sealed class IdleSettings(ILogger logger)
 {
     private KeyValuePair<string, string>[] _dynamic = [];
 
-    public void LogStatic(NodeConfig config) => Log([.. config.Ignored, .. config.Given.Select(given => given.Key)]);
+    public void LogStatic(NodeConfig config) =>
+        Log([.. config.Ignored, .. OfNoListener(config), .. config.Given.Select(given => given.Key)]);
 
     /// <summary>Names only the keys whose dynamic value is new since the last call.</summary>
     public void LogDynamic(NodeConfig config)
@@ -17,6 +18,16 @@ internal sealed class IdleSettings(ILogger logger)
         Log([.. changed.Where(key => !ForeignKeys.IsDynamicOnly(key))]);
         _dynamic = [.. config.Dynamic];
     }
+
+    /// <summary>A mistyped prefix would silently leave its listener less protected.</summary>
+    private static IEnumerable<string> OfNoListener(NodeConfig config) =>
+        config.OfListeners.Keys.Where(key =>
+            ForeignKeys.FindSecurityKey(key) is { HasEffect: false }
+            || !ListenerRules
+                .ReadProtocols(config)
+                .Keys.Append("http")
+                .Any(name => key.StartsWith($"listener.name.{name.ToLowerInvariant()}.", StringComparison.Ordinal))
+        );
 
     private void Log(List<string> keys)
     {

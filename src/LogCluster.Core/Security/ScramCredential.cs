@@ -28,11 +28,21 @@ public sealed record ScramMechanism(string Name, sbyte Code, HashAlgorithmName A
 
     /// <summary>Takes milliseconds on purpose. Like Kafka, it does not normalize the password.</summary>
     public byte[] SaltPassword(string password, ReadOnlySpan<byte> salt, int iterations) =>
-        Rfc2898DeriveBytes.Pbkdf2(Encoding.UTF8.GetBytes(password), salt, iterations, Algorithm, HashBytes);
+        Rfc2898DeriveBytes.Pbkdf2(Encoding.UTF8.GetBytes(password), salt, iterations, Available, HashBytes);
 
     public byte[] ClientKey(ReadOnlySpan<byte> saltedPassword) => Hmac(saltedPassword, "Client Key"u8);
 
-    public byte[] Hmac(ReadOnlySpan<byte> key, ReadOnlySpan<byte> data) => CryptographicOperations.HmacData(Algorithm, key, data);
+    public byte[] Hmac(ReadOnlySpan<byte> key, ReadOnlySpan<byte> data) => CryptographicOperations.HmacData(Available, key, data);
 
-    public byte[] Hash(ReadOnlySpan<byte> data) => CryptographicOperations.HashData(Algorithm, data);
+    public byte[] Hash(ReadOnlySpan<byte> data) => CryptographicOperations.HashData(Available, data);
+
+    /// <summary>Also a node without SASL can be asked to store a user, and must not abort over it.</summary>
+    private HashAlgorithmName Available
+    {
+        get
+        {
+            OpenSsl.Require();
+            return Algorithm;
+        }
+    }
 }

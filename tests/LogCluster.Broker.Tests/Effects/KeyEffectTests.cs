@@ -33,6 +33,51 @@ public sealed class KeyEffectTests
             "LogCluster.Broker.Tests/Authorization/AuthorizerTests.cs",
             ["authorizer.class.name", "super.users", "allow.everyone.if.no.acl.found"]
         ),
+        (
+            "LogCluster.Server.Tests/Authentication/TlsTests.cs",
+            [
+                "sasl.enabled.mechanisms",
+                "ssl.cipher.suites",
+                "ssl.client.auth",
+                "ssl.enabled.protocols",
+                "ssl.endpoint.identification.algorithm",
+                "ssl.key.password",
+                "ssl.keystore.certificate.chain",
+                "ssl.keystore.key",
+                "ssl.keystore.location",
+                "ssl.keystore.password",
+                "ssl.keystore.type",
+                "ssl.principal.mapping.rules",
+                "ssl.truststore.certificates",
+                "ssl.truststore.location",
+                "ssl.truststore.password",
+                "ssl.truststore.type",
+            ]
+        ),
+        ("LogCluster.Server.Tests/Authentication/SaslTests.cs", ["connections.max.reauth.ms"]),
+        (
+            "LogCluster.Server.Tests/Authentication/OAuthTests.cs",
+            [
+                "sasl.oauthbearer.client.credentials.client.id",
+                "sasl.oauthbearer.client.credentials.client.secret",
+                "sasl.oauthbearer.clock.skew.seconds",
+                "sasl.oauthbearer.expected.audience",
+                "sasl.oauthbearer.expected.issuer",
+                "sasl.oauthbearer.jwks.endpoint.refresh.ms",
+                "sasl.oauthbearer.jwks.endpoint.url",
+                "sasl.oauthbearer.scope",
+                "sasl.oauthbearer.sub.claim.name",
+                "sasl.oauthbearer.token.endpoint.url",
+            ]
+        ),
+        (
+            "LogCluster.Server.Tests/Authentication/SecuredClusterTests.cs",
+            ["sasl.mechanism.controller.protocol", "sasl.mechanism.inter.broker.protocol", "logcluster.initial.scram.users"]
+        ),
+        (
+            "LogCluster.Server.Tests/Authentication/SecuredNode.cs",
+            ["connection.failed.authentication.delay.ms", "sasl.jaas.config", "sasl.server.max.receive.size", "logcluster.login.timeout.ms"]
+        ),
         ("LogCluster.Broker.Tests/Support/BlankNodes.cs", ["controller.quorum.bootstrap.servers", "controller.quorum.auto.join.enable"]),
         ("LogCluster.Broker.Tests/Lifecycle/StockConfigurationTests.cs", ["broker.id", "log.dir"]),
         ("LogCluster.Broker.Tests/Lifecycle/RefusedStartTests.cs", ["logcluster.cluster.id", "initial.broker.registration.timeout.ms"]),

@@ -169,7 +169,7 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
     }
 
     [Fact]
-    public async Task A_file_with_settings_of_a_client_is_accepted_unless_it_asks_for_protection()
+    public async Task A_file_with_settings_of_a_client_is_accepted_unless_its_login_is_incomplete()
     {
         using var directory = new TemporaryDirectory();
         var plain = directory.Write("plain.properties", "security.protocol=PLAINTEXT\nrequest.timeout.ms=5000\n");
@@ -178,7 +178,7 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         var secret = directory.Write("secret.properties", "# our cluster\nsecurity.protocol = SASL_SSL\nsasl.mechanism=PLAIN\n");
         (await Logctl.RunAsync($"topics --list --command-config {secret}")).Failed(
             2,
-            "asks for SASL_SSL, but logctl connects without TLS and authentication."
+            "A login with PLAIN needs username and password in sasl.jaas.config."
         );
         (await Logctl.RunAsync("topics --list --command-config /nonexistent/file")).Failed(2, "--command-config /nonexistent/file");
     }

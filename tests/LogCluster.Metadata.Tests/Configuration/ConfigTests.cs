@@ -67,7 +67,7 @@ public sealed class ConfigTests
             "confluent.support.metrics.enable",
             "inter.broker.protocol.version",
             "listener.name.in.max.connections",
-            "listener.name.in.scram-sha-256.sasl.jaas.config",
+            "listener.name.in.num.network.threads",
             "log.remote.copy.lag.ms",
             "sasl.mechanism",
         ];

@@ -74,7 +74,7 @@ public sealed class ReferencePageTests
             );
         blocks.Add("## Keys without effect");
         blocks.Add(
-            "LogCluster knows these keys so that Kafka's files and tools work. A file that turns on TLS, SASL or ACLs stops the start."
+            "LogCluster knows these keys so that Kafka's files and tools work. A file that asks for Kerberos or a plug-in stops the start."
         );
         blocks.Add(ReferencePage.Table(["key", "of", "type", "default", "dynamic"], idle));
         ReferencePage.Check("configuration.md", blocks);

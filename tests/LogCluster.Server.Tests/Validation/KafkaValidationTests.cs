@@ -15,9 +15,11 @@ public sealed class KafkaValidationTests : IDisposable
     private static readonly string[] OnlyWeRefuse =
     [
         // Not served, and an operator would rely on it.
-        "only PLAINTEXT is supported",
+
         "authorizers are not supported",
         "replica.selector.class is",
+        // Kafka notices it only when it listens.
+        "TLS needs a certificate",
         // Mistakes that Kafka ignores.
         "class is not set",
         "controller.quorum.voters names node 1 more than once",

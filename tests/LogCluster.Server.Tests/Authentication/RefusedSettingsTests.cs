@@ -1,0 +1,37 @@
+using LogCluster.Broker;
+using LogCluster.Broker.Settings;
+using LogCluster.Metadata.Configuration;
+
+namespace LogCluster.Server.Tests.Authentication;
+
+public sealed class RefusedSettingsTests
+{
+    private const string Sasl = "listeners=SASL_PLAINTEXT://:1";
+    private const string Plain = "sasl.enabled.mechanisms=PLAIN";
+
+    [Theory]
+    [InlineData("names GSSAPI, which is not supported", Sasl)]
+    [InlineData("PLAIN has no users", Sasl, Plain)]
+    [InlineData("must have the form", Sasl, Plain, GuardedListener.Jaas + " user_a=\"hush;")]
+    [InlineData("names com.example.Ldap", Sasl, Plain, "sasl.jaas.config=com.example.Ldap required password=hush;")]
+    [InlineData(
+        "is a.B, but LogCluster runs no Java",
+        Sasl,
+        Plain,
+        "listener.name.sasl_plaintext.plain.sasl.server.callback.handler.class=a.B"
+    )]
+    [InlineData("is a.B, but LogCluster runs no Java", "principal.builder.class=a.B")]
+    [InlineData("is SASL_SSL, but no listener", "security.inter.broker.protocol=SASL_SSL")]
+    [InlineData("TLS needs a certificate", "listeners=SSL://:1")]
+    [InlineData("Cannot read ssl.keystore.location", "listeners=SSL://:1", "ssl.keystore.location=/missing")]
+    [InlineData("cannot be opened", "listeners=SSL://:1", "ssl.keystore.key=hush")]
+    [InlineData("CONTROLLER has no entry", "listeners=SSL://:1,CONTROLLER://:2", "controller.listener.names=CONTROLLER")]
+    [InlineData("needs SCRAM-SHA-256=[", "logcluster.initial.scram.users=SCRAM-SHA-256=[name=a,password=hush,iterations=1]")]
+    public void A_setting_that_cannot_protect_stops_the_start_and_shows_no_secret(string sentence, params string[] lines)
+    {
+        var config = NodeConfig.Of(lines.Select(line => line.Split('=', 2)).Select(pair => (pair[0], pair[1])));
+        var refusal = Assert.Throws<BrokerConfigurationException>(() => BrokerNode.Check(config, "/")).Message;
+        Assert.Contains(sentence, refusal, StringComparison.Ordinal);
+        Assert.DoesNotMatch("hush", refusal);
+    }
+}
