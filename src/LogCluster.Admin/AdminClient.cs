@@ -3,6 +3,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Nodes;
+using LogCluster.Admin.Security;
 using LogCluster.Admin.Topics;
 using LogCluster.Admin.Transactions;
 
@@ -23,7 +24,9 @@ public sealed class AdminClient : IDisposable
         Controllers = new(Cluster);
         Directories = new(Cluster);
         Configs = new(Cluster);
-        Topics = new(Cluster);
+        Users = new(Cluster);
+Quotas = new(Cluster);
+Topics = new(Cluster);
         Offsets = new(Cluster);
         Reassignments = new(Cluster);
         Batches = new(Cluster);
@@ -44,7 +47,11 @@ public sealed class AdminClient : IDisposable
 
     public ConfigClient Configs { get; }
 
-    public TopicClient Topics { get; }
+    public UserClient Users { get; }
+
+public QuotaClient Quotas { get; }
+
+public TopicClient Topics { get; }
 
     public OffsetClient Offsets { get; }
 

@@ -123,7 +123,8 @@ internal static class CommandTree
         root.Subcommands.Add(RebalanceCommand.Create(common));
         root.Subcommands.Add(QuorumCommand.Create(common));
         root.Subcommands.Add(ConfigCommand.Create(common));
-        root.Subcommands.Add(LogCommand.Create(common));
+        root.Subcommands.Add(UsersCommand.Create(common));
+root.Subcommands.Add(LogCommand.Create(common));
         root.Subcommands.Add(BenchCommand.Create(common));
         root.Subcommands.Add(DebugCommand.Create(common));
         root.Subcommands.Add(ContextCommand.Create(common));

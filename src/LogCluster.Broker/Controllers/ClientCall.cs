@@ -1,6 +1,7 @@
 using System.Net;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Controllers;
@@ -9,7 +10,12 @@ namespace LogCluster.Broker.Controllers;
 /// <param name="Version">Of the request: another version may lack fields that it has.</param>
 internal readonly record struct ClientCall(Caller Caller, string? ClientId, short Version)
 {
-    public EnvelopeRequest Wrap(IRequest request)
+    /// <summary>The client as quotas see it.</summary>
+public QuotaEntity Entity => new(Caller.Principal.Name, ClientId ?? "");
+
+public MutatingClient Mutating(short retriesFromVersion) => new(Entity, Version >= retriesFromVersion);
+
+public EnvelopeRequest Wrap(IRequest request)
     {
         using var inner = new WireWriter();
         RequestHeader.Write(inner, request.ApiKey, Version, correlationId: 0, ClientId);

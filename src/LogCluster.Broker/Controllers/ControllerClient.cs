@@ -35,7 +35,7 @@ internal sealed class ControllerClient(
             request,
             call,
             response => First(response.Topics, topic => topic.ErrorCode),
-            machine => machine.CreateTopics(request)
+            machine => machine.CreateTopics(request, call.Mutating(retriesFromVersion: 6))
         );
 
     /// <summary>For a topic that this broker creates in its own name.</summary>
@@ -47,7 +47,7 @@ internal sealed class ControllerClient(
             request,
             call,
             response => First(response.Responses, topic => topic.ErrorCode),
-            machine => machine.DeleteTopics(request)
+            machine => machine.DeleteTopics(request, call.Mutating(retriesFromVersion: 5))
         );
 
     public Task<CreatePartitionsResponse> CreatePartitionsAsync(CreatePartitionsRequest request, ClientCall call) =>
@@ -55,7 +55,7 @@ internal sealed class ControllerClient(
             request,
             call,
             response => First(response.Results, topic => topic.ErrorCode),
-            machine => machine.CreatePartitions(request)
+            machine => machine.CreatePartitions(request, call.Mutating(retriesFromVersion: 3))
         );
 
     public Task<IncrementalAlterConfigsResponse> AlterConfigsAsync(IncrementalAlterConfigsRequest request, ClientCall call) =>
@@ -74,7 +74,17 @@ internal sealed class ControllerClient(
             machine => machine.AlterConfigs(request)
         );
 
-    public Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request, ClientCall call) =>
+    public Task<AlterUserScramCredentialsResponse> AlterCredentialsAsync(AlterUserScramCredentialsRequest request, ClientCall call) => ForwardCommandAsync(request, call, response => First(response.Results, user => user.ErrorCode), machine => machine.AlterCredentials(request));
+
+public Task<AlterClientQuotasResponse> AlterQuotasAsync(AlterClientQuotasRequest request, ClientCall call) => ForwardCommandAsync(request, call, response => First(response.Entries, entry => entry.ErrorCode), machine => machine.AlterQuotas(request));
+
+public Task<CreateDelegationTokenResponse> CreateTokenAsync(CreateDelegationTokenRequest request, ClientCall call, string tokenId) => ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.TokensAt(time.GetUtcNow()).Create(request, call.Caller.Principal, tokenId));
+
+public Task<RenewDelegationTokenResponse> RenewTokenAsync(RenewDelegationTokenRequest request, ClientCall call) => ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.TokensAt(time.GetUtcNow()).Renew(request, call.Caller.Principal));
+
+public Task<ExpireDelegationTokenResponse> ExpireTokenAsync(ExpireDelegationTokenRequest request, ClientCall call) => ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.TokensAt(time.GetUtcNow()).Expire(request, call.Caller.Principal));
+
+public Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request, ClientCall call) =>
         ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.ElectLeaders(request));
 
     public Task<AlterPartitionReassignmentsResponse> AlterPartitionReassignmentsAsync(

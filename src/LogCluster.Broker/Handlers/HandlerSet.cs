@@ -30,6 +30,7 @@ internal static class HandlerSet
             new DeleteRecordsHandler(node),
             new DescribeLogDirsHandler(node),
             new AlterReplicaLogDirsHandler(node),
+new DescribeClientQuotasHandler(node),
         ];
 
     /// <summary>
@@ -59,5 +60,6 @@ internal static class HandlerSet
             new ElectLeadersHandler(node),
             new DescribeClusterHandler(node),
             new DescribeQuorumHandler(node),
+.. ScramApis.Of(node), .. TokenApis.Of(node), QuotaApis.Alter(node),
         ];
 }

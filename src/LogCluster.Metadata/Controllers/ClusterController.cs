@@ -16,6 +16,7 @@ public sealed class ClusterController : IStateMachine
     private readonly ControllerState _state;
     private readonly BrokerSupervisor _brokers;
     private readonly PeriodicElections _elections;
+private MutationQuotas? _mutations;
 
     public ClusterController(ControllerDefaults defaults, Random random)
     {
@@ -55,6 +56,8 @@ public sealed class ClusterController : IStateMachine
             throw fault;
         _brokers.OnLeading(timers);
         _elections.OnLeading(timers);
+_mutations = new MutationQuotas(_state, timers);
+DelegationTokens.ScheduleRemoval(_state, timers);
         return Bootstrap();
     }
 
@@ -103,12 +106,12 @@ public sealed class ClusterController : IStateMachine
     public Decision<AssignReplicasToDirsResponse> AssignReplicasToDirs(AssignReplicasToDirsRequest request) =>
         new DirectoryAssignment(_state).Decide(request);
 
-    public Decision<CreateTopicsResponse> CreateTopics(CreateTopicsRequest request) => new TopicCreation(_state, _random).Decide(request);
+    public Decision<CreateTopicsResponse> CreateTopics(CreateTopicsRequest request, MutatingClient? client = null) => new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client)).Decide(request);
 
-    public Decision<DeleteTopicsResponse> DeleteTopics(DeleteTopicsRequest request) => new TopicDeletion(Image).Decide(request);
+    public Decision<DeleteTopicsResponse> DeleteTopics(DeleteTopicsRequest request, MutatingClient? client = null) => new TopicDeletion(Image, _mutations?.Open(client)).Decide(request);
 
-    public Decision<CreatePartitionsResponse> CreatePartitions(CreatePartitionsRequest request) =>
-        new PartitionCreation(_state, _random).Decide(request);
+    public Decision<CreatePartitionsResponse> CreatePartitions(CreatePartitionsRequest request, MutatingClient? client = null) =>
+        new PartitionCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client)).Decide(request);
 
     public Decision<IncrementalAlterConfigsResponse> AlterConfigs(IncrementalAlterConfigsRequest request) =>
         new ConfigAlteration(Image, _state.Defaults.Config).Decide(request);
@@ -116,7 +119,14 @@ public sealed class ClusterController : IStateMachine
     public Decision<AlterConfigsResponse> AlterConfigs(AlterConfigsRequest request) =>
         new ConfigAlteration(Image, _state.Defaults.Config).Decide(request);
 
-    public Decision<ElectLeadersResponse> ElectLeaders(ElectLeadersRequest request) => new RequestedElections(_state).Decide(request);
+    public Decision<AlterUserScramCredentialsResponse> AlterCredentials(AlterUserScramCredentialsRequest request) => ScramAlteration.Decide(Image.Credentials, request);
+
+public Decision<AlterClientQuotasResponse> AlterQuotas(AlterClientQuotasRequest request) => QuotaAlteration.Decide(Image.Quotas, request);
+
+/// <summary>The commands for delegation tokens.</summary>
+public DelegationTokens TokensAt(DateTimeOffset now) => new(Image.Credentials, _state.Defaults.Config, now.ToUnixTimeMilliseconds());
+
+public Decision<ElectLeadersResponse> ElectLeaders(ElectLeadersRequest request) => new RequestedElections(_state).Decide(request);
 
     /// <summary>Elects leaders after metadata was lost; see <see cref="ElectionByLogs"/>.</summary>
     public Decision<NoReply> ElectByLogs(MetadataImage surveyed, IEnumerable<ReplicaLogEnd> ends) =>

@@ -7,7 +7,7 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>Decides CreatePartitions (KIP-195): a topic can gain partitions but never lose any.</summary>
-internal sealed class PartitionCreation(ControllerState state, Random random)
+internal sealed class PartitionCreation(ControllerState state, Random random, MutationAllowance? allowance)
 {
     private readonly MetadataImage _image = state.Image;
     private readonly ClusterView _view = state.View;
@@ -30,7 +30,8 @@ internal sealed class PartitionCreation(ControllerState state, Random random)
             );
         }
 
-        return new(response, request.ValidateOnly ? [] : _records);
+        response.ThrottleTimeMs = allowance?.ThrottleTimeMs ?? 0;
+return new(response, request.ValidateOnly ? [] : _records);
     }
 
     private Fault? AddPartitions(CreatePartitionsRequest.CreatePartitionsTopic wanted)
@@ -102,7 +103,8 @@ internal sealed class PartitionCreation(ControllerState state, Random random)
             records.Add(record);
         }
 
-        _records.AddRange(records);
-        return null;
+        var throttled = allowance?.Spend(records.Count);
+if (throttled is null) _records.AddRange(records);
+return throttled;
     }
 }

@@ -9,7 +9,7 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>Decides CreateTopics (KIP-4): checks each topic as Kafka does, and creates the records of the valid ones.</summary>
-internal sealed class TopicCreation(ControllerState state, Random random)
+internal sealed class TopicCreation(ControllerState state, Random random, MutationAllowance? allowance)
 {
     /// <summary>The most partitions that one request may create, so that they fit into one batch. Kafka has the same limit.</summary>
     public const int PartitionsPerRequestMax = 10_000;
@@ -43,7 +43,8 @@ internal sealed class TopicCreation(ControllerState state, Random random)
             response.Topics.Add(result);
         }
 
-        return new(response, _records);
+        response.ThrottleTimeMs = allowance?.ThrottleTimeMs ?? 0;
+return new(response, _records);
     }
 
     private CreateTopicsResponse.CreatableTopicResult Create(CreateTopicsRequest.CreatableTopic topic, bool validateOnly)
@@ -72,7 +73,9 @@ internal sealed class TopicCreation(ControllerState state, Random random)
             return Reject(topic, TooManyPartitions);
         if (_settings.Add([.. topic.Configs.Select(config => KeyValuePair.Create(config.Name, config.Value))]) is { } tooMuch)
             return Reject(topic, tooMuch);
-        _partitions += placement.Count;
+        var throttled = allowance?.Spend(placement.Count);
+if (throttled is not null) return Reject(topic, throttled);
+_partitions += placement.Count;
         if (TopicNames.CanCollide(topic.Name))
             _collisions[TopicNames.Normalize(topic.Name)] = topic.Name;
         if (!validateOnly)

@@ -9,7 +9,7 @@ namespace LogCluster.Metadata.Controllers;
 /// Decides DeleteTopics: by name, or by id since version 6 (KIP-516). A topic that the request names twice stays, because the intention is
 /// unclear. That includes a topic named once by id and once by name.
 /// </summary>
-internal sealed class TopicDeletion(MetadataImage image)
+internal sealed class TopicDeletion(MetadataImage image, MutationAllowance? allowance)
 {
     private readonly DeleteTopicsResponse _response = new();
     private readonly List<string> _names = [];
@@ -26,10 +26,14 @@ internal sealed class TopicDeletion(MetadataImage image)
         var ids = _ids.ToHashSet();
         foreach (var (name, count) in _names.CountBy(name => name, StringComparer.Ordinal))
             FindByName(name, count, ids, topics);
-        foreach (var topic in topics.Values)
-            AddResult(topic.Name, topic.Id, null);
+        var records = new List<IMetadataRecord>();
+foreach (var topic in topics.Values) { var throttled = allowance?.Spend(topic.Partitions.Count);
+AddResult(topic.Name, topic.Id, throttled);
+if (throttled is null) records.Add(new RemoveTopicRecord { TopicId = topic.Id }); }
+
+_response.ThrottleTimeMs = allowance?.ThrottleTimeMs ?? 0;
         _response.Responses = InOrderOf(request);
-        return new(_response, [.. topics.Keys.Select(id => new RemoveTopicRecord { TopicId = id })]);
+        return new(_response, records);
     }
 
     /// <summary>Each result comes where the request first names its topic, by name or by id.</summary>

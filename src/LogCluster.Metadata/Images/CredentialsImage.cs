@@ -46,17 +46,11 @@ public sealed record CredentialsImage
         [
             .. from user in Users
             from credential in user.Value
-            select new UserScramCredentialRecord
-            {
-                Name = user.Key,
-                Mechanism = credential.Key,
-                Salt = credential.Value.Salt,
-                StoredKey = credential.Value.StoredKey,
-                ServerKey = credential.Value.ServerKey,
-                Iterations = credential.Value.Iterations,
-            },
+            select RecordOf(user.Key, credential.Key, credential.Value),
             .. Tokens.Values,
         ];
+
+public static UserScramCredentialRecord RecordOf(string user, sbyte mechanism, ScramCredential credential) => new() { Name = user, Mechanism = mechanism, Salt = credential.Salt, StoredKey = credential.StoredKey, ServerKey = credential.ServerKey, Iterations = credential.Iterations };
 
     private ImmutableSortedDictionary<sbyte, ScramCredential> Of(string user) =>
         Users.GetValueOrDefault(user, ImmutableSortedDictionary<sbyte, ScramCredential>.Empty);

@@ -41,8 +41,7 @@ public sealed record MetadataImage
 
     public AclImage Acls { get; init; } = AclImage.Empty;
 
-    /// <summary>Records that this node keeps without using them.</summary>
-    public CarriedRecords Carried { get; init; } = CarriedRecords.None;
+    public QuotaImage Quotas { get; init; } = QuotaImage.Empty;
 
     public TopicImage? FindTopic(string name) => Topics.GetValueOrDefault(name);
 

@@ -136,7 +136,7 @@ public sealed class MetadataImageBuilder
                     Brokers = BrokerChanges.Apply(_image.Brokers, record),
                     Acls = _image.Acls.With(record),
                     Credentials = _image.Credentials.With(record),
-                    Carried = _image.Carried.With(record),
+                    Quotas = _image.Quotas.With(record),
                 };
                 break;
         }

@@ -43,8 +43,7 @@ public static class MetadataImageRecords
         // It does not matter which broker received the last block.
         if (image.NextProducerId > 0)
             yield return new ProducerIdsRecord { BrokerId = NodeId.None.Value, NextProducerId = image.NextProducerId };
-        foreach (var carried in image.Carried.All)
-            yield return carried;
+        foreach (var quota in image.Quotas.Records()) yield return quota;
         foreach (var credential in image.Credentials.Records())
             yield return credential;
         foreach (var acl in image.Acls.Records())

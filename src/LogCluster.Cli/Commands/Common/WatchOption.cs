@@ -69,6 +69,17 @@ internal static class WaitOption
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var seconds)
             ? TimeSpan.FromSeconds(seconds)
             : TimeText.TryParseDuration(text) ?? throw new WrongCommandLineException($"--wait {text}: use a duration such as 90s or 5m.");
+
+/// <summary>Repeats a change while no broker responds, or while it fails in a way that <paramref name="passes"/> by itself.</summary>
+public static async Task<T> RetryAsync<T>(RetryDelay delay, Func<Task<T>> change, Func<AdminException, bool> passes)
+{
+for (var isFirst = true; ; isFirst = false) {
+try { return await change(); }
+catch (Exception e) when (e is IOException or NoBrokerException || (e is AdminException fault && passes(fault))) {
+if (delay.IsOver) throw;
+await delay.WaitAsync();
+if (isFirst) CommandContext.Errors.WriteLine($"Waiting for brokers. {e.Message}");
+} } }
 }
 
 /// <summary><c>--execute</c>: commands that cannot be undone only show their effect without it.</summary>

@@ -44,29 +44,10 @@ internal static class TopicsApplyCommand
             using var rows = context.Rows("topic", "action", "changes");
             foreach (var topic in wanted)
             {
-                var (action, changes) = await ApplyAsync(context.Admin, topic, delay);
+                var (action, changes) = await WaitOption.RetryAsync(delay, () => ApplyAsync(context.Admin, topic), fault => fault is TooFewBrokersException);
                 rows.Write(topic.Name, action, changes);
             }
         });
-    }
-
-    private static async Task<(string Action, List<string> Changes)> ApplyAsync(AdminClient admin, WantedTopic topic, RetryDelay delay)
-    {
-        for (var isFirst = true; ; isFirst = false)
-        {
-            try
-            {
-                return await ApplyAsync(admin, topic);
-            }
-            catch (Exception e) when (e is IOException or NoBrokerException or TooFewBrokersException)
-            {
-                if (delay.IsOver)
-                    throw;
-                await delay.WaitAsync();
-                if (isFirst)
-                    CommandContext.Errors.WriteLine($"Waiting for brokers. {e.Message}");
-            }
-        }
     }
 
     private static async Task<(string Action, List<string> Changes)> ApplyAsync(AdminClient admin, WantedTopic topic)

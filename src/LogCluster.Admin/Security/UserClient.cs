@@ -1,0 +1,54 @@
+using System.Security.Cryptography;
+using LogCluster.Admin.Connections;
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Security;
+
+/// <summary>Lists, sets and deletes the SCRAM credentials of users (KIP-554). A password leaves this process only salted and hashed.</summary>
+public sealed class UserClient(Cluster cluster)
+{
+    private const int SaltBytes = 32;
+
+    /// <summary>The mechanisms of each user, in the order of the names.</summary>
+    public async Task<ILookup<string, ScramMechanism>> ListAsync()
+    {
+        using var response = await (await cluster.AnyAsync()).SendAsync(new DescribeUserScramCredentialsRequest { Users = null });
+        response.Body.ErrorCode.ThrowIfError("Listing users", response.Body.ErrorMessage);
+        var credentials = from user in response.Body.Results.OrderBy(user => user.User, StringComparer.Ordinal)
+            from mechanism in ScramMechanism.All
+            where user.CredentialInfos.Exists(info => info.Mechanism == mechanism.Code)
+            select (user.User, Mechanism: mechanism);
+        return credentials.ToLookup(one => one.User, one => one.Mechanism, StringComparer.Ordinal);
+    }
+
+    /// <summary>Creates the user if necessary. Each mechanism needs its own request, so repeat the call after a failure.</summary>
+    public async Task SetPasswordAsync(string user, string password)
+    {
+        // One connection for all: a new one might have to log in with the password that has just changed.
+        var controller = await cluster.ControllerAsync();
+        foreach (var mechanism in ScramMechanism.All)
+        {
+#pragma warning disable RS0030 // Nobody may foresee a salt.
+            var salt = RandomNumberGenerator.GetBytes(SaltBytes);
+#pragma warning restore RS0030
+            var credential = new AlterUserScramCredentialsRequest.ScramCredentialUpsertion { Name = user, Mechanism = mechanism.Code, Iterations = ScramCredential.IterationsMin, Salt = salt, SaltedPassword = mechanism.SaltPassword(password, salt, ScramCredential.IterationsMin) };
+            await AlterAsync(controller, new() { Upsertions = [credential] });
+        }
+    }
+
+    /// <summary>A user that does not exist is no error. Its open connections stay.</summary>
+    public async Task DeleteAsync(string user)
+    {
+        var controller = await cluster.ControllerAsync();
+        foreach (var mechanism in ScramMechanism.All)
+            await AlterAsync(controller, new() { Deletions = [new() { Name = user, Mechanism = mechanism.Code }] });
+    }
+
+    private static async Task AlterAsync(BrokerConnection controller, AlterUserScramCredentialsRequest request)
+    {
+        using var response = await controller.SendAsync(request);
+        foreach (var result in response.Body.Results.Where(result => result.ErrorCode != ErrorCode.ResourceNotFound))
+            result.ErrorCode.ThrowIfError($"User {result.User}", result.ErrorMessage);
+    }
+}

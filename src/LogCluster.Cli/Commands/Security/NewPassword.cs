@@ -1,0 +1,50 @@
+using System.CommandLine;
+using System.Security.Cryptography;
+using System.Text;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Security;
+
+/// <summary>Gets a new password from a file, the keyboard or chance. It is never an argument, which other users of a machine can see.</summary>
+internal sealed class NewPassword
+{
+    public Option<string?> FromFile { get; } = new("--new-password-file") { Description = "A file with the password; - is stdin. Without it or --generate the command asks.", HelpName = "FILE" };
+
+    public Option<bool> Generated { get; } = new("--generate") { Description = "Makes a password, and shows it this once." };
+
+    /// <summary>128 bits, in characters that no file format has to escape.</summary>
+    public static string Generate() => RandomNumberGenerator.GetHexString(32, lowercase: true);
+
+    /// <summary>The end of the line is no part of the password.</summary>
+    public static string ReadFile(string path) =>
+        (path == "-" ? Console.In.ReadToEnd() : File.ReadAllText(path)).TrimEnd('\r', '\n') is { Length: > 0 } password ? password : throw new LogctlException($"{path} has no password.");
+
+    public string Read(CommandContext context) => (context.Get(FromFile), context.Get(Generated)) switch
+    {
+        (null, true) => Generate(),
+        ({ } path, false) => ReadFile(path),
+        (null, false) when !Console.IsInputRedirected => Ask(),
+        _ => throw new WrongCommandLineException("Use either --new-password-file FILE or --generate."),
+    };
+
+    private static string Ask()
+    {
+        var (first, second) = (ReadHidden("New password: "), ReadHidden("Once more: "));
+        return first.Length > 0 && first == second ? first : throw new LogctlException("The passwords are empty or differ.");
+    }
+
+    private static string ReadHidden(string prompt)
+    {
+        CommandContext.Errors.Write(prompt);
+        var typed = new StringBuilder();
+        for (var key = Console.ReadKey(intercept: true); key.Key != ConsoleKey.Enter; key = Console.ReadKey(intercept: true))
+        {
+            if (key.Key == ConsoleKey.Backspace) typed.Length = Math.Max(0, typed.Length - 1);
+            else if (!char.IsControl(key.KeyChar)) typed.Append(key.KeyChar);
+        }
+
+        CommandContext.Errors.WriteLine();
+        return typed.ToString();
+    }
+}

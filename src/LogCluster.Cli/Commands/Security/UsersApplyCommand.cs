@@ -1,0 +1,116 @@
+using System.CommandLine;
+using System.Net;
+using System.Text.Json;
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Core.Security;
+
+namespace LogCluster.Cli.Commands.Security;
+
+/// <summary>
+/// <c>logctl users apply</c>: gives each user of a file its password and exactly its ACLs, and leaves other users alone. A cluster does not show passwords, so each run sets them again.
+/// </summary>
+internal static class UsersApplyCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var file = new Argument<FileInfo>("file")
+        {
+            Description = """JSON: [{"name": "shop", "passwordFile": "shop.txt", "acls": [{"resource": "topic/shop.", "prefix": true, """
+                + "\"operations\": [\"read\"], \"deny\": false, \"host\": \"*\"}]}]. A user without acls loses all of them.",
+        };
+        var wait = new Option<string?>("--wait") { Description = "How long to wait for brokers that are still starting (90s, 5m).", HelpName = "DURATION" };
+        return new LogctlCommand("apply", "Sets passwords and ACLs as a file describes them, and deletes no user.", "logctl users apply users.json --wait 2m") { file, wait }.WithChange(common, async context =>
+        {
+            var wanted = WantedUser.Read(context.Get(file));
+            var delay = new RetryDelay(TimeProvider.System, context.Get(wait) is { } text ? WaitOption.Parse(text) : TimeSpan.Zero);
+            using var rows = context.Rows("user", "changes");
+            foreach (var user in wanted)
+                rows.Write(user.Name, await WaitOption.RetryAsync(delay, () => ApplyAsync(context.Admin, user), fault => fault.Fault == AdminFault.NoController || fault.Error is ErrorCode.NotController or ErrorCode.RequestTimedOut));
+        });
+    }
+
+    private static async Task<List<string>> ApplyAsync(AdminClient admin, WantedUser user)
+    {
+        var changes = await ApplyAclsAsync(admin, user);
+        if (user.Password is null) return changes;
+        await admin.Users.SetPasswordAsync(user.Name, user.Password);
+        return ["password set", .. changes];
+    }
+
+    private static async Task<List<string>> ApplyAclsAsync(AdminClient admin, WantedUser user)
+    {
+        try
+        {
+            var present = await admin.Acls.ListAsync(new AclFilter(Principal: $"{Principal.User(user.Name)}"));
+            var (missing, surplus) = (user.Acls.Except(present).ToList(), present.Except(user.Acls).ToList());
+            // In this order, so that a client is never denied what both lists allow.
+            if (missing.Count > 0) await admin.Acls.AddAsync(missing);
+            if (surplus.Count > 0) await admin.Acls.DeleteAsync(surplus.Select(AclFilter.Exactly));
+            return [.. missing.Select(acl => $"added {acl}"), .. surplus.Select(acl => $"deleted {acl}")];
+        }
+        catch (AdminException e) when (e.Error == ErrorCode.SecurityDisabled)
+        {
+            if (user.Acls.Count > 0)
+                await CommandContext.Errors.WriteLineAsync($"The ACLs of {user.Name} wait: the cluster has no authorizer. Apply the file again when it has one.");
+            return [];
+        }
+    }
+}
+
+/// <summary>A user as a file describes it. Without a password it logs in some other way, or keeps the one that it has.</summary>
+internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<Acl> Acls)
+{
+    /// <summary>Throws <see cref="LogctlException"/> with one plain sentence. Relative paths begin at the file's directory.</summary>
+    public static IReadOnlyList<WantedUser> Read(FileInfo file)
+    {
+        try
+        {
+            using var content = JsonDocument.Parse(File.ReadAllBytes(file.FullName));
+            var users = content.RootElement.EnumerateArray().Select(user => Parse(user, file.DirectoryName!)).ToList();
+            var twice = users.CountBy(user => user.Name, StringComparer.Ordinal).FirstOrDefault(name => name.Value > 1).Key;
+            return twice is null ? users : throw new FormatException($"it names {twice} twice.");
+        }
+        catch (IOException e)
+        {
+            throw new LogctlException($"Cannot apply {file}: {e.Message}");
+        }
+        catch (Exception e) when (e is JsonException or InvalidOperationException or FormatException or WrongCommandLineException)
+        {
+            throw new LogctlException($"{file} does not describe users: {e.Message}");
+        }
+    }
+
+    private static WantedUser Parse(JsonElement user, string directory)
+    {
+        var field = FieldsOf(user, "a user", "name", "passwordFile", "acls");
+        if (field("name")?.GetString() is not { Length: > 0 } name) throw new FormatException("a user has no name.");
+        var password = field("passwordFile")?.GetString() is { } path ? NewPassword.ReadFile(Path.Combine(directory, path)) : null;
+        return new(name, password, field("acls")?.EnumerateArray().SelectMany(acl => ParseAcls(acl, name)).ToList() ?? []);
+    }
+
+    private static IEnumerable<Acl> ParseAcls(JsonElement acl, string user)
+    {
+        var field = FieldsOf(acl, "an ACL", "resource", "prefix", "operations", "deny", "host");
+        if (field("resource")?.GetString() is not { } typed || field("operations") is not { } operations)
+            throw new FormatException($"an ACL of {user} lacks its resource or its operations.");
+        var (resource, pattern) = AclArguments.ParseResource(typed);
+        if (field("prefix")?.GetBoolean() == true && resource.Name != Acl.Wildcard) pattern = PatternType.Prefixed;
+        var host = field("host")?.GetString() ?? Acl.Wildcard;
+        if (host != Acl.Wildcard && !IPAddress.IsValid(host)) throw new FormatException($"the host {host} is no numeric address.");
+        var permission = field("deny")?.GetBoolean() == true ? PermissionType.Deny : PermissionType.Allow;
+        return from word in operations.EnumerateArray()
+            let operation = AclArguments.Parse<AclOperation>(word.ToString(), "operation")
+            select new Acl(resource.Type, resource.Name, pattern, $"{Principal.User(user)}", host, operation, permission);
+    }
+
+    /// <summary>Rejects other fields: a misspelt "deny" would allow.</summary>
+    private static Func<string, JsonElement?> FieldsOf(JsonElement item, string kind, params string[] known)
+    {
+        if (item.EnumerateObject().Select(field => field.Name).Except(known, StringComparer.Ordinal).FirstOrDefault() is { } unknown)
+            throw new FormatException($"{kind} has {string.Join(", ", known)}, but no {unknown}.");
+        return name => item.TryGetProperty(name, out var value) && value.ValueKind != JsonValueKind.Null ? value : null;
+    }
+}

@@ -1,0 +1,59 @@
+using System.CommandLine;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Security;
+
+/// <summary><c>logctl users</c>: those that log in with SCRAM.</summary>
+internal static class UsersCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new("users", "Lists, creates and deletes users, and changes their passwords.", "logctl users list", "logctl users create alice")
+        {
+            List(common),
+            SetPassword(common, "create", "Creates a user for SCRAM-SHA-256 and SCRAM-SHA-512.", isNew: true),
+            SetPassword(common, "password", "Changes the password of a user. Its open connections stay.", isNew: false),
+            UsersApplyCommand.Create(common),
+            Delete(common),
+        };
+
+    private static LogctlCommand List(CommonOptions common) =>
+        new LogctlCommand("list", "Lists the users that have a SCRAM password.", "logctl users list").WithAction(common, async context =>
+        {
+            var users = await context.Admin.Users.ListAsync();
+            using var rows = context.List("There are no users. To create one: logctl users create NAME", "user", "mechanisms");
+            foreach (var user in users) rows.Write(user.Key, user.Select(mechanism => mechanism.Name).ToList());
+        });
+
+    private static LogctlCommand SetPassword(CommonOptions common, string word, string description, bool isNew)
+    {
+        var (name, source) = (NameArgument(), new NewPassword());
+        return new LogctlCommand(word, description, $"logctl users {word} alice", $"logctl users {word} alice --generate") { name, source.FromFile, source.Generated }.WithChange(common, async context =>
+        {
+            var user = context.Get(name);
+            if ((await context.Admin.Users.ListAsync()).Contains(user) == isNew)
+                throw isNew ? new LogctlException($"User {user} exists. See: logctl users password --help") : Unknown(user);
+            var password = source.Read(context);
+            await context.Admin.Users.SetPasswordAsync(user, password);
+            using var rows = context.Rows("user", "action", "password");
+            rows.Write(user, isNew ? "created" : "changed", context.Get(source.Generated) ? password : null);
+        });
+    }
+
+    private static LogctlCommand Delete(CommonOptions common)
+    {
+        var (name, execute) = (NameArgument(), ExecuteOption.Create());
+        return new LogctlCommand("delete", "Deletes the password of a user. Its ACLs, quotas, tokens and open connections stay.", "logctl users delete alice --execute") { name, execute }.WithChange(common, async context =>
+        {
+            var user = context.Get(name);
+            if (!(await context.Admin.Users.ListAsync()).Contains(user)) throw Unknown(user);
+            if (context.Get(execute)) await context.Admin.Users.DeleteAsync(user);
+            using (var rows = context.Rows("user", "action")) rows.Write(user, context.Get(execute) ? "deleted" : "would be deleted");
+            ExecuteOption.Remind(context, execute);
+        });
+    }
+
+    private static Argument<string> NameArgument() => new("user") { Description = "The name with which it logs in." };
+
+    private static LogctlException Unknown(string user) => new($"There is no user {user}. See: logctl users list");
+}

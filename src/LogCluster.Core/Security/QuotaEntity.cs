@@ -1,0 +1,61 @@
+namespace LogCluster.Core.Security;
+
+/// <summary>
+/// Whom a quota limits (KIP-546): a user, a client id, both, or an address. A part is null if the entity does not have it.
+/// </summary>
+public readonly record struct QuotaEntity(string? User = null, string? ClientId = null, string? Ip = null)
+{
+    /// <summary>As a name: each user, client id or address without a quota of its own.</summary>
+    public const string Default = "";
+
+    public const string UserType = "user";
+    public const string ClientIdType = "client-id";
+    public const string IpType = "ip";
+
+    public static IComparer<QuotaEntity> Order { get; } = Comparer<QuotaEntity>.Create((left, right) =>
+        left.User != right.User ? string.CompareOrdinal(left.User, right.User)
+        : left.ClientId != right.ClientId ? string.CompareOrdinal(left.ClientId, right.ClientId)
+        : string.CompareOrdinal(left.Ip, right.Ip));
+
+    /// <summary>As in messages and records, where a null name is the default.</summary>
+    public IEnumerable<(string Type, string? Name)> Parts =>
+        from part in new[] { (Type: UserType, Name: User), (Type: ClientIdType, Name: ClientId), (Type: IpType, Name: Ip) }
+        where part.Name is not null
+        select (part.Type, part.Name == Default ? null : part.Name);
+
+    public static bool IsType(string type) => type is UserType or ClientIdType or IpType;
+
+    /// <summary>The reverse of <see cref="Parts"/>. Ignores unknown types; of two parts with one type the last counts.</summary>
+    public static QuotaEntity Of(IEnumerable<(string Type, string? Name)> parts) =>
+        parts.Aggregate(default(QuotaEntity), (entity, part) => part.Type switch
+        {
+            UserType => entity with { User = part.Name ?? Default },
+            ClientIdType => entity with { ClientId = part.Name ?? Default },
+            IpType => entity with { Ip = part.Name ?? Default },
+            _ => entity,
+        });
+
+    /// <summary>Such as <c>user/shop client-id/*</c>.</summary>
+    public override string ToString() => string.Join(' ', Parts.Select(part => $"{part.Type}/{part.Name ?? "*"}"));
+}
+
+/// <summary>What a quota limits, with Kafka's names. Each is a rate for one second on one node.</summary>
+public static class QuotaKeys
+{
+    public const string Produce = "producer_byte_rate";
+    public const string Consume = "consumer_byte_rate";
+
+    /// <summary>100 is the whole time of one thread (KIP-124).</summary>
+    public const string RequestTime = "request_percentage";
+
+    /// <summary>Partitions created or deleted (KIP-599).</summary>
+    public const string Mutations = "controller_mutation_rate";
+
+    /// <summary>The only key for addresses (KIP-612).</summary>
+    public const string Connections = "connection_creation_rate";
+
+    public static IReadOnlyList<string> All { get; } = [Produce, Consume, RequestTime, Mutations, Connections];
+}
+
+/// <summary>One limit, in the unit of its key; see <see cref="QuotaKeys"/>.</summary>
+public readonly record struct Quota(QuotaEntity Entity, string Key, double Rate);

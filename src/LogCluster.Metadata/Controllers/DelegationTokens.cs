@@ -1,0 +1,105 @@
+using System.Security.Cryptography;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>
+/// Decides the requests that create, renew and expire delegation tokens (KIP-48, KIP-373). The handlers have checked how the caller logged in, and whether it may act for the owner. For one command.
+/// </summary>
+public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, long nowMs)
+{
+    /// <summary>Every user may create tokens, and each stays in the metadata of all nodes.</summary>
+    private const int TokensPerRequesterMax = 10_000;
+
+    private const int PrincipalsLengthMax = 4_096;
+    private const int RemovalsPerTurnMax = 1_000;
+
+    private readonly string? _secretKey = SecretKeyOf(config);
+
+    /// <summary>Null where tokens are disabled.</summary>
+    public static string? SecretKeyOf(NodeConfig config) => config.Text("delegation.token.secret.key") is { Length: > 0 } key ? key : null;
+
+    public static Principal OwnerOf(CreateDelegationTokenRequest request, Principal requester) =>
+        request.OwnerPrincipalName is { Length: > 0 } name ? new(request.OwnerPrincipalType ?? "", name) : requester;
+
+    /// <param name="tokenId">From a secure source of random numbers.</param>
+    public Decision<CreateDelegationTokenResponse> Create(CreateDelegationTokenRequest request, Principal requester, string tokenId)
+    {
+        if (_secretKey is null) return new CreateDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenAuthDisabled };
+        var maxMs = After(AtMost(request.MaxLifetimeMs, "delegation.token.max.lifetime.ms"));
+        var token = new DelegationTokenRecord
+        {
+            TokenId = tokenId, Owner = $"{OwnerOf(request, requester)}", Requester = $"{requester}",
+            Renewers = request.Renewers.ConvertAll(renewer => $"{new Principal(renewer.PrincipalType, renewer.PrincipalName)}"),
+            IssueTimestamp = nowMs, MaxTimestamp = maxMs, ExpirationTimestamp = Math.Min(maxMs, After(config.Long("delegation.token.expiry.time.ms"))),
+        };
+        if (token.Owner.Length + token.Renewers.Sum(renewer => renewer.Length) > PrincipalsLengthMax || image.Tokens.Values.Count(other => other.Requester == token.Requester) >= TokensPerRequesterMax)
+            return new CreateDelegationTokenResponse { ErrorCode = ErrorCode.PolicyViolation };
+        var response = new CreateDelegationTokenResponse { TokenId = tokenId, Hmac = CredentialsImage.HmacOf(tokenId, _secretKey), IssueTimestampMs = nowMs, ExpiryTimestampMs = token.ExpirationTimestamp, MaxTimestampMs = maxMs };
+        return new MetadataDecision<CreateDelegationTokenResponse>(response, [token]);
+    }
+
+    public Decision<RenewDelegationTokenResponse> Renew(RenewDelegationTokenRequest request, Principal caller)
+    {
+        var token = Find(request.Hmac);
+        var error = token is not null && HasExpired(token) ? ErrorCode.DelegationTokenExpired : Check(token, caller);
+        if (error != ErrorCode.None) return new RenewDelegationTokenResponse { ErrorCode = error };
+        var renewed = ExpiringAfter(token!, AtMost(request.RenewPeriodMs, "delegation.token.expiry.time.ms"));
+        return new MetadataDecision<RenewDelegationTokenResponse>(new() { ExpiryTimestampMs = renewed.ExpirationTimestamp }, [renewed]);
+    }
+
+    /// <summary>A negative period removes the token.</summary>
+    public Decision<ExpireDelegationTokenResponse> Expire(ExpireDelegationTokenRequest request, Principal caller)
+    {
+        var token = Find(request.Hmac);
+        var error = Check(token, caller);
+        if (error != ErrorCode.None) return new ExpireDelegationTokenResponse { ErrorCode = error };
+        if (request.ExpiryTimePeriodMs < 0) return new MetadataDecision<ExpireDelegationTokenResponse>(new() { ExpiryTimestampMs = nowMs }, [Removal(token!)]);
+        if (HasExpired(token!)) return new ExpireDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenExpired };
+        var changed = ExpiringAfter(token!, request.ExpiryTimePeriodMs);
+        return new MetadataDecision<ExpireDelegationTokenResponse>(new() { ExpiryTimestampMs = changed.ExpirationTimestamp }, [changed]);
+    }
+
+    /// <summary>Null for an unknown HMAC. The time of a comparison does not show how much of it was right.</summary>
+    public DelegationTokenRecord? Find(ReadOnlyMemory<byte> hmac) =>
+        _secretKey is null ? null : image.Tokens.Values.FirstOrDefault(token => CryptographicOperations.FixedTimeEquals(CredentialsImage.HmacOf(token.TokenId, _secretKey), hmac.Span));
+
+    /// <summary>Removes expired tokens at intervals, while this controller leads.</summary>
+    internal static void ScheduleRemoval(ControllerState state, HostTimers timers, bool isSoon = false)
+    {
+        var config = state.Defaults.Config;
+        if (SecretKeyOf(config) is null) return;
+        timers.Schedule(isSoon ? 1 : (long)config.Delay("delegation.token.expiry.check.interval.ms").TotalMilliseconds, () =>
+        {
+            var removals = new DelegationTokens(state.Image.Credentials, config, timers.NowMs).RemoveExpired();
+            ScheduleRemoval(state, timers, isSoon: removals.Count == RemovalsPerTurnMax);
+            return new MetadataDecision<NoReply>(default, removals);
+        });
+    }
+
+    private List<IMetadataRecord> RemoveExpired() => [.. image.Tokens.Values.Where(HasExpired).Take(RemovalsPerTurnMax).Select(Removal)];
+
+    private ErrorCode Check(DelegationTokenRecord? token, Principal caller) => token switch
+    {
+        null => _secretKey is null ? ErrorCode.DelegationTokenAuthDisabled : ErrorCode.DelegationTokenNotFound,
+        _ when token.Renewers.Append(token.Owner).Contains($"{caller}", StringComparer.Ordinal) => ErrorCode.None,
+        _ => ErrorCode.DelegationTokenOwnerMismatch,
+    };
+
+    private bool HasExpired(DelegationTokenRecord token) => Math.Min(token.ExpirationTimestamp, token.MaxTimestamp) < nowMs;
+
+    private long AtMost(long wantedMs, string key) => wantedMs > 0 ? Math.Min(wantedMs, config.Long(key)) : config.Long(key);
+
+    private long After(long periodMs) => nowMs + Math.Min(periodMs, long.MaxValue - nowMs);
+
+    private static RemoveDelegationTokenRecord Removal(DelegationTokenRecord token) => new() { TokenId = token.TokenId };
+
+    private DelegationTokenRecord ExpiringAfter(DelegationTokenRecord token, long periodMs) => new()
+    { TokenId = token.TokenId, Owner = token.Owner, Requester = token.Requester, Renewers = token.Renewers, IssueTimestamp = token.IssueTimestamp, MaxTimestamp = token.MaxTimestamp, ExpirationTimestamp = Math.Min(token.MaxTimestamp, After(periodMs)) };
+}

@@ -1,0 +1,61 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>
+/// Limits how many partitions a client creates and deletes (KIP-599). A client earns its rate up to a window's worth, and one topic may put it into debt, so that no topic is too large. Derived state of the active controller.
+/// </summary>
+internal sealed class MutationQuotas(ControllerState state, HostTimers timers)
+{
+    private readonly QuotaAccounts<MutationAllowance.Account> _accounts = new(() => new(), (account, nowMs) => account.FullAtMs <= nowMs);
+
+    /// <summary>Null for a request without a quota.</summary>
+    public MutationAllowance? Open(MutatingClient? client)
+    {
+        if (client is null || state.Image.Quotas.For(client.Entity, QuotaKeys.Mutations) is not { } quota) return null;
+        var config = state.Defaults.Config;
+        var windowMs = 1_000.0 * config.Int("controller.quota.window.num") * config.Int("controller.quota.window.size.seconds");
+        var account = _accounts.Open(quota, client.Entity, timers.ElapsedMs);
+        account.SetRate(quota.Rate, timers.ElapsedMs);
+        return new(account, timers.ElapsedMs + windowMs, client.Retries);
+    }
+}
+
+/// <summary>The user and the client id of a request that creates or deletes partitions.</summary>
+/// <param name="Retries">Its version knows THROTTLING_QUOTA_EXCEEDED. An older request succeeds, and its client waits afterwards.</param>
+public sealed record MutatingClient(QuotaEntity Entity, bool Retries);
+
+/// <summary>The quota of one request.</summary>
+/// <param name="windowEndMs">A client whose account is not full again by then is in debt.</param>
+internal sealed class MutationAllowance(MutationAllowance.Account account, double windowEndMs, bool retries)
+{
+    private static readonly Fault Exceeded = new(ErrorCode.ThrottlingQuotaExceeded, "The throttling quota has been exceeded.");
+
+    public int ThrottleTimeMs { get; private set; }
+
+    private int DebtMs => (int)Math.Clamp(Math.Ceiling(account.FullAtMs - windowEndMs), 0, int.MaxValue);
+
+    /// <summary>Null if the change may be made.</summary>
+    public Fault? Spend(int partitions)
+    {
+        var isRejected = retries && DebtMs > 0;
+        if (!isRejected) account.Spend(partitions);
+        if (isRejected || !retries) ThrottleTimeMs = DebtMs;
+        return isRejected ? Exceeded : null;
+    }
+
+    /// <summary>A token bucket, kept as the time at which it is full again.</summary>
+    internal sealed class Account
+    {
+        private double _rate;
+
+        public double FullAtMs { get; private set; }
+
+        public void SetRate(double rate, long nowMs) => (FullAtMs, _rate) = (nowMs + (Math.Max(0, FullAtMs - nowMs) * _rate / rate), rate);
+
+        public void Spend(int partitions) => FullAtMs += Math.Min(partitions * 1_000.0 / _rate, long.MaxValue);
+    }
+}

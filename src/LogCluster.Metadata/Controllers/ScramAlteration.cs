@@ -1,0 +1,60 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>Decides AlterUserScramCredentials (KIP-554). As in Kafka, a request may change one credential of each user.</summary>
+internal static class ScramAlteration
+{
+    private static readonly Fault Twice = new(ErrorCode.DuplicateResource, "A user credential cannot be altered twice in the same request");
+
+    public static MetadataDecision<AlterUserScramCredentialsResponse> Decide(CredentialsImage image, AlterUserScramCredentialsRequest request)
+    {
+        var response = new AlterUserScramCredentialsResponse();
+        var records = new List<IMetadataRecord>();
+        var changes = request.Deletions.Select(deletion => Delete(image, deletion)).Concat(request.Upsertions.Select(Set));
+        foreach (var ofUser in changes.GroupBy(change => change.User, StringComparer.Ordinal))
+        {
+            var fault = ofUser.First().Fault ?? (ofUser.Skip(1).Any() ? Twice : null);
+            if (fault is null) records.Add(ofUser.First().Record!);
+            response.Results.Add(new() { User = ofUser.Key, ErrorCode = fault?.Code ?? ErrorCode.None, ErrorMessage = fault?.Message });
+        }
+
+        return new(response, records);
+    }
+
+    private static Change Delete(CredentialsImage image, AlterUserScramCredentialsRequest.ScramCredentialDeletion deletion)
+    {
+        var mechanism = ScramMechanism.Find(deletion.Mechanism);
+        if (FaultOf(deletion.Name, mechanism) is { } fault) return new(deletion.Name, fault);
+        return image.Find(deletion.Name, mechanism!) is null
+            ? new(deletion.Name, new(ErrorCode.ResourceNotFound, "Attempt to delete a user credential that does not exist"))
+            : new(deletion.Name, null, new RemoveUserScramCredentialRecord { Name = deletion.Name, Mechanism = deletion.Mechanism });
+    }
+
+    private static Change Set(AlterUserScramCredentialsRequest.ScramCredentialUpsertion wanted)
+    {
+        var mechanism = ScramMechanism.Find(wanted.Mechanism);
+        var fault = FaultOf(wanted.Name, mechanism) ?? wanted switch
+        {
+            { Iterations: < ScramCredential.IterationsMin } => Unacceptable("Too few iterations"),
+            { Iterations: > ScramCredential.IterationsMax } => Unacceptable("Too many iterations"),
+            { SaltedPassword.IsEmpty: true } => Unacceptable("The salted password must not be empty"),
+            _ => null,
+        };
+        if (fault is not null) return new(wanted.Name, fault);
+        var credential = ScramCredential.Of(mechanism!, wanted.SaltedPassword.Span, wanted.Salt.ToArray(), wanted.Iterations);
+        return new(wanted.Name, null, CredentialsImage.RecordOf(wanted.Name, wanted.Mechanism, credential));
+    }
+
+    private static Fault? FaultOf(string user, ScramMechanism? mechanism) =>
+        user.Length == 0 ? Unacceptable("Username must not be empty")
+        : mechanism is null ? new(ErrorCode.UnsupportedSaslMechanism, "Unknown SCRAM mechanism") : null;
+
+    private static Fault Unacceptable(string message) => new(ErrorCode.UnacceptableCredential, message);
+
+    private sealed record Change(string User, Fault? Fault, IMetadataRecord? Record = null);
+}

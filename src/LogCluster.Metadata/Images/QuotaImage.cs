@@ -1,0 +1,61 @@
+using System.Collections.Immutable;
+using System.Net;
+using LogCluster.Core.Security;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.Metadata.Images;
+
+/// <summary>The quotas of clients, and which of them applies to whom. Immutable.</summary>
+public sealed class QuotaImage
+{
+    private const string Default = QuotaEntity.Default;
+
+    private readonly ImmutableDictionary<(QuotaEntity Entity, string Key), double> _rates;
+    private readonly Lazy<ILookup<string, QuotaEntity>> _byAddress;
+
+    private QuotaImage(ImmutableDictionary<(QuotaEntity Entity, string Key), double> rates)
+    {
+        _rates = rates;
+        // An IPv6 address has several spellings.
+        _byAddress = new(() => All.Select(quota => quota.Entity).Where(entity => entity.Ip is not null)
+            .ToLookup(entity => IPAddress.TryParse(entity.Ip, out var address) ? address.ToString() : entity.Ip!, StringComparer.Ordinal));
+    }
+
+    public static QuotaImage Empty { get; } = new(ImmutableDictionary<(QuotaEntity, string), double>.Empty);
+
+    public bool IsEmpty => _rates.IsEmpty;
+
+    /// <summary>Always in the same order.</summary>
+    public IEnumerable<Quota> All => _rates.Select(pair => new Quota(pair.Key.Entity, pair.Key.Key, pair.Value)).OrderBy(quota => quota.Entity, QuotaEntity.Order).ThenBy(quota => quota.Key, StringComparer.Ordinal);
+
+    /// <summary>The quota of exactly this entity.</summary>
+    public Quota? Find(QuotaEntity entity, string key) => _rates.TryGetValue((entity, key), out var rate) ? new(entity, key, rate) : null;
+
+    /// <summary>The most specific quota for a user with a client id (KIP-55), or for a numeric address.</summary>
+    public Quota? For(QuotaEntity client, string key)
+    {
+        if (client.Ip is { } ip)
+            return Find(_byAddress.Value[ip].FirstOrDefault(new QuotaEntity(Ip: Default)), key);
+        return OfUser(client.User) ?? OfUser(Default) ?? OfUser(null);
+
+        Quota? OfUser(string? user) => Find(new(user, client.ClientId), key) ?? Find(new(user, Default), key) ?? Find(new(user), key);
+    }
+
+    /// <summary>Returns itself for a record of another kind.</summary>
+    public QuotaImage With(IMetadataRecord record)
+    {
+        if (record is not ClientQuotaRecord quota) return this;
+        var key = (QuotaEntity.Of(quota.Entity.Select(part => (part.EntityType, part.EntityName))), quota.Key);
+        return new(quota.Remove ? _rates.Remove(key) : _rates.SetItem(key, quota.Value));
+    }
+
+    /// <summary>The records for a snapshot.</summary>
+    public IEnumerable<IMetadataRecord> Records() => All.Select(quota => RecordOf(quota.Entity, quota.Key, quota.Rate));
+
+    /// <param name="rate">Null removes the quota.</param>
+    public static ClientQuotaRecord RecordOf(QuotaEntity entity, string key, double? rate) => new()
+    {
+        Entity = [.. entity.Parts.Select(part => new ClientQuotaRecord.EntityData { EntityType = part.Type, EntityName = part.Name })],
+        Key = key, Value = rate ?? 0, Remove = rate is null,
+    };
+}
