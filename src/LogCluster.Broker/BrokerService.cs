@@ -3,6 +3,7 @@ using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Groups;
 using LogCluster.Broker.Handlers;
 using LogCluster.Broker.Logging;
+using LogCluster.Broker.Quotas;
 using LogCluster.Broker.Requests;
 using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Settings;
@@ -52,8 +53,9 @@ internal sealed class BrokerService : IDisposable
         var table = new ApiTable(HandlerSet.ForBroker(environment, runtime.Random), environment.Authorizer, environment.Metrics?.Requests)
         {
             Gate = _lifecycle.Gate,
+            Quotas = new ClientQuotas(environment.Metadata, environment.Live, runtime.Time, environment.Metrics?.Quotas),
         };
-        _server = runtime.Serve(table, runtime.Budgets.ClientLimits(environment.Config));
+        _server = runtime.Serve(table, runtime.Budgets.ClientLimits(environment.Config) with { Rates = table.Quotas });
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter);
         Groups = new GroupReports(replicas.Groups.Coordinator, replicas.Partitions, environment.Metadata, ends, runtime.Time);

@@ -124,7 +124,10 @@ internal static class CommandTree
         root.Subcommands.Add(QuorumCommand.Create(common));
         root.Subcommands.Add(ConfigCommand.Create(common));
         root.Subcommands.Add(UsersCommand.Create(common));
-root.Subcommands.Add(LogCommand.Create(common));
+        root.Subcommands.Add(QuotasCommand.Create(common));
+        root.Subcommands.Add(TenantsCommand.Create(common));
+        root.Subcommands.Add(SecurityCommand.Create(common));
+        root.Subcommands.Add(LogCommand.Create(common));
         root.Subcommands.Add(BenchCommand.Create(common));
         root.Subcommands.Add(DebugCommand.Create(common));
         root.Subcommands.Add(ContextCommand.Create(common));

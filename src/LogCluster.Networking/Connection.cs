@@ -52,6 +52,7 @@ public sealed partial class Connection : IDisposable
         _logger = logger;
         _fail = fail;
         _watch = new FrameWatch(time);
+        Mute = new ConnectionMute(time);
         _completed = new OffsetMonitor(time);
         _lastActivity = time.GetTimestamp();
     }
@@ -69,6 +70,8 @@ public sealed partial class Connection : IDisposable
 
     /// <summary>Completes, but never fails, when the connection has closed. Requests may still be running.</summary>
     public Task Closed => _closed.Task;
+
+    public ConnectionMute Mute { get; }
 
     /// <summary>The number of requests without a sent response.</summary>
     public long InFlight => Volatile.Read(ref _started) - _completed.Current;
@@ -156,6 +159,9 @@ public sealed partial class Connection : IDisposable
                 return;
             }
 
+            // A request that waited may have muted the connection while this frame was being read.
+            if (Mute.IsOn)
+                await Mute.WaitAsync(this);
             if (_responseBudget.AwaitedBytes > 0)
                 await WaitForMemoryAsync(frame);
             await _processor.ReadyAsync();
@@ -167,6 +173,9 @@ public sealed partial class Connection : IDisposable
             await run.Ordered;
             if (!HasCapacity)
                 await WaitForCapacityAsync();
+            // Before the next read, so that a muted client holds no memory.
+            if (Mute.IsOn)
+                await Mute.WaitAsync(this);
         }
     }
 

@@ -36,6 +36,9 @@ public sealed record ConnectionLimits
     /// <summary><c>max.connections.per.ip.overrides</c>, by numeric address.</summary>
     public IReadOnlyDictionary<string, int> ConnectionsMaxByAddress { get; init; } = ImmutableDictionary<string, int>.Empty;
 
+    /// <summary>Null for no limit. <see cref="NodesListener"/> is exempt.</summary>
+    public IConnectionRates? Rates { get; init; }
+
     /// <summary><c>max.connections.per.ip</c>.</summary>
     public int ConnectionsPerAddressMax { get; init; } = int.MaxValue;
 
@@ -55,4 +58,11 @@ public sealed record ConnectionLimits
 
     /// <summary>The memory of all unsent responses, without file regions. A response waits for it before it is sent.</summary>
     public MemoryBudget ResponseBudget { get; init; } = new("responses not yet sent", 256L * 1024 * 1024);
+}
+
+/// <summary>Limits how fast clients may connect (KIP-612). Thread-safe.</summary>
+public interface IConnectionRates
+{
+    /// <summary>Counts a new connection. Returns why it is refused, if it is, and how long its listener accepts no other.</summary>
+    (string? Refusal, TimeSpan Pause) Admit(string address);
 }

@@ -81,21 +81,26 @@ public sealed partial class ConnectionServer(
         while (await listener.AcceptAsync() is { } channel)
         {
             var connection = new Connection(name, channel, processor, _limits, time, logger, fail);
-            var refusal = TryAdd(connection);
-            if (refusal is null)
-                continue;
-            LogConnectionRefused(channel.Remote, refusal);
-            channel.Dispose();
+            var (tooFast, pause) = _limits.Rates is { } rates && name != _limits.NodesListener ? rates.Admit(channel.Remote.Host) : default;
+            var refusal = TryAdd(connection, tooFast);
+            if (refusal is not null)
+            {
+                LogConnectionRefused(channel.Remote, refusal);
+                channel.Dispose();
+            }
+
+            if (pause > TimeSpan.Zero)
+                await Task.Delay(pause, time);
         }
     }
 
-    private string? TryAdd(Connection connection)
+    private string? TryAdd(Connection connection, string? tooFast)
     {
         lock (_lock)
         {
             if (_stopping || _suspension is not null)
                 return _suspension ?? "the node is stopping";
-            var exceeded = _places.TryAdd(connection, _limits);
+            var exceeded = tooFast ?? _places.TryAdd(connection, _limits);
             if (exceeded is { } limit)
             {
                 var isOnTrial = TryAddOnTrial(connection, limit);

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Fetching;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -66,6 +67,8 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
 
     private async ValueTask<FetchResponse?> FetchAsync(FetchRequest request, RequestContext context)
     {
+        if (context.Usage is { FetchBytesMax: var allowed })
+            (request.MinBytes, request.MaxBytes) = (Math.Min(request.MinBytes, allowed), Math.Min(request.MaxBytes, allowed));
         var usesTopicIds = context.Version >= TopicIdVersion;
         await _sessions.EndPreviousFetchAsync(request, context.Connection);
         var error = _sessions.Begin(request, usesTopicIds, context.Connection, out var session);
@@ -100,6 +103,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
                     metrics.Records.Fetched(partition?.TopicPartition.Topic ?? target.Key.TopicName, read.LengthBytes, read.Error);
             }
 
+            context.Usage?.ChargeBytes(QuotaKeys.Consume, round.Reads.Sum(read => (long)read.Read.LengthBytes));
             var response = Respond(round, session, isFull: session is null || request.SessionEpoch == 0);
             if (context.Version >= CurrentLeaderVersion)
                 HintAtLeaders(response, context);

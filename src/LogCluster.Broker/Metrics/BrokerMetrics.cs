@@ -56,6 +56,7 @@ public sealed class BrokerMetrics
         );
         foreach (var result in Enum.GetValues<TransactionResult>())
             CountEnded(0, result);
+        Quotas = new QuotaMetrics(_meter);
         Failures = _meter.CreateCounter<long>("logcluster.failures", null, "Unexpected failures from which a part of the node recovered.");
         Denials = _meter.CreateCounter<long>("logcluster.authorization.denials", null, "Operations that the authorizer denied.");
         Denials.Add(0);
@@ -64,6 +65,8 @@ public sealed class BrokerMetrics
     internal RequestMetrics Requests { get; }
 
     internal RecordMetrics Records { get; }
+
+    internal QuotaMetrics Quotas { get; }
 
     internal FlushMetrics Flushes { get; }
 

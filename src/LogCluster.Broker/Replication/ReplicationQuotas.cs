@@ -1,4 +1,5 @@
 using System.Globalization;
+using LogCluster.Broker.Quotas;
 using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Broker.Replication;
@@ -58,10 +59,8 @@ internal sealed class ReplicationQuota(TimeProvider time, int samples, TimeSpan 
     public const long Unlimited = long.MaxValue;
 
     private readonly Lock _lock = new();
-    private readonly Queue<(long StartMs, long Bytes)> _full = new();
-    private readonly long _sampleMs = (long)sampleLength.TotalMilliseconds;
+    private readonly SampledRate _rate = new(samples, (long)sampleLength.TotalMilliseconds);
     private long _limit = Unlimited;
-    private (long StartMs, long Bytes)? _current;
 
     /// <summary>Bytes a second.</summary>
     public long Limit
@@ -77,11 +76,7 @@ internal sealed class ReplicationQuota(TimeProvider time, int samples, TimeSpan 
         if (bytes == 0)
             return;
         lock (_lock)
-        {
-            var nowMs = NowMs;
-            Age(nowMs);
-            _current = _current is var (startMs, counted) ? (startMs, counted + bytes) : (nowMs, bytes);
-        }
+            _rate.Record(bytes, NowMs);
     }
 
     public bool IsExceeded
@@ -91,26 +86,7 @@ internal sealed class ReplicationQuota(TimeProvider time, int samples, TimeSpan 
             if (Limit == Unlimited)
                 return false;
             lock (_lock)
-            {
-                var nowMs = NowMs;
-                Age(nowMs);
-                var bytes = (_current?.Bytes ?? 0) + _full.Sum(sample => sample.Bytes);
-                var oldestMs = _full.TryPeek(out var oldest) ? oldest.StartMs : _current?.StartMs ?? nowMs;
-                var elapsedMs = Math.Max(nowMs - oldestMs, _sampleMs);
-                return bytes * 1_000.0 / elapsedMs > Limit;
-            }
+                return _rate.ExcessMs(Limit, NowMs) > 0;
         }
-    }
-
-    private void Age(long nowMs)
-    {
-        if (_current is { } current && nowMs - current.StartMs >= _sampleMs)
-        {
-            _full.Enqueue(current);
-            _current = null;
-        }
-
-        while (_full.TryPeek(out var oldest) && (nowMs - oldest.StartMs >= samples * _sampleMs || _full.Count >= samples))
-            _full.Dequeue();
     }
 }

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
+using LogCluster.Broker.Quotas;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
@@ -172,6 +173,9 @@ internal sealed class RequestContext(
     /// </summary>
     public Task Ordered { get; set; } = Task.CompletedTask;
 
+    /// <summary>Null while the cluster has no quota, and for requests of nodes.</summary>
+    public RequestUsage? Usage { get; set; }
+
     /// <summary>The size of the request on the wire.</summary>
     public int RequestBytes => frame.Length;
 
@@ -191,6 +195,8 @@ internal sealed class RequestContext(
     public WireWriter Write<TResponse>(TResponse response, short version)
         where TResponse : IMessage
     {
+        if (Usage is not null && response is IThrottledResponse throttled)
+            Usage.Complete(throttled);
         var writer = Frame.Begin();
         ResponseHeader.Write(writer, Api, version, _correlationId);
         response.Write(writer, version);

@@ -2,6 +2,7 @@ using System.Collections.Frozen;
 using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Metrics;
+using LogCluster.Broker.Quotas;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
@@ -25,6 +26,9 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer aut
 
     /// <summary>Requests wait here before they start. Null lets all pass.</summary>
     public FencingGate? Gate { get; init; }
+
+    /// <summary>Null on the listener of a controller, whose connections are never muted.</summary>
+    public ClientQuotas? Quotas { get; init; }
 
     public ValueTask ReadyAsync() => Gate?.PassAsync() ?? default;
 
@@ -65,10 +69,25 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer aut
         if (!ApiVersions.Get(handler.Key).Supports(context.Version))
             return RejectVersion(context);
         var size = frame.Memory.Length;
+        if (Quotas is { Image.IsEmpty: false })
+            context.Usage = BeginUsage(Quotas, context);
         var response = handler.RunAsync(context, ref reader).Preserve();
+        context.Usage?.ChargeTime();
         if (metrics is not null)
             response = metrics.MeasureAsync(handler.Key, size, response).Preserve();
         return new RequestRun(handler.IsPipelined ? new ValueTask(context.Ordered) : EndOf(response), response);
+    }
+
+    /// <summary>Null for another node. Nodes never produce, and send a bare number as client id only to controllers.</summary>
+    private static RequestUsage? BeginUsage(ClientQuotas quotas, RequestContext context)
+    {
+        var isProduce = context.Api == ApiKey.Produce;
+        if (!isProduce && context.ClientId is [< '0' or > '9', ..] && NodeClientIds.Contains(context.ClientId) && context.Access.IsNode)
+            return null;
+        var usage = new RequestUsage(quotas, context.Call.Entity, context.Connection);
+        if (isProduce)
+            usage.ChargeBytes(QuotaKeys.Produce, context.RequestBytes);
+        return usage;
     }
 
     private static RequestRun RejectVersion(RequestContext context)

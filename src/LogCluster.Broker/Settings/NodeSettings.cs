@@ -27,7 +27,7 @@ internal sealed record NodeSettings(
         ("authorizer.class.name", "authorizers are not supported: every client may do everything"),
         ("create.topic.policy.class.name", "policies are not supported: every client may create any topic"),
         ("alter.config.policy.class.name", "policies are not supported: every client may change any setting"),
-        ("client.quota.callback.class", "quotas of clients are not supported"),
+        ("client.quota.callback.class", "plug-ins for quotas are not supported"),
     ];
 
     /// <summary>The directory with the metadata log.</summary>

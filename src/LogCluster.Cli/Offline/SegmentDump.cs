@@ -139,7 +139,7 @@ internal sealed class SegmentDump(DumpOutput output, DumpOptions options)
                 reader.Header.IsControl ? RecordDecoder.DecodeControl(record.Key, record.Value)
                 : RecordDecoder.Knows(partition.Topic) ? RecordDecoder.Decode(partition.Topic, record.Key, record.Value)
                 : null;
-            show(record, decoded);
+            show(SecretRecords.Hide(record, decoded), decoded);
         }
 
         if (records.Fault != RecordFault.None)

@@ -1,0 +1,116 @@
+using System.CommandLine;
+using System.Globalization;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Core.Security;
+
+namespace LogCluster.Cli.Commands.Security;
+
+/// <summary><c>logctl quotas</c></summary>
+internal static class QuotasCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new(
+            "quotas",
+            "Limits the rates of users, client ids and addresses.",
+            "logctl quotas list",
+            "logctl quotas set user/shop --produce 10MB"
+        )
+        {
+            List(common),
+            Set(common),
+        };
+
+    private static LogctlCommand List(CommonOptions common) =>
+        new LogctlCommand("list", "Lists all quotas.", "logctl quotas list").WithAction(common, async context =>
+            Show(context, await context.Admin.Quotas.ListAsync())
+        );
+
+    private static LogctlCommand Set(CommonOptions common)
+    {
+        var parts = new Argument<string[]>("entity")
+        {
+            Description = "user/NAME, client-id/NAME, both, or ip/ADDRESS. The name * is the default for each without a quota of its own.",
+            Arity = new(1, 2),
+        };
+        var command = new LogctlCommand(
+            "set",
+            "Sets quotas, which count on each broker separately. The rate none removes one.",
+            "logctl quotas set user/shop --produce 10MB --consume none",
+            "logctl quotas set 'ip/*' --connections 50"
+        )
+        {
+            parts,
+        };
+        var rates = new RateOptions(command, hasConnections: true);
+        return command.WithChange(common, async context =>
+        {
+            var (entity, changes) = (ParseEntity(context.Get(parts)), rates.Read(context));
+            if (changes.Count == 0)
+                throw new WrongCommandLineException("Name a rate, such as --produce 10MB.");
+            await context.Admin.Quotas.ChangeAsync(entity, changes);
+            using var rows = context.Rows("entity", "quota", "rate");
+            foreach (var (key, rate) in changes)
+                rows.Write($"{entity}", key, rate);
+        });
+    }
+
+    private static QuotaEntity ParseEntity(string[] words)
+    {
+        var entity = QuotaEntity.Of(
+            words.Select(word => word.Split('/', 2) is [var type, { Length: > 0 } name] ? (type, name == "*" ? null : name) : ("", null))
+        );
+        return entity.Parts.Count() == words.Length
+            ? entity
+            : throw new WrongCommandLineException($"{string.Join(' ', words)}: write user/NAME, client-id/NAME, both, or ip/ADDRESS.");
+    }
+
+    private static void Show(CommandContext context, IEnumerable<Quota> quotas)
+    {
+        using var rows = context.List("There are no quotas.", "entity", "quota", "rate");
+        foreach (var (entity, key, rate) in quotas)
+            rows.Write($"{entity}", key, rate);
+    }
+}
+
+/// <summary>An option for each kind of quota.</summary>
+internal sealed class RateOptions
+{
+    private readonly List<(string Key, Option<string?> Option)> _options = [];
+
+    /// <summary>Adds them to the command.</summary>
+    public RateOptions(Command command, bool hasConnections)
+    {
+        Add(QuotaKeys.Produce, "--produce", "Bytes written in a second, such as 10MB.");
+        Add(QuotaKeys.Consume, "--consume", "Bytes read in a second.");
+        Add(QuotaKeys.RequestTime, "--request-percent", "The time for requests; 100 is one thread.");
+        Add(QuotaKeys.Mutations, "--mutations", "Partitions created or deleted in a second, in the whole cluster.");
+        if (hasConnections)
+            Add(QuotaKeys.Connections, "--connections", "New connections of an address in a second.");
+
+        void Add(string key, string name, string description)
+        {
+            _options.Add((key, new(name) { Description = description, HelpName = "RATE" }));
+            command.Add(_options[^1].Option);
+        }
+    }
+
+    /// <summary>Those that were typed; a null rate stands for none.</summary>
+    public List<(string Key, double? Rate)> Read(CommandContext context) =>
+        [
+            .. _options
+                .Where(rate => context.IsGiven(rate.Option))
+                .Select(rate => (rate.Key, Parse(rate.Key, rate.Option.Name, context.Get(rate.Option)!))),
+        ];
+
+    private static double? Parse(string key, string option, string text)
+    {
+        if (text == "none")
+            return null;
+        var rate =
+            key is QuotaKeys.Produce or QuotaKeys.Consume ? Shown.ParseSize(text) ?? 0
+            : double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var number) ? number
+            : 0;
+        return rate > 0 ? rate : throw new WrongCommandLineException($"{option} {text}: use a rate above 0, or none.");
+    }
+}

@@ -1,0 +1,89 @@
+using System.CommandLine;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Security;
+
+/// <summary><c>logctl security init</c>: writes the files of a <see cref="SecureCluster"/>.</summary>
+internal static class SecurityCommand
+{
+    private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+
+    public static LogctlCommand Create(CommonOptions common) =>
+        new("security", "Prepares a cluster with TLS, users and ACLs.", "logctl security init secure") { Init(common) };
+
+    private static LogctlCommand Init(CommonOptions common)
+    {
+        var directory = new Argument<string>("directory") { Description = "Where the files go. It must be new or empty." };
+        var hosts = new Option<string>("--hosts")
+        {
+            Description = "The name or address of each node.",
+            HelpName = "HOST,...",
+            DefaultValueFactory = _ => "localhost",
+        };
+        var port = new Option<int>("--port")
+        {
+            Description = "For clients. The nodes use the next two among themselves.",
+            HelpName = "PORT",
+            DefaultValueFactory = _ => Bootstrap.DefaultPort,
+        };
+        return new LogctlCommand(
+            "init",
+            "Makes a CA, certificates, the user admin, and the configuration of new nodes and their clients.",
+            "logctl security init secure",
+            "logctl security init secure --hosts node1,node2,node3"
+        )
+        {
+            directory,
+            hosts,
+            port,
+        }.WithChange(common, context =>
+        {
+            if (context.Get(port) is < 1 or > ushort.MaxValue - 2)
+                throw new WrongCommandLineException("--port must be between 1 and 65533.");
+            var root = Path.GetFullPath(Path.Combine(".", context.Get(directory)));
+            var cluster = new SecureCluster(root, ParseHosts(context.Get(hosts)), context.Get(port));
+            if (Directory.Exists(root) && Directory.EnumerateFileSystemEntries(root).Any())
+                throw new LogctlException($"{root} is not empty, and this command overwrites nothing. Name a new directory.");
+            using (var rows = context.Rows("file", "purpose"))
+            {
+                foreach (var file in cluster.MakeFiles())
+                {
+                    Write(Path.Combine(root, file.Name), file);
+                    rows.Write(file.Name, file.Purpose);
+                }
+            }
+
+            context.Output.Flush();
+            CommandContext.Errors.WriteLine(
+                $"""
+
+                Each node needs ca.pem and its own directory, at the same path as here. Start the nodes, and use the cluster:
+                  logcluster {Path.Combine(root, "node-1/server.properties")}
+                  logctl -b {cluster.Bootstrap} --command-config {Path.Combine(root, "admin.properties")} health
+                """
+            );
+            return Task.CompletedTask;
+        });
+    }
+
+    private static string[] ParseHosts(string text)
+    {
+        var hosts = Array.ConvertAll(text.Split(','), host => host.Trim(' ', '[', ']'));
+        if (Array.Find(hosts, host => Uri.CheckHostName(host) == UriHostNameType.Unknown) is { } wrong)
+            throw new WrongCommandLineException($"--hosts: '{wrong}' is no name or address of a host.");
+        return hosts.Distinct(StringComparer.OrdinalIgnoreCase).Count() == hosts.Length
+            ? hosts
+            : throw new WrongCommandLineException("--hosts names a host twice. On one machine use 127.0.0.1,127.0.0.2,127.0.0.3.");
+    }
+
+    private static void Write(string path, ClusterFile file)
+    {
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
+        if (!file.IsPublic && !OperatingSystem.IsWindows())
+            options.UnixCreateMode = Private;
+        using var writer = new StreamWriter(path, options);
+        writer.Write($"{file.Content}\n");
+    }
+}

@@ -1,0 +1,146 @@
+using System.CommandLine;
+using LogCluster.Admin;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Core.Security;
+
+namespace LogCluster.Cli.Commands.Security;
+
+/// <summary>
+/// <c>logctl tenants</c>. The tenant shop is a user who owns all names that begin with "shop."; the cluster keeps only its password, ACLs
+/// and quotas.
+/// </summary>
+internal static class TenantsCommand
+{
+    private static readonly ResourceType[] Owned = [ResourceType.Topic, ResourceType.Group, ResourceType.TransactionalId];
+
+    public static LogctlCommand Create(CommonOptions common) =>
+        new("tenants", "Gives a team its own user, names and quotas.", "logctl tenants create shop --generate", "logctl tenants list")
+        {
+            List(common),
+            Add(common),
+            Delete(common),
+        };
+
+    private static LogctlCommand List(CommonOptions common) =>
+        new LogctlCommand("list", "Lists the tenants with their quotas.", "logctl tenants list").WithAction(common, async context =>
+        {
+            var quotas = (await context.Admin.Quotas.ListAsync()).ToLookup(quota => quota.Entity, quota => $"{quota.Key}={quota.Rate}");
+            var tenants = await ListAsync(context.Admin);
+            using var rows = context.List("There are no tenants.", "tenant", "prefix", "quotas");
+            foreach (var tenant in tenants)
+                rows.Write(tenant, PrefixOf(tenant), quotas[new(tenant)].ToList());
+        });
+
+    private static LogctlCommand Add(CommonOptions common)
+    {
+        var (name, source) = (NameArgument(), new NewPassword());
+        var adopt = new Option<bool>("--adopt") { Description = "Goes on although topics or other users' ACLs reach into the prefix." };
+        var command = new LogctlCommand(
+            "create",
+            "Creates a user who owns the topics, groups and transactional ids that begin with its name and a dot.",
+            "logctl tenants create shop --generate --produce 10MB --consume 30MB"
+        )
+        {
+            name,
+            source.FromFile,
+            source.Generated,
+            adopt,
+        };
+        var options = new RateOptions(command, hasConnections: false);
+        return command.WithChange(common, async context =>
+        {
+            var (tenant, rates) = (context.Get(name), options.Read(context));
+            // With a dot one prefix could contain another, and in the name of a topic an underscore collides with a dot.
+            if (tenant.Length == 0 || !tenant.All(letter => char.IsAsciiLetterOrDigit(letter) || letter == '-'))
+                throw new WrongCommandLineException(
+                    "The name of a tenant has only letters, digits and hyphens, so that no prefix contains another."
+                );
+            if ((await context.Admin.Users.ListAsync()).Contains(tenant))
+                throw new LogctlException($"User {tenant} exists.");
+            if (!context.Get(adopt))
+                await RefuseOverlapAsync(context.Admin, tenant);
+            var password = source.Read(context);
+            // The password comes last: nobody logs in without limits, and the command can be repeated after a failure.
+            await context.Admin.Acls.AddAsync(AclsOf(tenant));
+            await context.Admin.Quotas.ChangeAsync(new(tenant), rates);
+            await context.Admin.Users.SetPasswordAsync(tenant, password);
+            using var rows = context.Rows("tenant", "prefix", "password");
+            rows.Write(tenant, PrefixOf(tenant), context.Get(source.Generated) ? password : null);
+        });
+    }
+
+    private static LogctlCommand Delete(CommonOptions common)
+    {
+        var (name, execute) = (NameArgument(), ExecuteOption.Create());
+        return new LogctlCommand(
+            "delete",
+            "Deletes the password, the quotas and all ACLs of a tenant. Its topics and groups stay.",
+            "logctl tenants delete shop --execute"
+        )
+        {
+            name,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var (tenant, admin) = (context.Get(name), context.Admin);
+            if (!(await ListAsync(admin)).Contains(tenant))
+                throw new LogctlException($"There is no tenant {tenant}. See: logctl tenants list");
+            if (context.Get(execute))
+            {
+                await admin.Users.DeleteAsync(tenant);
+                foreach (var quota in (await admin.Quotas.ListAsync()).Where(quota => quota.Entity.User == tenant))
+                    await admin.Quotas.ChangeAsync(quota.Entity, [(quota.Key, null)]);
+                await admin.Acls.DeleteAsync([new AclFilter(Principal: $"{Principal.User(tenant)}")]);
+            }
+
+            using (var rows = context.Rows("tenant", "action"))
+                rows.Write(tenant, context.Get(execute) ? "deleted" : "would be deleted");
+            ExecuteOption.Remind(context, execute);
+        });
+    }
+
+    /// <summary>An ACL for all names is no accident, so it does not count.</summary>
+    private static async Task RefuseOverlapAsync(AdminClient admin, string tenant)
+    {
+        var prefix = PrefixOf(tenant);
+        var acls =
+            from acl in (await admin.Acls.ListAsync(new())).Except(AclsOf(tenant))
+            where Owned.Contains(acl.Type) && acl.Permission == PermissionType.Allow && acl.Name != Acl.Wildcard
+            where acl.CoversName(prefix) || acl.Name.StartsWith(prefix, StringComparison.Ordinal)
+            select $"the ACL '{acl}'";
+        var topics =
+            from topic in (await admin.Cluster.DescribeAsync(null)).Topics.Keys
+            where topic.StartsWith(prefix, StringComparison.Ordinal)
+            select $"the topic {topic}";
+        if (acls.Concat(topics).FirstOrDefault() is { } overlap)
+            throw new LogctlException($"The prefix {prefix} is not free: there is {overlap}. Choose another name, or use --adopt.");
+    }
+
+    private static async Task<List<string>> ListAsync(AdminClient admin)
+    {
+        var acls = (await admin.Acls.ListAsync(new(Pattern: PatternType.Prefixed))).ToHashSet();
+        return
+        [
+            .. acls.Select(acl => acl.Name.TrimEnd('.'))
+                .Distinct(StringComparer.Ordinal)
+                .Where(name => acls.IsSupersetOf(AclsOf(name)))
+                .Order(StringComparer.Ordinal),
+        ];
+    }
+
+    private static Argument<string> NameArgument() => new("tenant") { Description = "Letters, digits and hyphens." };
+
+    private static string PrefixOf(string tenant) => $"{tenant}.";
+
+    private static Acl[] AclsOf(string tenant) =>
+        Array.ConvertAll(Owned, type => new Acl(
+            type,
+            PrefixOf(tenant),
+            PatternType.Prefixed,
+            $"{Principal.User(tenant)}",
+            Acl.Wildcard,
+            AclOperation.All,
+            PermissionType.Allow
+        ));
+}

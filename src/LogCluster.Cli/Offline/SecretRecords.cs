@@ -1,0 +1,36 @@
+using System.Text;
+using LogCluster.Admin.Logs;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.Cli.Offline;
+
+/// <summary>Takes the secrets out of metadata records, since people paste dumps into tickets.</summary>
+internal static class SecretRecords
+{
+    private const string Hidden = "[hidden]";
+
+    /// <summary>Words instead of keys, so that keys of single listeners, of plug-ins and of later versions are covered.</summary>
+    private static readonly string[] Words = ["pass", "secret", "jaas", "key", "certificate", "credential", "token", "scram", "user"];
+
+    /// <summary>Changes <paramref name="decoded"/>, and returns the record without its bytes if they have a secret.</summary>
+    public static ConsumedRecord Hide(ConsumedRecord record, DecodedRecord? decoded)
+    {
+        switch (decoded?.Value)
+        {
+            case UserScramCredentialRecord credential:
+                credential.Salt = credential.StoredKey = credential.ServerKey = default;
+                break;
+            case ConfigRecord { Value: not null } config
+                when Array.Exists(Words, word => config.Name.Contains(word, StringComparison.OrdinalIgnoreCase)):
+                config.Value = Hidden;
+                break;
+            default:
+                return record;
+        }
+
+        return record with
+        {
+            Value = Encoding.UTF8.GetBytes(Hidden),
+        };
+    }
+}

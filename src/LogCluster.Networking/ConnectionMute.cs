@@ -1,0 +1,44 @@
+namespace LogCluster.Networking;
+
+/// <summary>The time for which a connection starts no request (KIP-219). Its responses still leave. Thread-safe.</summary>
+public sealed class ConnectionMute(TimeProvider time)
+{
+    /// <summary>How often a wait looks whether the peer is still there.</summary>
+    private static readonly TimeSpan Step = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private long _endTicks;
+
+    /// <summary>Does not read the clock for a connection that was never muted.</summary>
+    public TimeSpan Left =>
+        Volatile.Read(ref _endTicks) is > 0 and var end ? new(Math.Max(0, end - time.GetElapsedTime(0).Ticks)) : TimeSpan.Zero;
+
+    public bool IsOn => Left > TimeSpan.Zero;
+
+    /// <summary>To at least this long from now.</summary>
+    public void Extend(TimeSpan duration)
+    {
+        lock (_lock)
+            Volatile.Write(ref _endTicks, Math.Max(_endTicks, (time.GetElapsedTime(0) + duration).Ticks));
+    }
+
+    /// <summary>Ends early when either side closes the connection. Never fails.</summary>
+    internal async Task WaitAsync(Connection connection)
+    {
+        while (Left is { Ticks: > 0 } left && !connection.IsAbandoned)
+        {
+            try
+            {
+                await Task.Delay(
+                    left < Step ? TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds)) : Step,
+                    time,
+                    connection.Closing
+                );
+            }
+            catch (OperationCanceledException)
+            {
+                return;
+            }
+        }
+    }
+}
