@@ -27,6 +27,8 @@ internal sealed class CallList
         ApiKey.DescribeGroups,
         ApiKey.ListTransactions,
         ApiKey.DescribeTransactions,
+        ApiKey.DescribeClientQuotas,
+        ApiKey.DescribeUserScramCredentials,
     ];
 
     private readonly List<Call> _calls = [];

@@ -40,6 +40,25 @@ public sealed class KeyEffectTests
             "LogCluster.Interop.Tests/Replication/ReplicaPlacesTests.cs",
             ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"]
         ),
+        (
+            "LogCluster.Broker.Tests/Quotas/ClientQuotaTests.cs",
+            [
+                "quota.window.num",
+                "quota.window.size.seconds",
+                "controller.quota.window.num",
+                "controller.quota.window.size.seconds",
+                "max.connection.creation.rate",
+            ]
+        ),
+        (
+            "LogCluster.Broker.Tests/Credentials/CredentialTests.cs",
+            [
+                "delegation.token.secret.key",
+                "delegation.token.expiry.time.ms",
+                "delegation.token.max.lifetime.ms",
+                "delegation.token.expiry.check.interval.ms",
+            ]
+        ),
         ("LogCluster.Storage.Tests/Disk/DiskJobsTests.cs", ["num.recovery.threads.per.data.dir"]),
         ("LogCluster.Broker.Tests/Cluster/RestoredBackupTests.cs", ["logcluster.restore.from.controller"]),
         ("LogCluster.Broker.Tests/Failures/StalledDiskTests.cs", ["log.dir.failure.timeout.ms"]),

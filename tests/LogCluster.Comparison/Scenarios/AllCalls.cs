@@ -40,6 +40,7 @@ internal static class AllCalls
         TransactionOffsetCalls.Add(calls);
         TransactionAdminCalls.Add(calls);
         DeleteTopicsCalls.Add(calls);
+        QuotaCalls.Add(calls);
         return calls.Calls;
     }
 }

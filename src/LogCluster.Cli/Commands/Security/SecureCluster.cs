@@ -108,7 +108,7 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             super.users=User:admin;User:{NodeSubject}
 
             # The first password of admin, salted and hashed. Only a new cluster reads it.
-            FIRSTKEY={string.Join(';', credentials)}
+            logcluster.initial.scram.users={string.Join(';', credentials)}
             """;
 
     /// <summary>As <c>kafka-storage format --add-scram</c> takes it.</summary>

@@ -1,0 +1,166 @@
+using LogCluster.Broker.Controllers;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using static LogCluster.Broker.Tests.Support.AclRequests;
+
+namespace LogCluster.Broker.Tests.Credentials;
+
+/// <summary>The APIs of SCRAM users and delegation tokens, and secrets in the configuration. Named callers come in an Envelope.</summary>
+public sealed class CredentialTests
+{
+    private const string Secret = "do-not-tell";
+
+    private static readonly (string, string)[] Tokens =
+    [
+        ("delegation.token.secret.key", Secret),
+        ("delegation.token.expiry.time.ms", "10000"),
+        ("delegation.token.max.lifetime.ms", "15000"),
+        ("delegation.token.expiry.check.interval.ms", "30000"),
+    ];
+
+    [Fact]
+    public void A_forwarded_password_is_in_force_with_the_response_and_leaves_an_audit_line()
+    {
+        using var cluster = TestCluster.Combined(3, Open);
+        cluster.Run((cluster.ActiveController() % 3) + 1, async admin =>
+        {
+            var salted = ScramMechanism.Sha256.SaltPassword(Secret, [1], 4_096);
+            var request = new AlterUserScramCredentialsRequest { Deletions = [new() { Name = "nobody", Mechanism = 1 }] };
+            foreach (var (name, iterations) in new[] { ("alice", 4_096), ("weak", 4_095), ("twice", 4_096), ("twice", 4_096) })
+                request.Upsertions.Add(
+                    new()
+                    {
+                        Name = name,
+                        Mechanism = 1,
+                        Iterations = iterations,
+                        Salt = new byte[] { 1 },
+                        SaltedPassword = salted,
+                    }
+                );
+            Assert.Equal(
+                [ErrorCode.ResourceNotFound, ErrorCode.None, ErrorCode.UnacceptableCredential, ErrorCode.DuplicateResource],
+                (await admin.CallAsync(request, 0)).Results.Select(result => result.ErrorCode)
+            );
+            Assert.Equal("alice", Assert.Single((await admin.CallAsync(new DescribeUserScramCredentialsRequest(), 0)).Results).User);
+        });
+        Assert.Contains(cluster.Log, line =>
+            line.Message.Contains("set the SCRAM-SHA-256 password of user/alice (", StringComparison.Ordinal)
+        );
+        Assert.DoesNotContain(cluster.Log, line => line.Message.Contains("user/weak", StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [ReleasedVersions(ApiKey.CreateDelegationToken)]
+    public void A_token_is_renewed_up_to_its_lifetime_and_then_removed(short version)
+    {
+        using var cluster = TestCluster.Combined(1, Tokens);
+        cluster.Run(async () =>
+        {
+            var token = await CallAsync(
+                cluster,
+                User("alice"),
+                new CreateDelegationTokenRequest { Renewers = [new() { PrincipalType = "User", PrincipalName = "bob" }] },
+                version
+            );
+            Assert.Equal(("alice", token.IssueTimestampMs + 10_000), (token.PrincipalName, token.ExpiryTimestampMs));
+            Assert.Equal(CredentialsImage.HmacOf(token.TokenId, Secret), token.Hmac.ToArray());
+            var renewal = new RenewDelegationTokenRequest { Hmac = token.Hmac, RenewPeriodMs = long.MaxValue };
+            await cluster.Delay(TimeSpan.FromSeconds(8));
+            Assert.Equal(ErrorCode.DelegationTokenOwnerMismatch, (await CallAsync(cluster, User("eve"), renewal)).ErrorCode);
+            Assert.Equal(
+                ErrorCode.DelegationTokenRequestNotAllowed,
+                (await CallAsync(cluster, User("alice") with { IsTokenAuthenticated = true }, renewal)).ErrorCode
+            );
+            Assert.Equal(token.IssueTimestampMs + 15_000, (await CallAsync(cluster, User("bob"), renewal)).ExpiryTimestampMs);
+            await cluster.Delay(TimeSpan.FromSeconds(8));
+            Assert.Equal(ErrorCode.DelegationTokenExpired, (await CallAsync(cluster, User("alice"), renewal)).ErrorCode);
+            await cluster.Delay(TimeSpan.FromSeconds(20));
+            Assert.Equal(ErrorCode.DelegationTokenNotFound, (await CallAsync(cluster, User("alice"), renewal)).ErrorCode);
+            Assert.Equal(2, cluster.Log.Count(line => line.Message.Contains(token.TokenId, StringComparison.Ordinal)));
+        });
+    }
+
+    [Fact]
+    public void A_token_for_another_user_needs_a_permission_and_its_owner_can_revoke_it()
+    {
+        using var cluster = TestCluster.Combined(1, [.. Tokens, Closed, ("super.users", "User:ANONYMOUS")]);
+        cluster.Run(1, async admin =>
+        {
+            var request = new CreateDelegationTokenRequest { OwnerPrincipalType = "User", OwnerPrincipalName = "alice" };
+            Assert.Equal(ErrorCode.DelegationTokenRequestNotAllowed, (await admin.CallAsync(request, 3)).ErrorCode);
+            Assert.Equal(ErrorCode.DelegationTokenAuthorizationFailed, (await CallAsync(cluster, User("bob"), request, 3)).ErrorCode);
+            await admin.AddAclsAsync(Allow(AclOperation.CreateTokens, Resource.User(Principal.User("alice")), "bob"));
+            var token = await CallAsync(cluster, User("bob"), request, 3);
+            Assert.Equal(("alice", "bob"), (token.PrincipalName, token.TokenRequesterPrincipalName));
+            var expiry = new ExpireDelegationTokenRequest { Hmac = token.Hmac, ExpiryTimePeriodMs = -1 };
+            Assert.Equal(ErrorCode.DelegationTokenOwnerMismatch, (await CallAsync(cluster, User("eve"), expiry)).ErrorCode);
+            Assert.Equal(ErrorCode.None, (await CallAsync(cluster, User("alice"), expiry)).ErrorCode);
+            Assert.Empty(cluster.Image.Credentials.Tokens);
+        });
+    }
+
+    [Fact]
+    public void Tokens_need_a_secret_key()
+    {
+        using var cluster = TestCluster.Combined(1);
+        cluster.Run(async () =>
+            Assert.Equal(
+                ErrorCode.DelegationTokenAuthDisabled,
+                (await CallAsync(cluster, User("alice"), new CreateDelegationTokenRequest())).ErrorCode
+            )
+        );
+    }
+
+    [Theory]
+    [InlineData("ssl.key.password")]
+    [InlineData("listener.name.other.ssl.keystore.password")]
+    [InlineData("listener.name.other.plain.sasl.jaas.config")]
+    public void A_secret_is_in_no_value_synonym_or_log_line(string key)
+    {
+        using var broker = new TestBroker([.. Open, .. Tokens, (key, Secret)]);
+        broker.Run(async admin =>
+        {
+            var change = new IncrementalAlterConfigsRequest
+            {
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = ConfigResource.BrokerType,
+                        ResourceName = "1",
+                        Configs = [new() { Name = key, Value = $"{Secret}-2" }],
+                    },
+                ],
+            };
+            Assert.Null((await admin.CallAsync(change, 1)).Responses[0].ErrorMessage);
+            var request = new DescribeConfigsRequest
+            {
+                IncludeSynonyms = true,
+                Resources = [new() { ResourceType = ConfigResource.BrokerType, ResourceName = "1" }],
+            };
+            var configs = (await admin.CallAsync(request, 4)).Results[0].Configs;
+            Assert.NotEmpty(configs.Single(config => config.Name == key && config.IsSensitive).Synonyms);
+            var shown = configs.SelectMany(config => config.Synonyms.Select(synonym => synonym.Value).Append(config.Value));
+            Assert.DoesNotContain(Secret, string.Concat(shown) + string.Concat(broker.Log), StringComparison.Ordinal);
+        });
+    }
+
+    private static Caller User(string name) => new(Principal.User(name), "10.0.0.1");
+
+    private static async Task<TResponse> CallAsync<TRequest, TResponse>(
+        TestCluster cluster,
+        Caller caller,
+        IRequest<TRequest, TResponse> request,
+        short version = 2
+    )
+        where TRequest : class, IRequest<TRequest, TResponse>
+        where TResponse : class, IMessage<TResponse>
+    {
+        using var controller = await cluster.ConnectAsync(1, TestCluster.ControllerPort);
+        var response = await controller.CallAsync(new ClientCall(caller, "test", version).Wrap(request), 0);
+        return TestConnection.Decode<TResponse>(response.ResponseData!.Value.ToArray(), TRequest.Key, version, correlationId: 0);
+    }
+}
