@@ -25,8 +25,9 @@ public sealed class AdminClient : IDisposable
         Directories = new(Cluster);
         Configs = new(Cluster);
         Users = new(Cluster);
-Quotas = new(Cluster);
-Topics = new(Cluster);
+        Quotas = new(Cluster);
+        Acls = new(Cluster);
+        Topics = new(Cluster);
         Offsets = new(Cluster);
         Reassignments = new(Cluster);
         Batches = new(Cluster);
@@ -49,9 +50,11 @@ Topics = new(Cluster);
 
     public UserClient Users { get; }
 
-public QuotaClient Quotas { get; }
+    public QuotaClient Quotas { get; }
 
-public TopicClient Topics { get; }
+    public AclClient Acls { get; }
+
+    public TopicClient Topics { get; }
 
     public OffsetClient Offsets { get; }
 

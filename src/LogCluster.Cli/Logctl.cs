@@ -9,6 +9,7 @@ using LogCluster.Cli.Commands.Groups;
 using LogCluster.Cli.Commands.Messages;
 using LogCluster.Cli.Commands.Moves;
 using LogCluster.Cli.Commands.Nodes;
+using LogCluster.Cli.Commands.Security;
 using LogCluster.Cli.Commands.Settings;
 using LogCluster.Cli.Commands.Topics;
 using LogCluster.Cli.Commands.Transactions;
@@ -127,6 +128,7 @@ internal static class CommandTree
         root.Subcommands.Add(QuotasCommand.Create(common));
         root.Subcommands.Add(TenantsCommand.Create(common));
         root.Subcommands.Add(SecurityCommand.Create(common));
+        root.Subcommands.Add(AclsCommand.Create(common));
         root.Subcommands.Add(LogCommand.Create(common));
         root.Subcommands.Add(BenchCommand.Create(common));
         root.Subcommands.Add(DebugCommand.Create(common));

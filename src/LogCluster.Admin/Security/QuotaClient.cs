@@ -12,7 +12,8 @@ public sealed class QuotaClient(Cluster cluster)
     {
         using var response = await (await cluster.AnyAsync()).SendAsync(new DescribeClientQuotasRequest());
         response.Body.ErrorCode.ThrowIfError("Listing quotas", response.Body.ErrorMessage);
-        var quotas = from entry in response.Body.Entries ?? []
+        var quotas =
+            from entry in response.Body.Entries ?? []
             from value in entry.Values
             select new Quota(QuotaEntity.Of(entry.Entity.Select(part => (part.EntityType, part.EntityName))), value.Key, value.Value);
         return [.. quotas.OrderBy(quota => quota.Entity, QuotaEntity.Order).ThenBy(quota => quota.Key, StringComparer.Ordinal)];
@@ -22,9 +23,19 @@ public sealed class QuotaClient(Cluster cluster)
     public async Task ChangeAsync(QuotaEntity entity, IEnumerable<(string Key, double? Rate)> changes)
     {
         var entry = new AlterClientQuotasRequest.EntryData();
-        foreach (var (type, name) in entity.Parts) entry.Entity.Add(new() { EntityType = type, EntityName = name });
-        foreach (var (key, rate) in changes) entry.Ops.Add(new() { Key = key, Value = rate ?? 0, Remove = rate is null });
+        foreach (var (type, name) in entity.Parts)
+            entry.Entity.Add(new() { EntityType = type, EntityName = name });
+        foreach (var (key, rate) in changes)
+            entry.Ops.Add(
+                new()
+                {
+                    Key = key,
+                    Value = rate ?? 0,
+                    Remove = rate is null,
+                }
+            );
         using var response = await (await cluster.ControllerAsync()).SendAsync(new AlterClientQuotasRequest { Entries = [entry] });
-        foreach (var result in response.Body.Entries) result.ErrorCode.ThrowIfError($"The quotas of {entity}", result.ErrorMessage);
+        foreach (var result in response.Body.Entries)
+            result.ErrorCode.ThrowIfError($"The quotas of {entity}", result.ErrorMessage);
     }
 }

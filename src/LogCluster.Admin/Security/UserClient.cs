@@ -5,7 +5,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Security;
 
-/// <summary>Lists, sets and deletes the SCRAM credentials of users (KIP-554). A password leaves this process only salted and hashed.</summary>
+/// <summary>
+/// Lists, sets and deletes the SCRAM credentials of users (KIP-554). A password leaves this process only salted and hashed.
+/// </summary>
 public sealed class UserClient(Cluster cluster)
 {
     private const int SaltBytes = 32;
@@ -15,7 +17,8 @@ public sealed class UserClient(Cluster cluster)
     {
         using var response = await (await cluster.AnyAsync()).SendAsync(new DescribeUserScramCredentialsRequest { Users = null });
         response.Body.ErrorCode.ThrowIfError("Listing users", response.Body.ErrorMessage);
-        var credentials = from user in response.Body.Results.OrderBy(user => user.User, StringComparer.Ordinal)
+        var credentials =
+            from user in response.Body.Results.OrderBy(user => user.User, StringComparer.Ordinal)
             from mechanism in ScramMechanism.All
             where user.CredentialInfos.Exists(info => info.Mechanism == mechanism.Code)
             select (user.User, Mechanism: mechanism);
@@ -32,7 +35,14 @@ public sealed class UserClient(Cluster cluster)
 #pragma warning disable RS0030 // Nobody may foresee a salt.
             var salt = RandomNumberGenerator.GetBytes(SaltBytes);
 #pragma warning restore RS0030
-            var credential = new AlterUserScramCredentialsRequest.ScramCredentialUpsertion { Name = user, Mechanism = mechanism.Code, Iterations = ScramCredential.IterationsMin, Salt = salt, SaltedPassword = mechanism.SaltPassword(password, salt, ScramCredential.IterationsMin) };
+            var credential = new AlterUserScramCredentialsRequest.ScramCredentialUpsertion
+            {
+                Name = user,
+                Mechanism = mechanism.Code,
+                Iterations = ScramCredential.IterationsMin,
+                Salt = salt,
+                SaltedPassword = mechanism.SaltPassword(password, salt, ScramCredential.IterationsMin),
+            };
             await AlterAsync(controller, new() { Upsertions = [credential] });
         }
     }

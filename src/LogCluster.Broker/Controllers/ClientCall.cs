@@ -11,11 +11,11 @@ namespace LogCluster.Broker.Controllers;
 internal readonly record struct ClientCall(Caller Caller, string? ClientId, short Version)
 {
     /// <summary>The client as quotas see it.</summary>
-public QuotaEntity Entity => new(Caller.Principal.Name, ClientId ?? "");
+    public QuotaEntity Entity => new(Caller.Principal.Name, ClientId ?? "");
 
-public MutatingClient Mutating(short retriesFromVersion) => new(Entity, Version >= retriesFromVersion);
+    public MutatingClient Mutating(short retriesFromVersion) => new(Entity, Version >= retriesFromVersion);
 
-public EnvelopeRequest Wrap(IRequest request)
+    public EnvelopeRequest Wrap(IRequest request)
     {
         using var inner = new WireWriter();
         RequestHeader.Write(inner, request.ApiKey, Version, correlationId: 0, ClientId);

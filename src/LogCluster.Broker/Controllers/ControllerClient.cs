@@ -42,6 +42,22 @@ internal sealed class ControllerClient(
     public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
         SendCommandAsync(request, response => First(response.Topics, topic => topic.ErrorCode), machine => machine.CreateTopics(request));
 
+    public Task<CreateAclsResponse> CreateAclsAsync(CreateAclsRequest request, ClientCall call) =>
+        ForwardCommandAsync(
+            request,
+            call,
+            response => First(response.Results, result => result.ErrorCode),
+            machine => machine.CreateAcls(request)
+        );
+
+    public Task<DeleteAclsResponse> DeleteAclsAsync(DeleteAclsRequest request, ClientCall call) =>
+        ForwardCommandAsync(
+            request,
+            call,
+            response => First(response.FilterResults, result => result.ErrorCode),
+            machine => machine.DeleteAcls(request)
+        );
+
     public Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,
@@ -74,17 +90,47 @@ internal sealed class ControllerClient(
             machine => machine.AlterConfigs(request)
         );
 
-    public Task<AlterUserScramCredentialsResponse> AlterCredentialsAsync(AlterUserScramCredentialsRequest request, ClientCall call) => ForwardCommandAsync(request, call, response => First(response.Results, user => user.ErrorCode), machine => machine.AlterCredentials(request));
+    public Task<AlterUserScramCredentialsResponse> AlterCredentialsAsync(AlterUserScramCredentialsRequest request, ClientCall call) =>
+        ForwardCommandAsync(
+            request,
+            call,
+            response => First(response.Results, user => user.ErrorCode),
+            machine => machine.AlterCredentials(request)
+        );
 
-public Task<AlterClientQuotasResponse> AlterQuotasAsync(AlterClientQuotasRequest request, ClientCall call) => ForwardCommandAsync(request, call, response => First(response.Entries, entry => entry.ErrorCode), machine => machine.AlterQuotas(request));
+    public Task<AlterClientQuotasResponse> AlterQuotasAsync(AlterClientQuotasRequest request, ClientCall call) =>
+        ForwardCommandAsync(
+            request,
+            call,
+            response => First(response.Entries, entry => entry.ErrorCode),
+            machine => machine.AlterQuotas(request)
+        );
 
-public Task<CreateDelegationTokenResponse> CreateTokenAsync(CreateDelegationTokenRequest request, ClientCall call, string tokenId) => ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.TokensAt(time.GetUtcNow()).Create(request, call.Caller.Principal, tokenId));
+    public Task<CreateDelegationTokenResponse> CreateTokenAsync(CreateDelegationTokenRequest request, ClientCall call, string tokenId) =>
+        ForwardCommandAsync(
+            request,
+            call,
+            response => response.ErrorCode,
+            machine => machine.TokensAt(time.GetUtcNow()).Create(request, call.Caller.Principal, tokenId)
+        );
 
-public Task<RenewDelegationTokenResponse> RenewTokenAsync(RenewDelegationTokenRequest request, ClientCall call) => ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.TokensAt(time.GetUtcNow()).Renew(request, call.Caller.Principal));
+    public Task<RenewDelegationTokenResponse> RenewTokenAsync(RenewDelegationTokenRequest request, ClientCall call) =>
+        ForwardCommandAsync(
+            request,
+            call,
+            response => response.ErrorCode,
+            machine => machine.TokensAt(time.GetUtcNow()).Renew(request, call.Caller.Principal)
+        );
 
-public Task<ExpireDelegationTokenResponse> ExpireTokenAsync(ExpireDelegationTokenRequest request, ClientCall call) => ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.TokensAt(time.GetUtcNow()).Expire(request, call.Caller.Principal));
+    public Task<ExpireDelegationTokenResponse> ExpireTokenAsync(ExpireDelegationTokenRequest request, ClientCall call) =>
+        ForwardCommandAsync(
+            request,
+            call,
+            response => response.ErrorCode,
+            machine => machine.TokensAt(time.GetUtcNow()).Expire(request, call.Caller.Principal)
+        );
 
-public Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request, ClientCall call) =>
+    public Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request, ClientCall call) =>
         ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.ElectLeaders(request));
 
     public Task<AlterPartitionReassignmentsResponse> AlterPartitionReassignmentsAsync(

@@ -30,7 +30,7 @@ internal static class HandlerSet
             new DeleteRecordsHandler(node),
             new DescribeLogDirsHandler(node),
             new AlterReplicaLogDirsHandler(node),
-new DescribeClientQuotasHandler(node),
+            new DescribeClientQuotasHandler(node),
         ];
 
     /// <summary>
@@ -48,6 +48,7 @@ new DescribeClientQuotasHandler(node),
 
     private static IReadOnlyList<IApiHandler> OfEveryNode(BrokerEnvironment node) =>
         [
+            .. AclApis.Of(node),
             .. ControllerApis.ForClients(node.ControllerClient),
             new ApiVersionsHandler(node),
             new CreateTopicsHandler(node),
@@ -60,6 +61,8 @@ new DescribeClientQuotasHandler(node),
             new ElectLeadersHandler(node),
             new DescribeClusterHandler(node),
             new DescribeQuorumHandler(node),
-.. ScramApis.Of(node), .. TokenApis.Of(node), QuotaApis.Alter(node),
+            .. ScramApis.Of(node),
+            .. TokenApis.Of(node),
+            QuotaApis.Alter(node),
         ];
 }

@@ -11,20 +11,39 @@ namespace LogCluster.Broker.Handlers;
 internal static class QuotaApis
 {
     public static IApiHandler Alter(BrokerEnvironment node) =>
-        new ControllerHandler<AlterClientQuotasRequest, AlterClientQuotasResponse>(AclOperation.AlterConfigs, (request, call) => AlterAsync(node, request, call), (request, fault) => new() { Entries = request.Entries.ConvertAll(entry => QuotaAlteration.ResultOf(entry, fault)) })
+        new ControllerHandler<AlterClientQuotasRequest, AlterClientQuotasResponse>(
+            AclOperation.AlterConfigs,
+            (request, call) => AlterAsync(node, request, call),
+            (request, fault) => new() { Entries = request.Entries.ConvertAll(entry => QuotaAlteration.ResultOf(entry, fault)) }
+        )
         {
-            Changes = (request, response) => Made(request, response).Select(change => change.Rate is null ? $"removed {change.Key} of {change.Entity}" : $"set {change.Key} of {change.Entity} to {change.Rate}"),
+            Changes = (request, response) =>
+                Made(request, response)
+                    .Select(change =>
+                        change.Rate is null
+                            ? $"removed {change.Key} of {change.Entity}"
+                            : $"set {change.Key} of {change.Entity} to {change.Rate}"
+                    ),
         };
 
-    private static async Task<AlterClientQuotasResponse> AlterAsync(BrokerEnvironment node, AlterClientQuotasRequest request, ClientCall call)
+    private static async Task<AlterClientQuotasResponse> AlterAsync(
+        BrokerEnvironment node,
+        AlterClientQuotasRequest request,
+        ClientCall call
+    )
     {
         var response = await node.ControllerClient.AlterQuotasAsync(request, call);
         var made = Made(request, response).ToList();
-        await node.Metadata.WaitUntilAsync(image => made.TrueForAll(change => image.Quotas.Find(change.Entity, change.Key)?.Rate == change.Rate));
+        await node.Metadata.WaitUntilAsync(image =>
+            made.TrueForAll(change => image.Quotas.Find(change.Entity, change.Key)?.Rate == change.Rate)
+        );
         return response;
     }
 
-    private static IEnumerable<(QuotaEntity Entity, string Key, double? Rate)> Made(AlterClientQuotasRequest request, AlterClientQuotasResponse response) =>
+    private static IEnumerable<(QuotaEntity Entity, string Key, double? Rate)> Made(
+        AlterClientQuotasRequest request,
+        AlterClientQuotasResponse response
+    ) =>
         from result in response.Entries
         where result.ErrorCode == ErrorCode.None && !request.ValidateOnly
         let entity = QuotaEntity.Of(result.Entity.Select(part => (part.EntityType, part.EntityName)))
@@ -34,25 +53,32 @@ internal static class QuotaApis
         select (entity, change.Key, change.Remove ? (double?)null : change.Value);
 }
 
-/// <summary>DescribeClientQuotas 0-1 (KIP-546): the entities that match each component of a filter. A strict filter allows no further part.</summary>
-internal sealed class DescribeClientQuotasHandler(BrokerEnvironment node) : ApiHandler<DescribeClientQuotasRequest, DescribeClientQuotasResponse>
+/// <summary>
+/// DescribeClientQuotas 0-1 (KIP-546): the entities that match each component of a filter. A strict filter allows no further part.
+/// </summary>
+internal sealed class DescribeClientQuotasHandler(BrokerEnvironment node)
+    : ApiHandler<DescribeClientQuotasRequest, DescribeClientQuotasResponse>
 {
     private const sbyte ExactName = 0;
     private const sbyte DefaultName = 1;
     private const sbyte AnyName = 2;
 
-    protected override Verdict Authorize(DescribeClientQuotasRequest request, RequestContext context) => Require(context.Access.Check(AclOperation.DescribeConfigs, Resource.Cluster), Reject);
+    protected override Verdict Authorize(DescribeClientQuotasRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.DescribeConfigs, Resource.Cluster), Reject);
 
     protected override ValueTask<DescribeClientQuotasResponse?> HandleAsync(DescribeClientQuotasRequest request, RequestContext context)
     {
-        if (FaultOf(request.Components) is { } fault) return new(Reject(fault));
+        if (FaultOf(request.Components) is { } fault)
+            return new(Reject(fault));
         var entities = node.Metadata.Current.Quotas.All.GroupBy(quota => quota.Entity).Where(quotas => Matches(request, quotas.Key));
         return new(new DescribeClientQuotasResponse { Entries = [.. entities.Select(Describe)] });
     }
 
     private static bool Matches(DescribeClientQuotasRequest filter, QuotaEntity entity) =>
         (!filter.Strict || entity.Parts.Count() == filter.Components.Count)
-        && filter.Components.TrueForAll(wanted => entity.Parts.Any(part => part.Type == wanted.EntityType && (wanted.MatchType == AnyName || part.Name == wanted.Match)));
+        && filter.Components.TrueForAll(wanted =>
+            entity.Parts.Any(part => part.Type == wanted.EntityType && (wanted.MatchType == AnyName || part.Name == wanted.Match))
+        );
 
     private static Fault? FaultOf(List<DescribeClientQuotasRequest.ComponentData> components)
     {
@@ -60,22 +86,41 @@ internal sealed class DescribeClientQuotasHandler(BrokerEnvironment node) : ApiH
         foreach (var component in components)
         {
             var type = component.EntityType;
-            if (type.Length == 0) return new(ErrorCode.InvalidRequest, "Invalid empty entity type.");
-            if (!QuotaEntity.IsType(type)) return new(ErrorCode.UnsupportedVersion, $"Unsupported entity type {Excerpt.Of(type)}");
-            if (types.Contains(type)) return new(ErrorCode.InvalidRequest, $"Entity type {type} cannot appear more than once in the filter.");
+            if (type.Length == 0)
+                return new(ErrorCode.InvalidRequest, "Invalid empty entity type.");
+            if (!QuotaEntity.IsType(type))
+                return new(ErrorCode.UnsupportedVersion, $"Unsupported entity type {Excerpt.Of(type)}");
+            if (types.Contains(type))
+                return new(ErrorCode.InvalidRequest, $"Entity type {type} cannot appear more than once in the filter.");
             if ((component.MatchType, component.Match) is not ((ExactName, not null) or (DefaultName or AnyName, null)))
                 return new(ErrorCode.InvalidRequest, "The match type must be 0 with a name, or 1 or 2 without one.");
             types.Add(type);
         }
 
-        return types.Count > 1 && types.Contains(QuotaEntity.IpType) ? new(ErrorCode.InvalidRequest, "A filter for an address cannot name a user or a client id.") : null;
+        return types.Count > 1 && types.Contains(QuotaEntity.IpType)
+            ? new(ErrorCode.InvalidRequest, "A filter for an address cannot name a user or a client id.")
+            : null;
     }
 
-    private static DescribeClientQuotasResponse.EntryData Describe(IGrouping<QuotaEntity, Quota> quotas) => new()
-    {
-        Entity = [.. quotas.Key.Parts.Select(part => new DescribeClientQuotasResponse.EntityData { EntityType = part.Type, EntityName = part.Name })],
-        Values = [.. quotas.Select(quota => new DescribeClientQuotasResponse.ValueData { Key = quota.Key, Value = quota.Rate })],
-    };
+    private static DescribeClientQuotasResponse.EntryData Describe(IGrouping<QuotaEntity, Quota> quotas) =>
+        new()
+        {
+            Entity =
+            [
+                .. quotas.Key.Parts.Select(part => new DescribeClientQuotasResponse.EntityData
+                {
+                    EntityType = part.Type,
+                    EntityName = part.Name,
+                }),
+            ],
+            Values = [.. quotas.Select(quota => new DescribeClientQuotasResponse.ValueData { Key = quota.Key, Value = quota.Rate })],
+        };
 
-    private static DescribeClientQuotasResponse Reject(Fault fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message, Entries = null };
+    private static DescribeClientQuotasResponse Reject(Fault fault) =>
+        new()
+        {
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+            Entries = null,
+        };
 }

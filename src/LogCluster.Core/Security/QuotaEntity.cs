@@ -12,10 +12,13 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
     public const string ClientIdType = "client-id";
     public const string IpType = "ip";
 
-    public static IComparer<QuotaEntity> Order { get; } = Comparer<QuotaEntity>.Create((left, right) =>
-        left.User != right.User ? string.CompareOrdinal(left.User, right.User)
-        : left.ClientId != right.ClientId ? string.CompareOrdinal(left.ClientId, right.ClientId)
-        : string.CompareOrdinal(left.Ip, right.Ip));
+    public static IComparer<QuotaEntity> Order { get; } =
+        Comparer<QuotaEntity>.Create(
+            (left, right) =>
+                left.User != right.User ? string.CompareOrdinal(left.User, right.User)
+                : left.ClientId != right.ClientId ? string.CompareOrdinal(left.ClientId, right.ClientId)
+                : string.CompareOrdinal(left.Ip, right.Ip)
+        );
 
     /// <summary>As in messages and records, where a null name is the default.</summary>
     public IEnumerable<(string Type, string? Name)> Parts =>
@@ -28,12 +31,12 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
     /// <summary>The reverse of <see cref="Parts"/>. Ignores unknown types; of two parts with one type the last counts.</summary>
     public static QuotaEntity Of(IEnumerable<(string Type, string? Name)> parts) =>
         parts.Aggregate(default(QuotaEntity), (entity, part) => part.Type switch
-        {
-            UserType => entity with { User = part.Name ?? Default },
-            ClientIdType => entity with { ClientId = part.Name ?? Default },
-            IpType => entity with { Ip = part.Name ?? Default },
-            _ => entity,
-        });
+            {
+                UserType => entity with { User = part.Name ?? Default },
+                ClientIdType => entity with { ClientId = part.Name ?? Default },
+                IpType => entity with { Ip = part.Name ?? Default },
+                _ => entity,
+            });
 
     /// <summary>Such as <c>user/shop client-id/*</c>.</summary>
     public override string ToString() => string.Join(' ', Parts.Select(part => $"{part.Type}/{part.Name ?? "*"}"));

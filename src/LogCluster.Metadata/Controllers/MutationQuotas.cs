@@ -6,7 +6,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Limits how many partitions a client creates and deletes (KIP-599). A client earns its rate up to a window's worth, and one topic may put it into debt, so that no topic is too large. Derived state of the active controller.
+/// Limits how many partitions a client creates and deletes (KIP-599). A client earns its rate up to a window's worth, and one topic may put
+/// it into debt, so that no topic is too large. Derived state of the active controller.
 /// </summary>
 internal sealed class MutationQuotas(ControllerState state, HostTimers timers)
 {
@@ -15,7 +16,8 @@ internal sealed class MutationQuotas(ControllerState state, HostTimers timers)
     /// <summary>Null for a request without a quota.</summary>
     public MutationAllowance? Open(MutatingClient? client)
     {
-        if (client is null || state.Image.Quotas.For(client.Entity, QuotaKeys.Mutations) is not { } quota) return null;
+        if (client is null || state.Image.Quotas.For(client.Entity, QuotaKeys.Mutations) is not { } quota)
+            return null;
         var config = state.Defaults.Config;
         var windowMs = 1_000.0 * config.Int("controller.quota.window.num") * config.Int("controller.quota.window.size.seconds");
         var account = _accounts.Open(quota, client.Entity, timers.ElapsedMs);
@@ -42,8 +44,10 @@ internal sealed class MutationAllowance(MutationAllowance.Account account, doubl
     public Fault? Spend(int partitions)
     {
         var isRejected = retries && DebtMs > 0;
-        if (!isRejected) account.Spend(partitions);
-        if (isRejected || !retries) ThrottleTimeMs = DebtMs;
+        if (!isRejected)
+            account.Spend(partitions);
+        if (isRejected || !retries)
+            ThrottleTimeMs = DebtMs;
         return isRejected ? Exceeded : null;
     }
 

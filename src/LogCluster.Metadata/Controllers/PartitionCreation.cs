@@ -31,7 +31,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
         }
 
         response.ThrottleTimeMs = allowance?.ThrottleTimeMs ?? 0;
-return new(response, request.ValidateOnly ? [] : _records);
+        return new(response, request.ValidateOnly ? [] : _records);
     }
 
     private Fault? AddPartitions(CreatePartitionsRequest.CreatePartitionsTopic wanted)
@@ -104,7 +104,8 @@ return new(response, request.ValidateOnly ? [] : _records);
         }
 
         var throttled = allowance?.Spend(records.Count);
-if (throttled is null) _records.AddRange(records);
-return throttled;
+        if (throttled is null)
+            _records.AddRange(records);
+        return throttled;
     }
 }

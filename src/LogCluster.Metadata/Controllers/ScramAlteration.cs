@@ -11,7 +11,10 @@ internal static class ScramAlteration
 {
     private static readonly Fault Twice = new(ErrorCode.DuplicateResource, "A user credential cannot be altered twice in the same request");
 
-    public static MetadataDecision<AlterUserScramCredentialsResponse> Decide(CredentialsImage image, AlterUserScramCredentialsRequest request)
+    public static MetadataDecision<AlterUserScramCredentialsResponse> Decide(
+        CredentialsImage image,
+        AlterUserScramCredentialsRequest request
+    )
     {
         var response = new AlterUserScramCredentialsResponse();
         var records = new List<IMetadataRecord>();
@@ -19,8 +22,16 @@ internal static class ScramAlteration
         foreach (var ofUser in changes.GroupBy(change => change.User, StringComparer.Ordinal))
         {
             var fault = ofUser.First().Fault ?? (ofUser.Skip(1).Any() ? Twice : null);
-            if (fault is null) records.Add(ofUser.First().Record!);
-            response.Results.Add(new() { User = ofUser.Key, ErrorCode = fault?.Code ?? ErrorCode.None, ErrorMessage = fault?.Message });
+            if (fault is null)
+                records.Add(ofUser.First().Record!);
+            response.Results.Add(
+                new()
+                {
+                    User = ofUser.Key,
+                    ErrorCode = fault?.Code ?? ErrorCode.None,
+                    ErrorMessage = fault?.Message,
+                }
+            );
         }
 
         return new(response, records);
@@ -29,7 +40,8 @@ internal static class ScramAlteration
     private static Change Delete(CredentialsImage image, AlterUserScramCredentialsRequest.ScramCredentialDeletion deletion)
     {
         var mechanism = ScramMechanism.Find(deletion.Mechanism);
-        if (FaultOf(deletion.Name, mechanism) is { } fault) return new(deletion.Name, fault);
+        if (FaultOf(deletion.Name, mechanism) is { } fault)
+            return new(deletion.Name, fault);
         return image.Find(deletion.Name, mechanism!) is null
             ? new(deletion.Name, new(ErrorCode.ResourceNotFound, "Attempt to delete a user credential that does not exist"))
             : new(deletion.Name, null, new RemoveUserScramCredentialRecord { Name = deletion.Name, Mechanism = deletion.Mechanism });
@@ -38,21 +50,24 @@ internal static class ScramAlteration
     private static Change Set(AlterUserScramCredentialsRequest.ScramCredentialUpsertion wanted)
     {
         var mechanism = ScramMechanism.Find(wanted.Mechanism);
-        var fault = FaultOf(wanted.Name, mechanism) ?? wanted switch
-        {
-            { Iterations: < ScramCredential.IterationsMin } => Unacceptable("Too few iterations"),
-            { Iterations: > ScramCredential.IterationsMax } => Unacceptable("Too many iterations"),
-            { SaltedPassword.IsEmpty: true } => Unacceptable("The salted password must not be empty"),
-            _ => null,
-        };
-        if (fault is not null) return new(wanted.Name, fault);
+        var fault = FaultOf(wanted.Name, mechanism)
+            ?? wanted switch
+            {
+                { Iterations: < ScramCredential.IterationsMin } => Unacceptable("Too few iterations"),
+                { Iterations: > ScramCredential.IterationsMax } => Unacceptable("Too many iterations"),
+                { SaltedPassword.IsEmpty: true } => Unacceptable("The salted password must not be empty"),
+                _ => null,
+            };
+        if (fault is not null)
+            return new(wanted.Name, fault);
         var credential = ScramCredential.Of(mechanism!, wanted.SaltedPassword.Span, wanted.Salt.ToArray(), wanted.Iterations);
         return new(wanted.Name, null, CredentialsImage.RecordOf(wanted.Name, wanted.Mechanism, credential));
     }
 
     private static Fault? FaultOf(string user, ScramMechanism? mechanism) =>
         user.Length == 0 ? Unacceptable("Username must not be empty")
-        : mechanism is null ? new(ErrorCode.UnsupportedSaslMechanism, "Unknown SCRAM mechanism") : null;
+        : mechanism is null ? new(ErrorCode.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
+        : null;
 
     private static Fault Unacceptable(string message) => new(ErrorCode.UnacceptableCredential, message);
 

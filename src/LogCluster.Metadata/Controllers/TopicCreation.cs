@@ -44,7 +44,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         }
 
         response.ThrottleTimeMs = allowance?.ThrottleTimeMs ?? 0;
-return new(response, _records);
+        return new(response, _records);
     }
 
     private CreateTopicsResponse.CreatableTopicResult Create(CreateTopicsRequest.CreatableTopic topic, bool validateOnly)
@@ -74,8 +74,9 @@ return new(response, _records);
         if (_settings.Add([.. topic.Configs.Select(config => KeyValuePair.Create(config.Name, config.Value))]) is { } tooMuch)
             return Reject(topic, tooMuch);
         var throttled = allowance?.Spend(placement.Count);
-if (throttled is not null) return Reject(topic, throttled);
-_partitions += placement.Count;
+        if (throttled is not null)
+            return Reject(topic, throttled);
+        _partitions += placement.Count;
         if (TopicNames.CanCollide(topic.Name))
             _collisions[TopicNames.Normalize(topic.Name)] = topic.Name;
         if (!validateOnly)

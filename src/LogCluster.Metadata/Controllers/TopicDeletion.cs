@@ -27,11 +27,15 @@ internal sealed class TopicDeletion(MetadataImage image, MutationAllowance? allo
         foreach (var (name, count) in _names.CountBy(name => name, StringComparer.Ordinal))
             FindByName(name, count, ids, topics);
         var records = new List<IMetadataRecord>();
-foreach (var topic in topics.Values) { var throttled = allowance?.Spend(topic.Partitions.Count);
-AddResult(topic.Name, topic.Id, throttled);
-if (throttled is null) records.Add(new RemoveTopicRecord { TopicId = topic.Id }); }
+        foreach (var topic in topics.Values)
+        {
+            var throttled = allowance?.Spend(topic.Partitions.Count);
+            AddResult(topic.Name, topic.Id, throttled);
+            if (throttled is null)
+                records.Add(new RemoveTopicRecord { TopicId = topic.Id });
+        }
 
-_response.ThrottleTimeMs = allowance?.ThrottleTimeMs ?? 0;
+        _response.ThrottleTimeMs = allowance?.ThrottleTimeMs ?? 0;
         _response.Responses = InOrderOf(request);
         return new(_response, records);
     }

@@ -3,7 +3,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// What clients have used of their quotas. Those that agree in the parts that a quota's entity has share an account. Clients choose their ids, so the accounts have a limit: beyond it all newcomers under one quota share one. For one thread at a time.
+/// What clients have used of their quotas. Those that agree in the parts that a quota's entity has share an account. Clients choose their
+/// ids, so the accounts have a limit: beyond it all newcomers under one quota share one. For one thread at a time.
 /// </summary>
 /// <param name="isIdle">Whether a new account would be as good at this time, in ms.</param>
 public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, long, bool> isIdle)
@@ -19,12 +20,19 @@ public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, 
 
     public TAccount Open(Quota quota, QuotaEntity client, long nowMs)
     {
-        if (nowMs - _sweptAtMs >= SweepIntervalMs) Sweep(nowMs);
+        if (nowMs - _sweptAtMs >= SweepIntervalMs)
+            Sweep(nowMs);
         var clientId = client.ClientId is { Length: > ClientIdLengthMax } id ? id[..ClientIdLengthMax] : client.ClientId;
-        var holder = new QuotaEntity(quota.Entity.User is null ? null : client.User, quota.Entity.ClientId is null ? null : clientId, client.Ip);
+        var holder = new QuotaEntity(
+            quota.Entity.User is null ? null : client.User,
+            quota.Entity.ClientId is null ? null : clientId,
+            client.Ip
+        );
         var key = (holder, quota.Key, false);
-        if (_accounts.Count >= AccountsMax && !_accounts.ContainsKey(key)) key = (quota.Entity, quota.Key, true);
-        if (!_accounts.TryGetValue(key, out var account)) _accounts[key] = account = open();
+        if (_accounts.Count >= AccountsMax && !_accounts.ContainsKey(key))
+            key = (quota.Entity, quota.Key, true);
+        if (!_accounts.TryGetValue(key, out var account))
+            _accounts[key] = account = open();
         return account;
     }
 
@@ -33,7 +41,8 @@ public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, 
         _sweptAtMs = nowMs;
         foreach (var (key, account) in _accounts)
         {
-            if (isIdle(account, nowMs)) _accounts.Remove(key);
+            if (isIdle(account, nowMs))
+                _accounts.Remove(key);
         }
     }
 }

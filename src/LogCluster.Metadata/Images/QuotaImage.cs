@@ -17,8 +17,14 @@ public sealed class QuotaImage
     {
         _rates = rates;
         // An IPv6 address has several spellings.
-        _byAddress = new(() => All.Select(quota => quota.Entity).Where(entity => entity.Ip is not null)
-            .ToLookup(entity => IPAddress.TryParse(entity.Ip, out var address) ? address.ToString() : entity.Ip!, StringComparer.Ordinal));
+        _byAddress = new(() =>
+            All.Select(quota => quota.Entity)
+                .Where(entity => entity.Ip is not null)
+                .ToLookup(
+                    entity => IPAddress.TryParse(entity.Ip, out var address) ? address.ToString() : entity.Ip!,
+                    StringComparer.Ordinal
+                )
+        );
     }
 
     public static QuotaImage Empty { get; } = new(ImmutableDictionary<(QuotaEntity, string), double>.Empty);
@@ -26,7 +32,11 @@ public sealed class QuotaImage
     public bool IsEmpty => _rates.IsEmpty;
 
     /// <summary>Always in the same order.</summary>
-    public IEnumerable<Quota> All => _rates.Select(pair => new Quota(pair.Key.Entity, pair.Key.Key, pair.Value)).OrderBy(quota => quota.Entity, QuotaEntity.Order).ThenBy(quota => quota.Key, StringComparer.Ordinal);
+    public IEnumerable<Quota> All =>
+        _rates
+            .Select(pair => new Quota(pair.Key.Entity, pair.Key.Key, pair.Value))
+            .OrderBy(quota => quota.Entity, QuotaEntity.Order)
+            .ThenBy(quota => quota.Key, StringComparer.Ordinal);
 
     /// <summary>The quota of exactly this entity.</summary>
     public Quota? Find(QuotaEntity entity, string key) => _rates.TryGetValue((entity, key), out var rate) ? new(entity, key, rate) : null;
@@ -44,7 +54,8 @@ public sealed class QuotaImage
     /// <summary>Returns itself for a record of another kind.</summary>
     public QuotaImage With(IMetadataRecord record)
     {
-        if (record is not ClientQuotaRecord quota) return this;
+        if (record is not ClientQuotaRecord quota)
+            return this;
         var key = (QuotaEntity.Of(quota.Entity.Select(part => (part.EntityType, part.EntityName))), quota.Key);
         return new(quota.Remove ? _rates.Remove(key) : _rates.SetItem(key, quota.Value));
     }
@@ -53,9 +64,12 @@ public sealed class QuotaImage
     public IEnumerable<IMetadataRecord> Records() => All.Select(quota => RecordOf(quota.Entity, quota.Key, quota.Rate));
 
     /// <param name="rate">Null removes the quota.</param>
-    public static ClientQuotaRecord RecordOf(QuotaEntity entity, string key, double? rate) => new()
-    {
-        Entity = [.. entity.Parts.Select(part => new ClientQuotaRecord.EntityData { EntityType = part.Type, EntityName = part.Name })],
-        Key = key, Value = rate ?? 0, Remove = rate is null,
-    };
+    public static ClientQuotaRecord RecordOf(QuotaEntity entity, string key, double? rate) =>
+        new()
+        {
+            Entity = [.. entity.Parts.Select(part => new ClientQuotaRecord.EntityData { EntityType = part.Type, EntityName = part.Name })],
+            Key = key,
+            Value = rate ?? 0,
+            Remove = rate is null,
+        };
 }

@@ -6,10 +6,17 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Security;
 
-/// <summary>Gets a new password from a file, the keyboard or chance. It is never an argument, which other users of a machine can see.</summary>
+/// <summary>
+/// Gets a new password from a file, the keyboard or chance. It is never an argument, which other users of a machine can see.
+/// </summary>
 internal sealed class NewPassword
 {
-    public Option<string?> FromFile { get; } = new("--new-password-file") { Description = "A file with the password; - is stdin. Without it or --generate the command asks.", HelpName = "FILE" };
+    public Option<string?> FromFile { get; } =
+        new("--new-password-file")
+        {
+            Description = "A file with the password; - is stdin. Without it or --generate the command asks.",
+            HelpName = "FILE",
+        };
 
     public Option<bool> Generated { get; } = new("--generate") { Description = "Makes a password, and shows it this once." };
 
@@ -18,15 +25,18 @@ internal sealed class NewPassword
 
     /// <summary>The end of the line is no part of the password.</summary>
     public static string ReadFile(string path) =>
-        (path == "-" ? Console.In.ReadToEnd() : File.ReadAllText(path)).TrimEnd('\r', '\n') is { Length: > 0 } password ? password : throw new LogctlException($"{path} has no password.");
+        (path == "-" ? Console.In.ReadToEnd() : File.ReadAllText(path)).TrimEnd('\r', '\n') is { Length: > 0 } password
+            ? password
+            : throw new LogctlException($"{path} has no password.");
 
-    public string Read(CommandContext context) => (context.Get(FromFile), context.Get(Generated)) switch
-    {
-        (null, true) => Generate(),
-        ({ } path, false) => ReadFile(path),
-        (null, false) when !Console.IsInputRedirected => Ask(),
-        _ => throw new WrongCommandLineException("Use either --new-password-file FILE or --generate."),
-    };
+    public string Read(CommandContext context) =>
+        (context.Get(FromFile), context.Get(Generated)) switch
+        {
+            (null, true) => Generate(),
+            ({ } path, false) => ReadFile(path),
+            (null, false) when !Console.IsInputRedirected => Ask(),
+            _ => throw new WrongCommandLineException("Use either --new-password-file FILE or --generate."),
+        };
 
     private static string Ask()
     {
@@ -40,8 +50,10 @@ internal sealed class NewPassword
         var typed = new StringBuilder();
         for (var key = Console.ReadKey(intercept: true); key.Key != ConsoleKey.Enter; key = Console.ReadKey(intercept: true))
         {
-            if (key.Key == ConsoleKey.Backspace) typed.Length = Math.Max(0, typed.Length - 1);
-            else if (!char.IsControl(key.KeyChar)) typed.Append(key.KeyChar);
+            if (key.Key == ConsoleKey.Backspace)
+                typed.Length = Math.Max(0, typed.Length - 1);
+            else if (!char.IsControl(key.KeyChar))
+                typed.Append(key.KeyChar);
         }
 
         CommandContext.Errors.WriteLine();

@@ -42,7 +42,7 @@ internal static class SecurityCommand
             if (context.Get(port) is < 1 or > ushort.MaxValue - 2)
                 throw new WrongCommandLineException("--port must be between 1 and 65533.");
             var root = Path.GetFullPath(Path.Combine(".", context.Get(directory)));
-            var cluster = new SecureCluster(root, ParseHosts(context.Get(hosts)), context.Get(port));
+            var cluster = new SecureCluster(root, ParseHosts(context.Get(hosts)!), context.Get(port));
             if (Directory.Exists(root) && Directory.EnumerateFileSystemEntries(root).Any())
                 throw new LogctlException($"{root} is not empty, and this command overwrites nothing. Name a new directory.");
             using (var rows = context.Rows("file", "purpose"))

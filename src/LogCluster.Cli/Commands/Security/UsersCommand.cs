@@ -22,13 +22,19 @@ internal static class UsersCommand
         {
             var users = await context.Admin.Users.ListAsync();
             using var rows = context.List("There are no users. To create one: logctl users create NAME", "user", "mechanisms");
-            foreach (var user in users) rows.Write(user.Key, user.Select(mechanism => mechanism.Name).ToList());
+            foreach (var user in users)
+                rows.Write(user.Key, user.Select(mechanism => mechanism.Name).ToList());
         });
 
     private static LogctlCommand SetPassword(CommonOptions common, string word, string description, bool isNew)
     {
         var (name, source) = (NameArgument(), new NewPassword());
-        return new LogctlCommand(word, description, $"logctl users {word} alice", $"logctl users {word} alice --generate") { name, source.FromFile, source.Generated }.WithChange(common, async context =>
+        return new LogctlCommand(word, description, $"logctl users {word} alice", $"logctl users {word} alice --generate")
+        {
+            name,
+            source.FromFile,
+            source.Generated,
+        }.WithChange(common, async context =>
         {
             var user = context.Get(name);
             if ((await context.Admin.Users.ListAsync()).Contains(user) == isNew)
@@ -43,12 +49,23 @@ internal static class UsersCommand
     private static LogctlCommand Delete(CommonOptions common)
     {
         var (name, execute) = (NameArgument(), ExecuteOption.Create());
-        return new LogctlCommand("delete", "Deletes the password of a user. Its ACLs, quotas, tokens and open connections stay.", "logctl users delete alice --execute") { name, execute }.WithChange(common, async context =>
+        return new LogctlCommand(
+            "delete",
+            "Deletes the password of a user. Its ACLs, quotas, tokens and open connections stay.",
+            "logctl users delete alice --execute"
+        )
+        {
+            name,
+            execute,
+        }.WithChange(common, async context =>
         {
             var user = context.Get(name);
-            if (!(await context.Admin.Users.ListAsync()).Contains(user)) throw Unknown(user);
-            if (context.Get(execute)) await context.Admin.Users.DeleteAsync(user);
-            using (var rows = context.Rows("user", "action")) rows.Write(user, context.Get(execute) ? "deleted" : "would be deleted");
+            if (!(await context.Admin.Users.ListAsync()).Contains(user))
+                throw Unknown(user);
+            if (context.Get(execute))
+                await context.Admin.Users.DeleteAsync(user);
+            using (var rows = context.Rows("user", "action"))
+                rows.Write(user, context.Get(execute) ? "deleted" : "would be deleted");
             ExecuteOption.Remind(context, execute);
         });
     }

@@ -44,7 +44,11 @@ internal static class TopicsApplyCommand
             using var rows = context.Rows("topic", "action", "changes");
             foreach (var topic in wanted)
             {
-                var (action, changes) = await WaitOption.RetryAsync(delay, () => ApplyAsync(context.Admin, topic), fault => fault is TooFewBrokersException);
+                var (action, changes) = await WaitOption.RetryAsync(
+                    delay,
+                    () => ApplyAsync(context.Admin, topic),
+                    fault => fault is TooFewBrokersException
+                );
                 rows.Write(topic.Name, action, changes);
             }
         });
