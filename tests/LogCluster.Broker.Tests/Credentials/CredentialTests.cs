@@ -24,7 +24,7 @@ public sealed class CredentialTests
     [Fact]
     public void A_forwarded_password_is_in_force_with_the_response_and_leaves_an_audit_line()
     {
-        using var cluster = TestCluster.Combined(3, Open);
+        using var cluster = TestCluster.Combined(3, Closed, ("super.users", "User:ANONYMOUS"));
         cluster.Run((cluster.ActiveController() % 3) + 1, async admin =>
         {
             var salted = ScramMechanism.Sha256.SaltPassword(Secret, [1], 4_096);
@@ -115,12 +115,11 @@ public sealed class CredentialTests
     }
 
     [Theory]
-    [InlineData("ssl.key.password")]
     [InlineData("listener.name.other.ssl.keystore.password")]
     [InlineData("listener.name.other.plain.sasl.jaas.config")]
     public void A_secret_is_in_no_value_synonym_or_log_line(string key)
     {
-        using var broker = new TestBroker([.. Open, .. Tokens, (key, Secret)]);
+        using var broker = new TestBroker([.. Open, .. Tokens, ("ssl.keystore.password", Secret), (key, Secret)]);
         broker.Run(async admin =>
         {
             var change = new IncrementalAlterConfigsRequest

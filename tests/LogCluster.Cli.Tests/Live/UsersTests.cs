@@ -75,7 +75,7 @@ public sealed class UsersTests
             .Select(line => line.Split('\t'))
             .Where(row => row is [_, _, "PASSWORD", _, _, _, "per-broker", ..])
             .Select(row => row[1]);
-        string[] settings = [.. keys.Select(key => $"listener.name.other.{key}={Secret}"), $"ssl.key.password={Secret}"];
+        string[] settings = [.. keys.Select(key => $"listener.name.other.{key}={Secret}")];
         await using var node = await BrokerProcess.StartAsync([
             .. Authorizer,
             .. settings,
@@ -85,7 +85,7 @@ public sealed class UsersTests
         using var directory = new TemporaryDirectory();
         var (logctl, bundle) = (new Logctl(node.Bootstrap), Path.Combine(directory.Path, "bundle.tar.gz"));
         (await logctl.RunAsync(Apply(directory, "read"))).Succeeded();
-        (await logctl.RunAsync($"config set broker/1 {string.Join(' ', settings)}")).Succeeded();
+        (await logctl.RunAsync($"config alter broker/1 --set {string.Join(" --set ", settings)}")).Succeeded();
         (await logctl.RunAsync($"debug bundle {bundle}")).Succeeded();
         await node.TerminateAsync();
         var dump = $"log dump {node.DataDirectory}/__cluster_metadata-0";

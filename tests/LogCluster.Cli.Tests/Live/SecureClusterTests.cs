@@ -1,0 +1,113 @@
+using System.Diagnostics;
+using Confluent.Kafka;
+using LogCluster.Cli.Tests.Support;
+using LogCluster.Interop.Brokers;
+
+namespace LogCluster.Cli.Tests.Live;
+
+/// <summary>Nodes that start from the files of <c>logctl security init</c>, and tenants that use them with librdkafka.</summary>
+public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
+{
+    private readonly TemporaryDirectory _directory = new();
+    private readonly List<BrokerProcess> _nodes = [];
+    private readonly int _port = BrokerProcess.FreePort();
+
+    private string Address => $"127.0.36.1:{_port}";
+
+    [Fact]
+    public async Task Three_nodes_replicate_and_their_private_files_are_never_overwritten()
+    {
+        await StartAsync(nodes: 3);
+        (await new Logctl().RunAsync($"security init {_directory.Path}")).Failed(1, "overwrites nothing");
+        foreach (var name in new[] { "ca.key", "admin.properties", "admin.librdkafka.conf", "node-2/node.pem", "node-2/server.properties" })
+            Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, new FileInfo(Path.Combine(_directory.Path, name)).UnixFileMode);
+        await AsAdminAsync("topics create t");
+        using var producer = Producer(AdminConfig());
+        Assert.Equal(0, (await producer.ProduceAsync("t", new())).Offset.Value);
+        (await new Logctl(Address).RunAsync("topics list")).EndedWith(1);
+    }
+
+    [Fact]
+    public async Task A_noisy_tenant_is_held_near_its_rate_while_another_is_not_slowed()
+    {
+        await StartAsync(nodes: 1);
+        using var noisy = await TenantAsync("noisy", "--produce 1MB");
+        using var quiet = await TenantAsync("quiet", "--produce 1GB");
+        await Task.WhenAll(quiet.ProduceAsync("quiet.t", new()), AsAdminAsync("topics create noisy.t"));
+        var held = WriteAsync(noisy, "noisy.t", megabytes: 6);
+        await Task.Delay(TimeSpan.FromSeconds(1));
+        await WriteAsync(quiet, "quiet.t", megabytes: 20);
+        Assert.False(held.IsCompleted);
+        Assert.InRange(await held, 0.6, 1.3);
+        var denied = await Assert.ThrowsAnyAsync<KafkaException>(() => noisy.ProduceAsync("quiet.t", new()));
+        Assert.Equal(Confluent.Kafka.ErrorCode.TopicAuthorizationFailed, denied.Error.Code);
+    }
+
+    /// <summary>The simulator cannot show this: in it a request takes no time.</summary>
+    [Fact]
+    public async Task A_tenant_that_uses_too_much_time_pauses_for_a_second_at_most()
+    {
+        await StartAsync(nodes: 1);
+        using var busy = await TenantAsync("busy", "");
+        await busy.ProduceAsync("busy.t", new());
+        await AsAdminAsync("quotas set user/busy --request-percent 0.00001");
+        var clock = Stopwatch.StartNew();
+        for (var sent = 0; sent < 3; sent++)
+            await busy.ProduceAsync("busy.t", new());
+        Assert.InRange(clock.Elapsed.TotalSeconds, 0.9, 10);
+    }
+
+    private async Task StartAsync(int nodes)
+    {
+        var ids = Enumerable.Range(1, nodes).ToList();
+        var hosts = string.Join(',', ids.Select(id => $"127.0.36.{id}"));
+        (await new Logctl().RunAsync($"security init {_directory.Path} --hosts {hosts} --port {_port}")).Succeeded();
+        _nodes.AddRange(ids.Select(id => BrokerProcess.Create(SettingsIn($"node-{id}/server.properties"))));
+        await Task.WhenAll(_nodes.Select(node => node.StartAgainAsync()));
+    }
+
+    private string[] SettingsIn(string name) =>
+        [.. File.ReadLines(Path.Combine(_directory.Path, name)).Where(line => line is [not '#', ..])];
+
+    private async Task<CommandResult> AsAdminAsync(string typed) =>
+        (await new Logctl(Address).RunAsync($"--command-config {_directory.Path}/admin.properties {typed}")).Succeeded();
+
+    private ProducerConfig AdminConfig() =>
+        new(
+            SettingsIn("admin.librdkafka.conf")
+                .Select(line => line.Split('=', 2))
+                .ToDictionary(pair => pair[0], pair => pair[1], StringComparer.Ordinal)
+        )
+        {
+            MessageTimeoutMs = 30_000,
+            BatchSize = 200_000,
+        };
+
+    private async Task<IProducer<Null, byte[]>> TenantAsync(string name, string quotas)
+    {
+        var created = await AsAdminAsync($"tenants create {name} {quotas} --generate -o jsonl");
+        var config = AdminConfig();
+        (config.SaslUsername, config.SaslPassword) = (name, created.Objects[0].GetProperty("password").GetString());
+        return Producer(config);
+    }
+
+    private static IProducer<Null, byte[]> Producer(ProducerConfig config) => new ProducerBuilder<Null, byte[]>(config).Build();
+
+    /// <summary>Returns MB a second.</summary>
+    private static async Task<double> WriteAsync(IProducer<Null, byte[]> producer, string topic, int megabytes)
+    {
+        var (clock, value) = (Stopwatch.StartNew(), new byte[50_000]);
+        await Task.WhenAll(Enumerable.Range(0, megabytes * 20).Select(_ => producer.ProduceAsync(topic, new() { Value = value })));
+        return megabytes / clock.Elapsed.TotalSeconds;
+    }
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public async Task DisposeAsync()
+    {
+        foreach (var node in _nodes)
+            await node.DisposeAsync();
+    }
+
+    public void Dispose() => _directory.Dispose();
+}
