@@ -50,6 +50,7 @@ internal static class HandlerSet
         [
             .. AclApis.Of(node),
             .. ControllerApis.ForClients(node.ControllerClient),
+            .. SaslApis.All,
             new ApiVersionsHandler(node),
             new CreateTopicsHandler(node),
             new DeleteTopicsHandler(node),

@@ -62,6 +62,9 @@ public sealed class BrokerMetrics
         Denials.Add(0);
     }
 
+    /// <summary>For parts that have instruments of their own.</summary>
+    internal Meter Meter => _meter;
+
     internal RequestMetrics Requests { get; }
 
     internal RecordMetrics Records { get; }
