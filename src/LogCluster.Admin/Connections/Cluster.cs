@@ -217,9 +217,20 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// <summary>
     /// False, and notes the gap, when the controllers have no leader. Clusters that do not describe their controllers have one.
     /// </summary>
-    public async Task<bool> HasControllerAsync() => await TryDescribeQuorumAsync() is not null || !Gaps.HasNoController;
+    public async Task<bool> HasControllerAsync()
+    {
+        try
+        {
+            return await TryDescribeQuorumAsync() is not null || !Gaps.HasNoController;
+        }
+        catch (AdminException e) when (e.Error.IsDenial())
+        {
+            // A user may change its own topics without any permission on the cluster.
+            return true;
+        }
+    }
 
-    /// <summary>Returns null, and notes the gap, when the controllers have no leader.</summary>
+    /// <summary>Returns null, and notes the gap, when the controllers have no leader. Throws if the user may not see them.</summary>
     public async Task<QuorumInfo?> TryDescribeQuorumAsync()
     {
         if (!(await AnyAsync()).Supports(ApiKey.DescribeQuorum))
@@ -236,7 +247,12 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
             Gaps.HasNoController = false;
             return quorum;
         }
-        catch (Exception e) when (e is IOException or TimeoutException or (AdminException and not NoBrokerException))
+        catch (Exception e)
+            when (e
+                    is IOException
+                        or TimeoutException
+                        or (AdminException { Error: not ErrorCode.ClusterAuthorizationFailed } and not NoBrokerException)
+            )
         {
             Volatile.Write(ref _controllerMissedAt, Time.GetTimestamp());
             Gaps.HasNoController = true;

@@ -84,7 +84,7 @@ public sealed class LeaderCalls(Cluster cluster)
         ]);
         var leaders = partitions.Select(partition => LeaderOf(metadata, partition).Value).ToHashSet();
         var silent = await cluster.FindSilentAsync(metadata.Brokers.Values.Where(broker => leaders.Contains(broker.Id.Value)));
-        if (silent.Count == 0 || await cluster.TryDescribeQuorumAsync() is not null)
+        if (silent.Count == 0 || await cluster.HasControllerAsync())
             return partitions;
         foreach (var id in silent)
             cluster.Gaps.AddBroker(id);

@@ -48,6 +48,8 @@ public sealed class AclsTests
         (await logctl.RunAsync("acls add alice read group/payroll")).Succeeded();
         (await logctl.RunAsync("acls add alice all cluster")).Succeeded();
         (await logctl.RunAsync("acls list")).Failed(1, "do not allow your user");
+        (await logctl.RunAsync("quorum describe")).Failed(1, "do not allow your user");
+        (await logctl.RunAsync("topics create own")).Succeeded();
         Assert.Equal(HttpStatusCode.Forbidden, (await http.GetAsync("/groups/payroll/lag")).StatusCode);
         foreach (var page in new[] { "/metrics", "/groups", "/health/ready", "/health/safe-to-stop" })
             Assert.DoesNotMatch("salaries|payroll", await http.GetStringAsync(page));
