@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text.RegularExpressions;
 using LogCluster.Broker.Settings;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Security.Sasl;
 
@@ -38,15 +39,7 @@ internal static partial class FirstUsers
         var mechanism = ScramMechanism.Find(entry.Groups["mechanism"].Value)!;
         if (!values.TryGetValue("name", out var name) || CredentialOf(mechanism, values) is not { } credential)
             return null;
-        return new()
-        {
-            Name = name,
-            Mechanism = mechanism.Code,
-            Salt = credential.Salt,
-            StoredKey = credential.StoredKey,
-            ServerKey = credential.ServerKey,
-            Iterations = credential.Iterations,
-        };
+        return CredentialsImage.RecordOf(name, mechanism.Code, credential);
     }
 
     private static ScramCredential? CredentialOf(ScramMechanism mechanism, SortedDictionary<string, string> values)

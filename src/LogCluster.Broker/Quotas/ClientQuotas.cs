@@ -1,5 +1,6 @@
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Metrics;
+using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Settings;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;

@@ -1,5 +1,5 @@
 using System.Globalization;
-using LogCluster.Broker.Quotas;
+using LogCluster.Broker.Runtime;
 using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Broker.Replication;

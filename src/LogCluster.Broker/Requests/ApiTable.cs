@@ -83,6 +83,9 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer aut
     /// <summary>Null for another node. Nodes never produce, and send a bare number as client id only to controllers.</summary>
     private static RequestUsage? BeginUsage(ClientQuotas quotas, RequestContext context)
     {
+        // Before their logins all clients have the same name, and would pay for each other.
+        if (context.Api == ApiKey.ApiVersions && context.Caller.Principal == Principal.Anonymous)
+            return null;
         var isProduce = context.Api == ApiKey.Produce;
         if (!isProduce && context.ClientId is [< '0' or > '9', ..] && NodeClientIds.Contains(context.ClientId) && context.Access.IsNode)
             return null;

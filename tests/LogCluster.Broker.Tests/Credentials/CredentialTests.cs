@@ -1,3 +1,4 @@
+using System.Text;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
@@ -100,6 +101,41 @@ public sealed class CredentialTests
             Assert.Equal(ErrorCode.None, (await CallAsync(cluster, User("alice"), expiry)).ErrorCode);
             Assert.Empty(cluster.Image.Credentials.Tokens);
         });
+    }
+
+    [Theory]
+    [ReleasedVersions(ApiKey.DescribeDelegationToken)]
+    public void Another_user_sees_a_token_only_with_a_permission(short version)
+    {
+        const string Users = "org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"p\" user_eve=\"p\";";
+        using var broker = new TestBroker([
+            .. Tokens,
+            Closed,
+            ("super.users", "User:alice"),
+            ("listeners", "SASL_PLAINTEXT://:9092,PLAINTEXT://:9094"),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("listener.name.sasl_plaintext.plain.sasl.jaas.config", Users),
+        ]);
+        broker.Run(async () =>
+        {
+            using var alice = await LogInAsync("alice");
+            using var eve = await LogInAsync("eve");
+            var all = new DescribeDelegationTokenRequest { Owners = null };
+            var token = await alice.CallAsync(new CreateDelegationTokenRequest(), version);
+            var own = await eve.CallAsync(new CreateDelegationTokenRequest(), version);
+            Assert.Equal(own.TokenId, Assert.Single((await eve.CallAsync(all, version)).Tokens).TokenId);
+            await alice.AddAclsAsync(Allow(AclOperation.DescribeTokens, Resource.User(Principal.User("alice")), "eve"));
+            var ofAlice = new DescribeDelegationTokenRequest { Owners = [new() { PrincipalType = "User", PrincipalName = "alice" }] };
+            Assert.Equal(token.Hmac.ToArray(), Assert.Single((await eve.CallAsync(ofAlice, version)).Tokens).Hmac.ToArray());
+        });
+
+        async Task<TestConnection> LogInAsync(string user)
+        {
+            var connection = await broker.ConnectAsync();
+            await connection.CallAsync(new SaslHandshakeRequest { Mechanism = "PLAIN" }, 1);
+            await connection.CallAsync(new SaslAuthenticateRequest { AuthBytes = Encoding.UTF8.GetBytes($"\0{user}\0p") }, 2);
+            return connection;
+        }
     }
 
     [Fact]

@@ -273,7 +273,7 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
     }
 
     [Fact]
-    public async Task Security_calls_fail_at_once()
+    public async Task Without_security_users_can_be_prepared_and_ACL_calls_fail_at_once()
     {
         using var admin = StockClient.Admin(fixture.Bootstrap);
         var pattern = new ResourcePattern
@@ -296,19 +296,14 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
             ScramCredentialInfo = new() { Mechanism = ScramMechanism.ScramSha256, Iterations = 4_096 },
             Password = [1, 2, 3],
         };
-        Func<Task>[] calls =
-        [
-            () => admin.CreateAclsAsync([acl]),
-            () => admin.DescribeAclsAsync(acl.ToFilter()),
-            () => admin.DeleteAclsAsync([acl.ToFilter()]),
-            () => admin.DescribeUserScramCredentialsAsync(["u"]),
-            () => admin.AlterUserScramCredentialsAsync([credential]),
-        ];
-        foreach (var call in calls)
-        {
-            var refused = await Assert.ThrowsAnyAsync<KafkaException>(() => call().WaitAsync(AtOnce));
-            Assert.Equal(ErrorCode.Local_UnsupportedFeature, refused.Error.Code);
-        }
+        var created = await Assert.ThrowsAsync<CreateAclsException>(() => admin.CreateAclsAsync([acl]).WaitAsync(AtOnce));
+        var deleted = await Assert.ThrowsAsync<DeleteAclsException>(() => admin.DeleteAclsAsync([acl.ToFilter()]).WaitAsync(AtOnce));
+        Assert.All([created.Results[0].Error, deleted.Results[0].Error], error => Assert.Equal(ErrorCode.SecurityDisabled, error.Code));
+        // librdkafka drops the error of this response.
+        Assert.Empty((await admin.DescribeAclsAsync(acl.ToFilter()).WaitAsync(AtOnce)).AclBindings);
+        await admin.AlterUserScramCredentialsAsync([credential]);
+        var described = (await admin.DescribeUserScramCredentialsAsync(["u"])).UserScramCredentialsDescriptions;
+        Assert.Equal(4_096, Assert.Single(Assert.Single(described).ScramCredentialInfos).Iterations);
     }
 
     private static ConfigEntry Entry(string name, AlterConfigOpType operation, string value) =>

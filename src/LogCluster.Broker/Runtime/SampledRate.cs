@@ -1,4 +1,4 @@
-namespace LogCluster.Broker.Quotas;
+namespace LogCluster.Broker.Runtime;
 
 /// <summary>Measures a rate as Kafka does: over the last samples, and over one sample at least. For one thread at a time.</summary>
 internal sealed class SampledRate(int samples, long sampleMs)
