@@ -24,6 +24,8 @@ public sealed class AdminClient : IDisposable
         Controllers = new(Cluster);
         Directories = new(Cluster);
         Configs = new(Cluster);
+        Users = new(Cluster);
+        Quotas = new(Cluster);
         Acls = new(Cluster);
         Topics = new(Cluster);
         Offsets = new(Cluster);
@@ -45,6 +47,10 @@ public sealed class AdminClient : IDisposable
     public DirectoryClient Directories { get; }
 
     public ConfigClient Configs { get; }
+
+    public UserClient Users { get; }
+
+    public QuotaClient Quotas { get; }
 
     public AclClient Acls { get; }
 

@@ -1,6 +1,7 @@
 using System.Net;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Controllers;
@@ -9,6 +10,11 @@ namespace LogCluster.Broker.Controllers;
 /// <param name="Version">Of the request: another version may lack fields that it has.</param>
 internal readonly record struct ClientCall(Caller Caller, string? ClientId, short Version)
 {
+    /// <summary>The client as quotas see it.</summary>
+    public QuotaEntity Entity => new(Caller.Principal.Name, ClientId ?? "");
+
+    public MutatingClient Mutating(short retriesFromVersion) => new(Entity, Version >= retriesFromVersion);
+
     public EnvelopeRequest Wrap(IRequest request)
     {
         using var inner = new WireWriter();

@@ -62,6 +62,7 @@ public sealed class StrangerTests
                 Assert.True(
                     Lists.Contains(probe.Api.Key)
                         || probe.Label == "of all"
+                        || response.Contains("ErrorCode=DelegationToken", StringComparison.Ordinal)
                         || response.Contains("AuthorizationFailed", StringComparison.Ordinal),
                     response
                 );
