@@ -124,6 +124,10 @@ internal static class CommandTree
         root.Subcommands.Add(RebalanceCommand.Create(common));
         root.Subcommands.Add(QuorumCommand.Create(common));
         root.Subcommands.Add(ConfigCommand.Create(common));
+        root.Subcommands.Add(UsersCommand.Create(common));
+        root.Subcommands.Add(QuotasCommand.Create(common));
+        root.Subcommands.Add(TenantsCommand.Create(common));
+        root.Subcommands.Add(SecurityCommand.Create(common));
         root.Subcommands.Add(AclsCommand.Create(common));
         root.Subcommands.Add(LogCommand.Create(common));
         root.Subcommands.Add(BenchCommand.Create(common));

@@ -25,7 +25,7 @@ internal sealed record NodeSettings(
     [
         ("create.topic.policy.class.name", "policies are not supported: every client may create any topic"),
         ("alter.config.policy.class.name", "policies are not supported: every client may change any setting"),
-        ("client.quota.callback.class", "quotas of clients are not supported"),
+        ("client.quota.callback.class", "plug-ins for quotas are not supported"),
     ];
 
     /// <summary>The directory with the metadata log.</summary>

@@ -207,7 +207,7 @@ internal sealed class AclArguments
         where T : struct, Enum => string.Join(", ", ValuesOf<T>().Select(AclWords.Of));
 
     /// <summary>Also accepts Kafka's spellings: DescribeConfigs and DESCRIBE_CONFIGS.</summary>
-    private static T Parse<T>(string word, string kind)
+    public static T Parse<T>(string word, string kind)
         where T : struct, Enum =>
         Enum.TryParse<T>(string.Concat(word.Where(char.IsLetter)), ignoreCase: true, out var value) && ValuesOf<T>().Contains(value)
             ? value
