@@ -49,7 +49,10 @@ internal sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest,
         if (await quorum.AnswerAsync<RaftVoteResponse>(quorum.Wire.FromWire(asked, request.VoterId)) is not { } answer)
             return new VoteResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var response = RaftWire.ToWire(answer);
-        if (context.Version >= QuorumApis.NodeEndpointsVersion && quorum.LeaderEndpoint(answer.Leader) is { } leader)
+        if (
+            context.Version >= QuorumApis.NodeEndpointsVersion
+            && quorum.LeaderEndpoint(answer.Leader, context.Connection.Listener) is { } leader
+        )
             response.NodeEndpoints.Add(
                 new()
                 {
@@ -74,12 +77,18 @@ internal sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<
             return new BeginQuorumEpochResponse { ErrorCode = ErrorCode.InconsistentClusterId };
         if (QuorumApis.Only(request.Topics, topic => topic.TopicName, topic => topic.Partitions) is not { } announced)
             return new BeginQuorumEpochResponse { ErrorCode = ErrorCode.InvalidRequest };
-        if (request.LeaderEndpoints.Count > 0)
-            quorum.Peers.Learn(new NodeId(announced.LeaderId), request.LeaderEndpoints[0].Host, request.LeaderEndpoints[0].Port);
+        if (
+            request.LeaderEndpoints.Find(one => one.Name.Equals(quorum.Peers.DialedListener, StringComparison.OrdinalIgnoreCase)) is
+            { } dialed
+        )
+            quorum.Peers.Learn(new NodeId(announced.LeaderId), dialed.Host, dialed.Port);
         if (await quorum.AnswerAsync<BeginEpochResponse>(quorum.Wire.FromWire(announced, request.VoterId)) is not { } answer)
             return new BeginQuorumEpochResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var response = RaftWire.ToWire(answer);
-        if (context.Version >= QuorumApis.NodeEndpointsVersion && quorum.LeaderEndpoint(answer.Leader) is { } leader)
+        if (
+            context.Version >= QuorumApis.NodeEndpointsVersion
+            && quorum.LeaderEndpoint(answer.Leader, context.Connection.Listener) is { } leader
+        )
             response.NodeEndpoints.Add(
                 new()
                 {
@@ -107,7 +116,10 @@ internal sealed class EndQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<En
         if (await quorum.AnswerAsync<EndEpochResponse>(quorum.Wire.FromWire(resigned)) is not { } answer)
             return new EndQuorumEpochResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var response = RaftWire.ToWire(answer);
-        if (context.Version >= QuorumApis.NodeEndpointsVersion && quorum.LeaderEndpoint(answer.Leader) is { } leader)
+        if (
+            context.Version >= QuorumApis.NodeEndpointsVersion
+            && quorum.LeaderEndpoint(answer.Leader, context.Connection.Listener) is { } leader
+        )
             response.NodeEndpoints.Add(
                 new()
                 {

@@ -77,7 +77,7 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
                 },
             ],
         };
-        if (context.Version >= NodeEndpointsVersion && quorum.LeaderEndpoint(raft.Leader) is { } leader)
+        if (context.Version >= NodeEndpointsVersion && quorum.LeaderEndpoint(raft.Leader, context.Connection.Listener) is { } leader)
             response.NodeEndpoints.Add(
                 new()
                 {
@@ -143,7 +143,7 @@ internal sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<Fet
                 UnalignedRecords = chunk.Bytes,
             }
         );
-        if (context.Version >= NodeEndpointsVersion && quorum.LeaderEndpoint(chunk.Leader) is { } leader)
+        if (context.Version >= NodeEndpointsVersion && quorum.LeaderEndpoint(chunk.Leader, context.Connection.Listener) is { } leader)
             response.NodeEndpoints.Add(
                 new()
                 {

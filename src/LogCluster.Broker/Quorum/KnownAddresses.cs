@@ -17,15 +17,17 @@ internal sealed record KnownAddresses(IReadOnlyList<string> Own, IReadOnlyList<s
         new(
             [
                 .. settings.ControllerListeners.Count > 0 ? settings.ControllerEndpoints.Select(own => Name(own.Host, own.Port)) : [],
-                .. settings
-                    .BrokerEndpoints.Where(own => own.Listener == settings.InterBrokerListener)
-                    .Select(own => Name(own.Host, own.Port)),
+                .. settings.BrokerEndpoints.Where(own => IsOnInterBrokerHost(settings, own.Host)).Select(own => Name(own.Host, own.Port)),
             ],
             [
                 .. settings.Quorum.BootstrapServers.Select(server => Name(server.Host, server.Port)),
                 .. settings.Quorum.StaticVoters.Select(voter => Name(voter.Address.Host, voter.Address.Port)),
             ]
         );
+
+    /// <summary>All ports there count, so that a broker may change its inter-broker listener, as it does on the way to TLS.</summary>
+    private static bool IsOnInterBrokerHost(NodeSettings settings, string host) =>
+        settings.BrokerEndpoints.Any(own => own.Listener == settings.InterBrokerListener && own.Host == host);
 
     public static string Name(string host, int port) => new PeerAddress(host, port).ToString();
 

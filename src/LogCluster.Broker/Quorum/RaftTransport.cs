@@ -129,19 +129,28 @@ internal sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random r
     /// <summary>The voters in force. Set after the log is open.</summary>
     public Func<VoterSet> Voters { get; set; } = settings.StaticVoterSet;
 
-    public PeerAddress? AddressOf(NodeId node)
-    {
-        foreach (var name in settings.ListenerNames)
-        {
-            foreach (var endpoint in Voters().Find(node)?.Endpoints ?? [])
-            {
-                if (endpoint.Listener.Equals(name, StringComparison.OrdinalIgnoreCase))
-                    return new PeerAddress(endpoint.Host, endpoint.Port);
-            }
-        }
+    /// <summary>The listener that this node dials. The others may have another security protocol.</summary>
+    public string? DialedListener => settings.ListenerNames is [var first, ..] ? first : null;
 
-        return _learned.TryGetValue(node, out var told) ? told : null;
-    }
+    /// <summary>Where this node reaches a controller; null if that is unknown.</summary>
+    public PeerAddress? AddressOf(NodeId node) =>
+        EndpointOf(node, DialedListener)
+        ?? (
+            _learned.TryGetValue(node, out var told)
+                ? told
+                : settings.ListenerNames.Select(name => EndpointOf(node, name)).FirstOrDefault(address => address is not null)
+        );
+
+    /// <summary>Where the clients of a listener reach a controller; null if that is unknown.</summary>
+    public PeerAddress? AddressOf(NodeId node, string listener) =>
+        listener == DialedListener ? AddressOf(node) : EndpointOf(node, listener);
+
+    private PeerAddress? EndpointOf(NodeId node, string? listener) =>
+        Voters()
+            .Find(node)
+            ?.Endpoints.Where(endpoint => endpoint.Listener.Equals(listener, StringComparison.OrdinalIgnoreCase))
+            .Select(endpoint => (PeerAddress?)new PeerAddress(endpoint.Host, endpoint.Port))
+            .FirstOrDefault();
 
     /// <summary>Keeps an address that a message contained.</summary>
     public void Learn(NodeId node, string host, int port)
