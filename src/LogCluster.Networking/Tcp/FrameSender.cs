@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Core.Wire;
-using Microsoft.Win32.SafeHandles;
 
 namespace LogCluster.Networking.Tcp;
 

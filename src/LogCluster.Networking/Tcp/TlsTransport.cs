@@ -59,7 +59,9 @@ internal sealed class TlsTransport : IByteTransport
 
     public int Receive(Span<byte> destination)
     {
+#pragma warning disable CA2012 // Consumed once: below, or by the wait, which replaces it.
         var arrival = _arrival ??= ArriveAsync();
+#pragma warning restore CA2012
         if (!arrival.IsCompleted)
             return IByteTransport.NotReady;
         _arrival = null;

@@ -24,8 +24,7 @@ internal sealed class TestAuthority : IDisposable
 
     public string Trust => $"ssl.truststore.location={PathOf("ca.crt")}";
 
-    public string KeySet =>
-        $$"""{"keys":[{"kty":"RSA","kid":"k","e":"AQAB","n":"{{Base64Url.EncodeToString(_signer.Value.ExportParameters(false).Modulus)}}"}]}""";
+    public string KeySet => $$"""{"keys":[{"kty":"RSA","kid":"k","e":"AQAB","n":"{{Modulus}}"}]}""";
 
     public string[] OAuth =>
         [
@@ -33,6 +32,8 @@ internal sealed class TestAuthority : IDisposable
             "sasl.oauthbearer.expected.issuer=us",
             "sasl.oauthbearer.expected.audience=other,logs",
         ];
+
+    private string Modulus => Base64Url.EncodeToString(_signer.Value.ExportParameters(false).Modulus);
 
     public string PathOf(string name) => Path.Combine(_directory, name);
 

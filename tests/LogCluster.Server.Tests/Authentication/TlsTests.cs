@@ -120,8 +120,8 @@ public sealed class TlsTests : IDisposable
     {
         using var rsa = RSA.Create(2048);
         var second = new CertificateRequest("CN=127.0.0.1", rsa, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1).CreateSelfSigned(
-            _ca.Root.NotBefore.ToUniversalTime(),
-            _ca.Root.NotAfter.ToUniversalTime()
+            DateTimeOffset.UtcNow.AddDays(-1),
+            DateTimeOffset.UtcNow.AddDays(1)
         );
         var trustsSecond = _ca.Store("second", second).Replace("keystore", "truststore", StringComparison.Ordinal);
         var link = Directory.CreateSymbolicLink(_ca.PathOf("..data"), "node").FullName;

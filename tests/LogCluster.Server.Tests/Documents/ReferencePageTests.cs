@@ -21,6 +21,7 @@ public sealed class ReferencePageTests
     [
         ("api", ["request.duration", "request.size", "response.size"]),
         ("topic", ["topic.produced", "topic.fetched", "log.size"]),
+        ("listener", ["certificate.expiration.timestamp"]),
         ("error", ["produce.errors", "fetch.errors"]),
         ("group", ["group.lag.records", "group.committed.offset", "group.active"]),
         ("state", ["groups", "transactions"]),
