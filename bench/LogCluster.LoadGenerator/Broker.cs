@@ -19,6 +19,9 @@ internal abstract class Broker : IAsyncDisposable
 
     public string Bootstrap => $"127.0.0.1:{Port}";
 
+    /// <summary>More settings, each as <c>key=value</c>.</summary>
+    public string[] Settings { get; init; } = [];
+
     public abstract int ProcessId { get; }
 
     protected string Directory { get; }
@@ -78,15 +81,12 @@ internal sealed class LogClusterBroker(string executable, int port, string name 
 
     public override int ProcessId => _process!.Id;
 
-    /// <summary>More settings, each as <c>key=value</c>.</summary>
-    public string[] Settings { get; init; } = [];
-
     public override void Start() =>
         _process = NodeProcess.Start(
             executable,
             [
-                .. Settings
-                    .Concat([$"listeners=PLAINTEXT://127.0.0.1:{Port}", $"log.dirs={DataDirectory}"])
+                .. new[] { $"listeners=PLAINTEXT://127.0.0.1:{Port}", $"log.dirs={DataDirectory}" }
+                    .Concat(Settings)
                     .SelectMany(setting => new[] { "--set", setting }),
             ]
         );
@@ -128,7 +128,7 @@ internal sealed class KafkaBroker(string scripts, int port) : Broker("Kafka", po
 
     public override int ProcessId => int.Parse(File.ReadAllText(Path.Combine(NodeDirectory, "pid")), CultureInfo.InvariantCulture);
 
-    public override void Start() => Cluster("start", Directory, "1");
+    public override void Start() => Cluster(["start", Directory, "1", .. Settings]);
 
     /// <summary>Formats the node. The script also starts it, so this method stops it again, to measure the next start alone.</summary>
     public void Format()

@@ -8,19 +8,7 @@ using LogCluster.LoadGenerator.Scale;
 using LogCluster.LoadGenerator.Transactions;
 using LogCluster.LoadGenerator.Workloads;
 
-// usage: LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER] [--gigabytes G] [--through G] [--codecs C,...] [--records B,...]
-// [--partitions N] [--image N]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR] groups [GROUPS [MEMBERS]]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR] controllers [TOPICS [KILLS]]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR] cluster [GIGABYTES]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER,...] small [NODES [RECORDS A SECOND]]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR] transactions [ROUNDS]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR] compaction [KEYS]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR] crash [GIGABYTES]
-//        LogCluster.LoadGenerator SERVER [--kafka DIR] flushes [ROUNDS]
-//        LogCluster.LoadGenerator SERVER scale [NAME,...]
-// LogCluster.LoadGenerator SERVER [--kafka DIR | --earlier SERVER,...] workloads [NAME,... | all] [--rounds N] [--seconds S] [--rate R |
-// --percent P] [--nodes 1|3]
+// usage: LogCluster.LoadGenerator SERVER [--kafka DIR] ARGUMENTS, with the arguments that bench/run lists.
 if (Array.IndexOf(args, "groups") is var groups and > 0)
     return await GroupSuite.RunAsync(args[0], args[(groups + 1)..]);
 if (Array.IndexOf(args, "controllers") is var controllers and > 0)
@@ -35,6 +23,8 @@ if (Array.IndexOf(args, "compaction") is var compaction and > 0)
     return await CompactionSuite.RunAsync(SuiteOptions.Parse(args[..compaction]), args[(compaction + 1)..]);
 if (Array.IndexOf(args, "crash") is var crash and > 0)
     return await CrashSuite.RunAsync(SuiteOptions.Parse(args[..crash]), args[(crash + 1)..]);
+if (Array.IndexOf(args, "security") is var security and > 0)
+    return await SecuritySuite.RunAsync(SuiteOptions.Parse(args[..security]));
 if (Array.IndexOf(args, "scale") is var scale and > 0)
     return await ScaleSuite.RunAsync(args[0], args[(scale + 1)..]);
 if (Array.IndexOf(args, "flushes") is var flushes and > 0)

@@ -2,16 +2,29 @@ using Confluent.Kafka;
 
 namespace LogCluster.LoadGenerator;
 
-/// <summary>A producer and a consumer of Confluent.Kafka with default settings, except for the codec and larger batches.</summary>
+/// <summary>
+/// A producer and a consumer of Confluent.Kafka with default settings, except for the codec and larger batches. With the file of an
+/// authority they use TLS.
+/// </summary>
 internal static class StockClient
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
-    public static void Produce(string bootstrap, string topic, byte[][] payload, long count, string codec, Acks acks = Acks.All)
+    public static void Produce(
+        string bootstrap,
+        string topic,
+        byte[][] payload,
+        long count,
+        string codec,
+        Acks acks = Acks.All,
+        string? authority = null
+    )
     {
         var config = new ProducerConfig
         {
             BootstrapServers = bootstrap,
+            SecurityProtocol = authority is null ? SecurityProtocol.Plaintext : SecurityProtocol.Ssl,
+            SslCaLocation = authority,
             Acks = acks,
             CompressionType = Enum.Parse<CompressionType>(codec, ignoreCase: true),
             LingerMs = 5,
@@ -46,11 +59,13 @@ internal static class StockClient
             throw new InvalidOperationException($"{failed} of {count} records were not acknowledged");
     }
 
-    public static void Consume(string bootstrap, string topic, long count)
+    public static void Consume(string bootstrap, string topic, long count, string? authority = null)
     {
         var config = new ConsumerConfig
         {
             BootstrapServers = bootstrap,
+            SecurityProtocol = authority is null ? SecurityProtocol.Plaintext : SecurityProtocol.Ssl,
+            SslCaLocation = authority,
             GroupId = "bench",
             EnableAutoCommit = false,
             QueuedMaxMessagesKbytes = 262_144,

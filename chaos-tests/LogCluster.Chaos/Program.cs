@@ -33,7 +33,8 @@ do
             continue;
         }
 
-        foreach (var product in products)
+        // The files of a secured scenario have a key that Kafka does not know.
+        foreach (var product in products.Where(product => product is OwnProduct || !scenario.IsSecured))
         {
             var directory = Path.Combine(artifacts, $"{scenario.Name}-{seed}{(product is KafkaProduct ? "-kafka" : "")}");
             Console.WriteLine($"running {scenario.Name} on {product.Name}, seed {seed}");

@@ -21,9 +21,8 @@ internal sealed class Bystander : IAsyncDisposable
     {
         using var producer = StockClient.Producer(bootstrap);
         var consumer = new ConsumerBuilder<Ignore, string>(
-            new ConsumerConfig
+            new ConsumerConfig(StockClient.Reaching(bootstrap))
             {
-                BootstrapServers = bootstrap,
                 GroupId = "none",
                 EnableAutoCommit = false,
                 AutoOffsetReset = AutoOffsetReset.Earliest,

@@ -1,5 +1,6 @@
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
+using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Chaos.Clients;
 
@@ -14,9 +15,8 @@ internal sealed class CommittedOffsets : IAsyncDisposable
 
     public CommittedOffsets(string bootstrap, HistoryWriter history, string group, params TopicPartition[] partitions)
     {
-        var config = new ConsumerConfig
+        var config = new ConsumerConfig(StockClient.Reaching(bootstrap))
         {
-            BootstrapServers = bootstrap,
             GroupId = group,
             EnableAutoCommit = false,
             ReconnectBackoffMs = 20,

@@ -1,5 +1,6 @@
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
+using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Chaos.Clients;
 
@@ -29,9 +30,8 @@ internal sealed class GroupMember : IAsyncDisposable
     public GroupMember(string bootstrap, HistoryWriter history, string group, string name, string topic)
     {
         (_group, _name, _history) = (group, name, history);
-        var config = new ConsumerConfig
+        var config = new ConsumerConfig(StockClient.Reaching(bootstrap))
         {
-            BootstrapServers = bootstrap,
             GroupId = group,
             ClientId = name,
             AutoOffsetReset = AutoOffsetReset.Earliest,

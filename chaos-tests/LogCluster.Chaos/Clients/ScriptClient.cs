@@ -1,5 +1,7 @@
 using System.Globalization;
+using System.Text.Json;
 using LogCluster.Chaos.Histories;
+using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Groups;
 using LogCluster.Interop.Processes;
 
@@ -22,10 +24,22 @@ internal sealed class ScriptClient : IAsyncDisposable
     private readonly string _name;
     private readonly MemberProcess _process;
 
-    private ScriptClient(HistoryWriter history, string name, Action<string[]> onWords, string script, params string[] args)
+    private ScriptClient(
+        HistoryWriter history,
+        string name,
+        Action<string[]> onWords,
+        string script,
+        string bootstrap,
+        params string[] args
+    )
     {
         (_history, _name) = (history, name);
-        _process = new MemberProcess(line => onWords(line.Split(' ')), "node", [Path.Combine(Repository.Clients, script), .. args]);
+        var settings = $"CLIENT_SETTINGS={JsonSerializer.Serialize(StockClient.Reaching(bootstrap))}";
+        _process = new MemberProcess(
+            line => onWords(line.Split(' ')),
+            "env",
+            [settings, "node", Path.Combine(Repository.Clients, script), bootstrap, .. args]
+        );
     }
 
     /// <summary>A producer with acks=all in kafkajs, which is not idempotent.</summary>

@@ -1,8 +1,13 @@
 using System.Diagnostics;
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
+using LogCluster.Core;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Processes;
+using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
+using LogCluster.Security;
+using LogCluster.Security.Settings;
 
 namespace LogCluster.Chaos.Nodes;
 
@@ -26,6 +31,8 @@ internal sealed class Cluster : IAsyncDisposable
         "log.initial.task.delay.ms=1000",
     ];
 
+    private static readonly string[] SecurityKeys = ["listener", "inter.", "sasl.", "ssl.", "authorizer.", "super.", "logcluster.initial."];
+
     private readonly string _directory;
     private readonly List<Node> _nodes = [];
     private readonly List<SmallDisk> _disks = [];
@@ -35,6 +42,9 @@ internal sealed class Cluster : IAsyncDisposable
     public IReadOnlyList<Node> Nodes => _nodes;
 
     public Network Network { get; }
+
+    /// <summary>Connects as an administrator.</summary>
+    public IDialer Dialer { get; private set; } = new TcpNetwork(new TcpNetworkOptions());
 
     /// <summary>The second log directory of each node, on a disk of its own; empty if the scenario needs none.</summary>
     public IReadOnlyList<SmallDisk> Disks => _disks;
@@ -46,6 +56,7 @@ internal sealed class Cluster : IAsyncDisposable
         Network network,
         string directory,
         bool hasSmallDisks,
+        bool isSecured,
         string[] settings,
         HistoryWriter history
     )
@@ -54,6 +65,15 @@ internal sealed class Cluster : IAsyncDisposable
         try
         {
             int[] ids = [.. Enumerable.Range(1, Size)];
+            var files = isSecured
+                ? await SecurityFiles.CreateAsync(
+                    Path.Combine(directory, "security"),
+                    "--hosts",
+                    string.Join(',', ids.Select(Network.AddressOf)),
+                    "--port",
+                    $"{Node.Port}"
+                )
+                : null;
             string[] all =
             [
                 $"controller.quorum.bootstrap.servers={string.Join(',', ids.Select(Node.ControllerOf))}",
@@ -65,14 +85,17 @@ internal sealed class Cluster : IAsyncDisposable
             {
                 if (hasSmallDisks)
                     cluster._disks.Add(await SmallDisk.CreateAsync());
+                string[] own = [.. all, .. files?.SettingsOf(id, SecurityKeys) ?? []];
                 cluster._nodes.Add(
-                    new Node(id, product, cluster.DirectoryOf(id), hasSmallDisks ? cluster._disks[^1].Path : null, all, history)
+                    new Node(id, product, cluster.DirectoryOf(id), hasSmallDisks ? cluster._disks[^1].Path : null, own, history)
                 );
             }
 
             var voters = string.Join(',', cluster._nodes.Select(node => $"{node.Id}@{node.Controller}:{NewDirectoryId()}"));
             await Task.WhenAll(cluster._nodes.Select(node => node.FormatAsync("--cluster-id", ClusterId, "--initial-controllers", voters)));
             await Task.WhenAll(cluster._nodes.Select(node => node.StartAsync()));
+            if (files is not null)
+                await cluster.LogInAsync(files);
             return cluster;
         }
         catch
@@ -80,6 +103,20 @@ internal sealed class Cluster : IAsyncDisposable
             await cluster.DisposeAsync();
             throw;
         }
+    }
+
+    private async Task LogInAsync(SecurityFiles files)
+    {
+        var broker = $"{_nodes[0].Address}:{Node.Port + 2}";
+        await files.ApplyUserAsync(broker, "topic/*", "group/*", "transactional-id/*");
+        await files.LogctlAsync(broker, "quotas", "set", $"user/{SecurityFiles.User}", "--produce", "1MB", "--consume", "2MB");
+        StockClient.UseLogin(Bootstrap, files.UserLogin);
+        var admin = PropertiesFile
+            .Parse(await File.ReadAllLinesAsync(files.AdminProperties))
+            .ToDictionary(entry => entry.Key, entry => entry.Value);
+        Dialer = ClientSecurity
+            .Of(new SecuritySettings(admin.GetValueOrDefault), TimeProvider.System)
+            .Over(new TcpNetwork(new TcpNetworkOptions()));
     }
 
     private string DirectoryOf(int id) => Path.Combine(_directory, $"node-{id}");
@@ -155,6 +192,7 @@ internal sealed class Cluster : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        StockClient.UseLogin(Bootstrap, new Dictionary<string, string>());
         foreach (var node in _nodes)
             await node.DisposeAsync();
         foreach (var disk in _disks)

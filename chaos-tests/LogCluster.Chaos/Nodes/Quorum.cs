@@ -1,6 +1,5 @@
 using LogCluster.Interop.Drivers;
 using LogCluster.Networking;
-using LogCluster.Networking.Tcp;
 using LogCluster.Protocol;
 
 namespace LogCluster.Chaos.Nodes;
@@ -23,7 +22,7 @@ internal static class Quorum
     {
         var address = new PeerAddress(cluster.Nodes[0].Address, Node.Port);
         using var client = await BrokerClient.ConnectAsync(
-            new TcpNetwork(new TcpNetworkOptions()),
+            cluster.Dialer,
             address,
             "administrator",
             TimeProvider.System,

@@ -17,6 +17,7 @@ internal abstract class Scenario
         new DamagedFiles(),
         new Clocks(),
         new Changes(),
+        new Secured(),
         new Sample(),
     ];
 
@@ -28,6 +29,9 @@ internal abstract class Scenario
 
     /// <summary>Settings of the nodes, beyond those of all scenarios.</summary>
     public virtual string[] Settings => [];
+
+    /// <summary>The nodes have the files of <c>logctl security init</c>, and the clients are an ordinary user.</summary>
+    public virtual bool IsSecured => false;
 
     public virtual bool NeedsNetwork => false;
 

@@ -37,6 +37,7 @@ internal static class TrialRun
                 network,
                 directory,
                 scenario.NeedsSmallDisks,
+                scenario.IsSecured,
                 scenario.Settings,
                 history
             );

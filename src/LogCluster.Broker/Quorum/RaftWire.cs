@@ -404,13 +404,13 @@ internal sealed record RaftEndpoint(RaftDriver Raft, RaftWire Wire, QuorumPeers 
     public async ValueTask<TResponse?> AnswerAsync<TResponse>(RaftRequest request)
         where TResponse : RaftResponse => (TResponse?)(await Raft.HandleAsync(request, TimeSpan.Zero, 0))?.Response;
 
-    /// <summary>The address of a leader; null if there is no leader, or its address is unknown.</summary>
+    /// <summary>The address of a leader on a listener; null if there is no leader, or its address is unknown.</summary>
     public (int NodeId, string Host, ushort Port)? LeaderEndpoint(NodeId leader, string listener)
     {
         if (leader == NodeId.None)
             return null;
-        if (leader == Raft.Self.Id && Wire.Listeners.Count > 0)
-            return (leader.Value, Wire.Listeners[0].Host, Wire.Listeners[0].Port);
+        if (leader == Raft.Self.Id && Wire.Listeners.Where(one => one.Listener == listener).ToList() is [var own])
+            return (leader.Value, own.Host, own.Port);
         return Peers.AddressOf(leader, listener) is { } address ? (leader.Value, address.Host, (ushort)address.Port) : null;
     }
 }

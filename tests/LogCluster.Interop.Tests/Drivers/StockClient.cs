@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text;
 using Confluent.Kafka;
 
@@ -8,11 +9,29 @@ internal static class StockClient
 {
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
+    private static readonly ConcurrentDictionary<string, IReadOnlyDictionary<string, string>> Logins = new();
+
+    /// <summary>Gives all later clients of these servers the settings of librdkafka for TLS and SASL; an empty set ends that.</summary>
+    public static void UseLogin(string bootstrap, IReadOnlyDictionary<string, string> login) => Logins[bootstrap] = login;
+
+    /// <summary>The settings with which a client reaches these servers.</summary>
+    public static Dictionary<string, string> Reaching(string bootstrap) =>
+        new(Logins.GetValueOrDefault(bootstrap) ?? new Dictionary<string, string>()) { ["bootstrap.servers"] = bootstrap };
+
+    public static Dictionary<string, string> ScramLogin(string authorityFile, string user, string password) =>
+        new()
+        {
+            ["security.protocol"] = "SASL_SSL",
+            ["ssl.ca.location"] = authorityFile,
+            ["sasl.mechanism"] = "SCRAM-SHA-512",
+            ["sasl.username"] = user,
+            ["sasl.password"] = password,
+        };
+
     public static IProducer<string?, string> Producer(string bootstrap, Acks acks = Acks.All, bool idempotent = false) =>
         new ProducerBuilder<string?, string>(
-            new ProducerConfig
+            new ProducerConfig(Reaching(bootstrap))
             {
-                BootstrapServers = bootstrap,
                 Acks = acks,
                 EnableIdempotence = idempotent,
                 LingerMs = 2,
@@ -26,9 +45,8 @@ internal static class StockClient
     /// <param name="reportsEnds">True to get a result also when the consumer reaches the end of a partition.</param>
     public static IConsumer<byte[], byte[]> Consumer(string bootstrap, string topic, long? offset = null, bool reportsEnds = false)
     {
-        var config = new ConsumerConfig
+        var config = new ConsumerConfig(Reaching(bootstrap))
         {
-            BootstrapServers = bootstrap,
             GroupId = "none",
             EnableAutoCommit = false,
             CheckCrcs = true,
@@ -40,8 +58,7 @@ internal static class StockClient
         return consumer;
     }
 
-    public static IAdminClient Admin(string bootstrap) =>
-        new AdminClientBuilder(new AdminClientConfig { BootstrapServers = bootstrap }).SetLogHandler((_, _) => { }).Build();
+    public static IAdminClient Admin(string bootstrap) => new AdminClientBuilder(Reaching(bootstrap)).SetLogHandler((_, _) => { }).Build();
 
     /// <summary>The first <paramref name="count"/> values in partition 0.</summary>
     public static string[] Values(string bootstrap, string topic, int count)

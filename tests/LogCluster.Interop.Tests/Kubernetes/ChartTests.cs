@@ -6,11 +6,19 @@ namespace LogCluster.Interop.Kubernetes;
 /// <summary>What the chart makes of its values, without a Kubernetes.</summary>
 public sealed class ChartTests
 {
+    internal const string Secured =
+        "security.betweenNodes=tls,security.acls=true,users[0].name=shop,listeners[0].name=inside,listeners[0].port=9092,"
+        + "listeners[0].type=internal,listeners[0].tls=true,listeners[0].authentication=scram";
+
     [HelmFact]
     public async Task The_chart_has_no_fault_that_helm_lint_knows() => await Helm.Run("lint", "--strict", Helm.Chart).RunAsync();
 
     [HelmTheory]
     [InlineData("replicas=many", "/replicas")]
+    [InlineData("security.acls=true", "needs security.betweenNodes=tls")]
+    [InlineData("config.ssl\\.key\\.password=x", "would stand in a ConfigMap")]
+    [InlineData(Secured + ",security.acls=false,security.betweenNodes=plain", "would stay open")]
+    [InlineData(Secured + ",tls.secret=own", "needs tls.subject")]
     [InlineData("replica=5", "replica")]
     [InlineData("controllers.replicas=2", "/controllers/replicas")]
     [InlineData("persistence.size=big", "/persistence/size")]
@@ -49,6 +57,8 @@ public sealed class ChartTests
     [HelmTheory]
     [InlineData("replicas=1")]
     [InlineData("replicas=7")]
+    [InlineData(Secured)]
+    [InlineData("security.betweenNodes=tlsPreferred,controllers.replicas=3")]
     [InlineData("persistence.restoreBackup=true")]
     [InlineData("controllers.replicas=3")]
     [InlineData("networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true")]
@@ -195,4 +205,15 @@ public sealed class ChartTests
             await File.ReadAllTextAsync(Path.Combine(Helm.Chart, "README.md")),
             await new Tool(Path.Combine(Repository.Root, "src/packaging/chart-values"), Helm.Chart).OutputAsync()
         );
+
+    [HelmTheory]
+    [InlineData("", "kind: Secret\ntype: kubernetes.io/tls", "kind: Certificate")]
+    [InlineData(",tls.issuer.name=company", "kind: Certificate", "tls.key")]
+    [InlineData(",tls.secret=own,tls.subject=CN\\=own,users[0].secret=shop", "secret: {name: own}", "kind: Secret")]
+    public async Task The_certificate_comes_from_one_source(string values, string expected, string absent)
+    {
+        var manifest = await Helm.TemplateAsync("--set", Secured + values);
+        Assert.Contains(expected, manifest, StringComparison.Ordinal);
+        Assert.DoesNotContain(absent, manifest, StringComparison.Ordinal);
+    }
 }

@@ -265,6 +265,67 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
     }
 
     [KubernetesFact]
+    public async Task A_plain_cluster_is_rolled_to_TLS_SCRAM_and_ACLs_under_load()
+    {
+        const string Secured = "127.0.0.1:32230";
+        await using var release = await Release.InstallAsync(
+            "locked",
+            32220,
+            "--set",
+            $"topics[0].name={MixedCluster.Topic},topics[0].partitions={MixedCluster.Partitions}"
+        );
+        string[] Values(string stage, params string[] more) =>
+            [
+                "--set",
+                string.Join(
+                    ',',
+                    [
+                        $"security.betweenNodes={stage},users[0].name=shop",
+                        $"users[0].acls[0].resource=topic/{MixedCluster.Topic},users[0].acls[0].operations={{read,write}}",
+                        "users[0].acls[1].resource=group/application,users[0].acls[1].operations={read}",
+                        "listeners[2].name=secure,listeners[2].port=9095,listeners[2].type=nodePort,listeners[2].nodePort=32230",
+                        "listeners[2].host=127.0.0.1,listeners[2].tls=true,listeners[2].authentication=scram",
+                        .. more,
+                    ]
+                ),
+            ];
+
+        Assert.Contains("one step with each upgrade", await release.FailToUpgradeAsync(Values("tls")), StringComparison.Ordinal);
+        await using (var plain = new RunningApplication(release.Bootstrap))
+        {
+            await release.UpgradeAsync(Values("tlsOffered"));
+            await plain.CompleteAsync();
+        }
+
+        // Later upgrades must keep both.
+        var authority = Path.GetTempFileName();
+        await File.WriteAllTextAsync(authority, await SecretAsync("locked-tls", "ca.crt"));
+        StockClient.UseLogin(Secured, StockClient.ScramLogin(authority, "shop", await SecretAsync("locked-user-shop", "password")));
+        await using var application = new RunningApplication(Secured);
+        await release.UpgradeAsync(Values("tlsPreferred"));
+        await release.UpgradeAsync(Values("tls", "security.acls=true", @"config.allow\.everyone\.if\.no\.acl\.found=true"));
+        await release.UpgradeAsync(Values("tls", "security.acls=true"));
+        await application.CompleteAsync();
+        Assert.DoesNotContain(
+            MixedCluster.Topic,
+            await new Tool("kcat", "-b", release.Bootstrap, "-L").OutputAsync(),
+            StringComparison.Ordinal
+        );
+        File.Delete(authority);
+
+        static Task<string> SecretAsync(string name, string key) =>
+            Release.KubectlAsync("get", "secret", name, "-o", $$$"""go-template={{index .data "{{{key}}}" | base64decode}}""");
+    }
+
+    [KubernetesFact]
+    public async Task A_new_cluster_is_secured_from_its_first_start()
+    {
+        await using var release = await Release.InstallAsync("sealed", 32240, "--set", $"{ChartTests.Secured},controllers.replicas=3");
+        await Helm.Run("test", "sealed").RunAsync();
+        Assert.Contains("shop", await Release.KubectlAsync("exec", "sealed-0", "--", "logctl", "users", "list"), StringComparison.Ordinal);
+    }
+
+    [KubernetesFact]
     public async Task Controllers_run_on_nodes_of_their_own()
     {
         const string Apart = "controllers.replicas=3";

@@ -34,27 +34,35 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     /// <summary>Writes the properties, and formats the data directory with Kafka's own program.</summary>
     public async Task FormatAsync(string clusterId, string voters, int controllerPort)
     {
+        await ConfigureAsync([
+            "process.roles=broker,controller",
+            $"node.id={id}",
+            $"controller.quorum.voters={voters}",
+            "controller.listener.names=CONTROLLER",
+            "inter.broker.listener.name=PLAINTEXT",
+            $"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controllerPort}",
+            $"advertised.listeners=PLAINTEXT://127.0.0.1:{port}",
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            $"log.dirs={DataDirectory}",
+            "offsets.topic.replication.factor=3",
+            "offsets.topic.num.partitions=3",
+            "transaction.state.log.num.partitions=3",
+            "default.replication.factor=3",
+            "min.insync.replicas=2",
+            "group.initial.rebalance.delay.ms=0",
+        ]);
+        await FormatAsync(clusterId);
+    }
+
+    /// <summary>Writes the properties for the next start.</summary>
+    public Task ConfigureAsync(string[] settings)
+    {
         Directory.CreateDirectory(directory);
-        await File.WriteAllLinesAsync(
-            PropertiesFile,
-            [
-                "process.roles=broker,controller",
-                $"node.id={id}",
-                $"controller.quorum.voters={voters}",
-                "controller.listener.names=CONTROLLER",
-                "inter.broker.listener.name=PLAINTEXT",
-                $"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controllerPort}",
-                $"advertised.listeners=PLAINTEXT://127.0.0.1:{port}",
-                "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-                $"log.dirs={DataDirectory}",
-                "offsets.topic.replication.factor=3",
-                "offsets.topic.num.partitions=3",
-                "transaction.state.log.num.partitions=3",
-                "default.replication.factor=3",
-                "min.insync.replicas=2",
-                "group.initial.rebalance.delay.ms=0",
-            ]
-        );
+        return File.WriteAllLinesAsync(PropertiesFile, settings);
+    }
+
+    public async Task FormatAsync(string clusterId)
+    {
         // The cluster must not finalize features that a node does not support: see the compatibility page.
         string[] features = ["group", "share", "streams"];
         await KafkaTools

@@ -86,9 +86,8 @@ internal sealed class RunningApplication : IAsyncDisposable
 
     private void Consume(string bootstrap)
     {
-        var config = new ConsumerConfig
+        var config = new ConsumerConfig(StockClient.Reaching(bootstrap))
         {
-            BootstrapServers = bootstrap,
             GroupId = "application",
             AutoOffsetReset = AutoOffsetReset.Earliest,
             EnableAutoCommit = true,

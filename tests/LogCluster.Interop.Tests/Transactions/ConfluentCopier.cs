@@ -1,4 +1,5 @@
 using Confluent.Kafka;
+using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Transactions;
 
@@ -45,9 +46,8 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
     {
         using var consumer = Consumer();
         var producer = new ProducerBuilder<Null, string>(
-            new ProducerConfig
+            new ProducerConfig(StockClient.Reaching(bootstrap))
             {
-                BootstrapServers = bootstrap,
                 TransactionalId = name,
                 TransactionTimeoutMs = (int)TransactionTimeout.TotalMilliseconds,
                 // By default librdkafka 2.16 begins again with its first addresses when all brokers are away. It can then wait for good for
@@ -91,9 +91,8 @@ internal class ConfluentCopier(string bootstrap, string name, string from, strin
     }
 
     private IConsumer<Ignore, string> Consumer() => new ConsumerBuilder<Ignore, string>(
-            new ConsumerConfig
+            new ConsumerConfig(StockClient.Reaching(bootstrap))
             {
-                BootstrapServers = bootstrap,
                 GroupId = name,
                 AutoOffsetReset = AutoOffsetReset.Earliest,
                 EnableAutoCommit = false,

@@ -15,7 +15,7 @@ const roundrobin = config => ({
 
 async function main(args) {
   const [bootstrap, topic, groupId, recordsPerCommit = 1, rebalanceTimeout = 60000] = args
-  const kafka = new Kafka({ clientId: 'kafkajs', brokers: bootstrap.split(','), logLevel: logLevel.WARN, retry: { retries: 50, maxRetryTime: 1000 } })
+  const kafka = new Kafka({ ...require('./kafkajs-security.cjs'), clientId: 'kafkajs', brokers: bootstrap.split(','), logLevel: logLevel.WARN, retry: { retries: 50, maxRetryTime: 1000 } })
   // When all nodes come back at once, it may read nothing before it refreshes its metadata, by default after five minutes.
   const consumer = kafka.consumer({ groupId, sessionTimeout: 10000, rebalanceTimeout: Number(rebalanceTimeout), heartbeatInterval: 1000, metadataMaxAge: 5000, partitionAssigners: [roundrobin] })
   process.on('SIGTERM', () => consumer.disconnect().then(() => process.exit(0)))

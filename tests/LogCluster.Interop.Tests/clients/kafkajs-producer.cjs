@@ -9,7 +9,7 @@ let stopping = false
 let giveUp = () => {}
 
 async function main([bootstrap, topic, partitions, name]) {
-  const kafka = new Kafka({ clientId: name, brokers: bootstrap.split(','), logLevel: logLevel.ERROR, requestTimeout: 10000, retry: { retries: 50, maxRetryTime: 1000 } })
+  const kafka = new Kafka({ ...require('./kafkajs-security.cjs'), clientId: name, brokers: bootstrap.split(','), logLevel: logLevel.ERROR, requestTimeout: 10000, retry: { retries: 50, maxRetryTime: 1000 } })
   const producer = kafka.producer({ allowAutoTopicCreation: false })
   process.on('SIGTERM', () => {
     stopping = true
