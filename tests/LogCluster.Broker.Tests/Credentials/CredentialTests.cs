@@ -1,3 +1,4 @@
+using System.Text;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
@@ -24,7 +25,7 @@ public sealed class CredentialTests
     [Fact]
     public void A_forwarded_password_is_in_force_with_the_response_and_leaves_an_audit_line()
     {
-        using var cluster = TestCluster.Combined(3, Open);
+        using var cluster = TestCluster.Combined(3, Closed, ("super.users", "User:ANONYMOUS"));
         cluster.Run((cluster.ActiveController() % 3) + 1, async admin =>
         {
             var salted = ScramMechanism.Sha256.SaltPassword(Secret, [1], 4_096);
@@ -102,6 +103,41 @@ public sealed class CredentialTests
         });
     }
 
+    [Theory]
+    [ReleasedVersions(ApiKey.DescribeDelegationToken)]
+    public void Another_user_sees_a_token_only_with_a_permission(short version)
+    {
+        const string Users = "org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"p\" user_eve=\"p\";";
+        using var broker = new TestBroker([
+            .. Tokens,
+            Closed,
+            ("super.users", "User:alice"),
+            ("listeners", "SASL_PLAINTEXT://:9092,PLAINTEXT://:9094"),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("listener.name.sasl_plaintext.plain.sasl.jaas.config", Users),
+        ]);
+        broker.Run(async () =>
+        {
+            using var alice = await LogInAsync("alice");
+            using var eve = await LogInAsync("eve");
+            var all = new DescribeDelegationTokenRequest { Owners = null };
+            var token = await alice.CallAsync(new CreateDelegationTokenRequest(), version);
+            var own = await eve.CallAsync(new CreateDelegationTokenRequest(), version);
+            Assert.Equal(own.TokenId, Assert.Single((await eve.CallAsync(all, version)).Tokens).TokenId);
+            await alice.AddAclsAsync(Allow(AclOperation.DescribeTokens, Resource.User(Principal.User("alice")), "eve"));
+            var ofAlice = new DescribeDelegationTokenRequest { Owners = [new() { PrincipalType = "User", PrincipalName = "alice" }] };
+            Assert.Equal(token.Hmac.ToArray(), Assert.Single((await eve.CallAsync(ofAlice, version)).Tokens).Hmac.ToArray());
+        });
+
+        async Task<TestConnection> LogInAsync(string user)
+        {
+            var connection = await broker.ConnectAsync();
+            await connection.CallAsync(new SaslHandshakeRequest { Mechanism = "PLAIN" }, 1);
+            await connection.CallAsync(new SaslAuthenticateRequest { AuthBytes = Encoding.UTF8.GetBytes($"\0{user}\0p") }, 2);
+            return connection;
+        }
+    }
+
     [Fact]
     public void Tokens_need_a_secret_key()
     {
@@ -115,12 +151,11 @@ public sealed class CredentialTests
     }
 
     [Theory]
-    [InlineData("ssl.key.password")]
     [InlineData("listener.name.other.ssl.keystore.password")]
     [InlineData("listener.name.other.plain.sasl.jaas.config")]
     public void A_secret_is_in_no_value_synonym_or_log_line(string key)
     {
-        using var broker = new TestBroker([.. Open, .. Tokens, (key, Secret)]);
+        using var broker = new TestBroker([.. Open, .. Tokens, ("ssl.keystore.password", Secret), (key, Secret)]);
         broker.Run(async admin =>
         {
             var change = new IncrementalAlterConfigsRequest
