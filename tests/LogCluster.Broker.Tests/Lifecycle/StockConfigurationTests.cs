@@ -61,7 +61,9 @@ public sealed class StockConfigurationTests
     public void One_warning_names_the_keys_of_older_versions_and_of_vendors()
     {
         using var broker = new TestBroker(("log.message.format.version", "3.0"), ("confluent.support.metrics.enable", "false"));
-        var warning = Assert.Single(broker.Log, entry => entry.Level == LogLevel.Warning).Message;
+        var warning = Assert
+            .Single(broker.Log, entry => entry.Level == LogLevel.Warning && entry.EventId != EventIds.ListenersOpen)
+            .Message;
         Assert.EndsWith(": confluent.support.metrics.enable, log.message.format.version", warning, StringComparison.Ordinal);
     }
 
@@ -79,7 +81,7 @@ public sealed class StockConfigurationTests
     [Fact]
     public void A_dynamic_change_without_effect_is_logged_once()
     {
-        string[] idle = ["max.connection.creation.rate", "listener.name.plaintext.max.connections"];
+        string[] idle = ["background.threads", "listener.name.plaintext.max.connections"];
         using var broker = new TestBroker();
         broker.Run(async connection =>
         {
