@@ -29,7 +29,7 @@ public interface IDialer
 /// <summary>The client's side of a login. Thread-safe.</summary>
 public interface ILogin
 {
-    /// <summary>Returns how long the session lasts; null for ever (KIP-368). Throws <see cref="IOException"/>.</summary>
+    /// <summary>Returns how long the session lasts; null for no limit (KIP-368). Throws <see cref="IOException"/>.</summary>
     Task<TimeSpan?> RunAsync(ILoginCalls connection);
 }
 

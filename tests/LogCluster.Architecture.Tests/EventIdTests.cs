@@ -40,6 +40,7 @@ public sealed partial class EventIdTests
         "Latest",
         "Leader",
         "LeftOut",
+        "Listener",
         "Listeners",
         "Logger",
         "Missing",

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Logging;
 using LogCluster.Core;
 using LogCluster.Networking;
 using Microsoft.Extensions.Logging;
@@ -24,7 +25,7 @@ internal static partial class AuthenticationEvents
     [LoggerMessage(
         EventId = EventIds.ListenersOpen,
         Level = LogLevel.Warning,
-        Message = "Whoever reaches this node gets in without a login on {Listeners}; see logctl security init"
+        Message = "Every client gets in without a login on {Listeners}; see logctl security init"
     )]
     public static partial void LogListenersOpen(this ILogger logger, string listeners);
 
@@ -45,7 +46,7 @@ internal static partial class AuthenticationEvents
     [LoggerMessage(
         EventId = EventIds.CertificateExpired,
         Level = LogLevel.Warning,
-        Message = "The certificate of the listener {Listener} expired at {Expiry:u}, so clients will refuse it"
+        Message = "The certificate of the listener {Listener} expired {Duration} ago, so clients will refuse it"
     )]
-    public static partial void LogCertificateExpired(this ILogger logger, string listener, DateTimeOffset expiry);
+    public static partial void LogCertificateExpired(this ILogger logger, string listener, Duration duration);
 }

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Diagnostics.Metrics;
+using LogCluster.Broker.Logging;
 using LogCluster.Broker.Settings;
 using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
@@ -170,7 +171,7 @@ public sealed class NodeAuthentication
             return known;
         var context = new TlsContext(_settings.OfListener(listener), _time) { Reloaded = fault => OnReloaded(listener, fault) };
         if (context.ExpiresAt is { } expiry && expiry < _time.GetUtcNow())
-            _logger.LogCertificateExpired(listener, expiry);
+            _logger.LogCertificateExpired(listener, new Duration(_time.GetUtcNow() - expiry));
         _contexts = _contexts.Add(listener, context);
         return context;
     }

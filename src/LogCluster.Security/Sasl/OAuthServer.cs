@@ -27,7 +27,7 @@ public sealed class OAuthServer(SecuritySettings settings, TimeProvider time)
             ? audiences
             : throw new InvalidDataException($"{AudienceKey} is not set."),
         IgnoreTrailingSlashWhenValidatingAudience = false,
-        // With a symmetric algorithm, whoever can read the keys could sign.
+        // With a symmetric algorithm, any reader of the keys could sign.
         ValidAlgorithms = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512"],
         ClockSkew = TimeSpan.FromSeconds(Math.Max(0, settings.Number("sasl.oauthbearer.clock.skew.seconds"))),
     };

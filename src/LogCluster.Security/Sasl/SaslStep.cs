@@ -17,7 +17,7 @@ public abstract record SaslStep(string Answer)
     public sealed record Success(string Answer, Identity Identity) : SaslStep(Answer);
 }
 
-/// <summary>Whom a login has proven the client to be.</summary>
+/// <summary>The user that a login has proven.</summary>
 /// <param name="ExpiresAt">Of a token; null for a password.</param>
 public sealed record Identity(Principal Principal, DateTimeOffset? ExpiresAt = null, bool IsDelegated = false);
 
@@ -40,7 +40,7 @@ public static class SaslNames
         return Escape(user) == text ? user : throw Malformed();
     }
 
-    /// <summary>Nobody may act as another user (CVE-2017-12610).</summary>
+    /// <summary>A client must not act as another user (CVE-2017-12610).</summary>
     internal static void RefuseImpersonation(string authorizationId, string own)
     {
         if (authorizationId.Length > 0 && authorizationId != own)

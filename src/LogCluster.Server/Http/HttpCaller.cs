@@ -8,7 +8,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace LogCluster.Server.Http;
 
-/// <summary>Who sends an HTTP request: the user of its Basic login (RFC 7617), else that of its certificate, else nobody.</summary>
+/// <summary>The caller of an HTTP request: the user of its Basic login (RFC 7617), else that of its certificate, else anonymous.</summary>
 internal static class HttpCaller
 {
     public const string Challenge = "Basic realm=\"LogCluster\", charset=\"UTF-8\"";

@@ -18,6 +18,7 @@ public sealed class KafkaValidationTests : IDisposable
 
         "authorizers are not supported",
         "replica.selector.class is",
+        "runs no Java classes",
         // Kafka notices it only when it listens.
         "TLS needs a certificate",
         // Mistakes that Kafka ignores.
