@@ -106,7 +106,7 @@ internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
         }
     }
 
-    /// <summary>What becomes of a request after its access has been checked.</summary>
+    /// <summary>The result of checking the access of a request.</summary>
     /// <param name="Refusal">The whole response; the handler does not run.</param>
     /// <param name="Amend">Changes the response of the handler.</param>
     protected readonly record struct Verdict(TResponse? Refusal, Action<TResponse>? Amend)
