@@ -32,6 +32,9 @@ public sealed partial class ConnectionServer(
     private bool _stopping;
     private string? _suspension;
 
+    /// <summary>Creates the guard of a connection to the named listener; null for a listener without TLS and SASL.</summary>
+    public Func<string, IFrameChannel, IConnectionGuard?>? GuardOf { get; init; }
+
     public int ConnectionCount
     {
         get
@@ -80,22 +83,30 @@ public sealed partial class ConnectionServer(
         await Task.Yield();
         while (await listener.AcceptAsync() is { } channel)
         {
-            var connection = new Connection(name, channel, processor, _limits, time, logger, fail);
-            var refusal = TryAdd(connection);
-            if (refusal is null)
-                continue;
-            LogConnectionRefused(channel.Remote, refusal);
-            channel.Dispose();
+            var connection = new Connection(name, channel, processor, _limits, time, logger, fail)
+            {
+                Guard = GuardOf?.Invoke(name, channel),
+            };
+            var (tooFast, pause) = _limits.Rates is { } rates && name != _limits.NodesListener ? rates.Admit(channel.Remote.Host) : default;
+            var refusal = TryAdd(connection, tooFast);
+            if (refusal is not null)
+            {
+                LogConnectionRefused(channel.Remote, refusal);
+                channel.Dispose();
+            }
+
+            if (pause > TimeSpan.Zero)
+                await Task.Delay(pause, time);
         }
     }
 
-    private string? TryAdd(Connection connection)
+    private string? TryAdd(Connection connection, string? tooFast)
     {
         lock (_lock)
         {
             if (_stopping || _suspension is not null)
                 return _suspension ?? "the node is stopping";
-            var exceeded = _places.TryAdd(connection, _limits);
+            var exceeded = tooFast ?? _places.TryAdd(connection, _limits);
             if (exceeded is { } limit)
             {
                 var isOnTrial = TryAddOnTrial(connection, limit);
@@ -160,6 +171,8 @@ public sealed partial class ConnectionServer(
                 // Its socket is closed, so it needs no place while its last requests wait.
                 if (connection.Closing.IsCancellationRequested)
                     _places.Remove(connection);
+                else if (connection.Guard is { IsOverdue: true })
+                    Close(connection, "it did not finish its handshake and login in time");
                 else if (connection.Idle > current.IdleMax)
                     connection.Dispose();
                 else if (watch.IsReceiving && watch.Stalled > current.RequestStallMax)

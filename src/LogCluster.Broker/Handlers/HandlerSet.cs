@@ -30,6 +30,7 @@ internal static class HandlerSet
             new DeleteRecordsHandler(node),
             new DescribeLogDirsHandler(node),
             new AlterReplicaLogDirsHandler(node),
+            new DescribeClientQuotasHandler(node),
         ];
 
     /// <summary>
@@ -49,6 +50,7 @@ internal static class HandlerSet
         [
             .. AclApis.Of(node),
             .. ControllerApis.ForClients(node.ControllerClient),
+            .. SaslApis.All,
             new ApiVersionsHandler(node),
             new CreateTopicsHandler(node),
             new DeleteTopicsHandler(node),
@@ -60,5 +62,8 @@ internal static class HandlerSet
             new ElectLeadersHandler(node),
             new DescribeClusterHandler(node),
             new DescribeQuorumHandler(node),
+            .. ScramApis.Of(node),
+            .. TokenApis.Of(node),
+            QuotaApis.Alter(node),
         ];
 }

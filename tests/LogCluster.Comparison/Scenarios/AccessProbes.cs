@@ -17,7 +17,8 @@ internal sealed class AccessProbes(string name, Uuid topicId)
     private const long NoProducer = 987_654;
     private const int TimeoutMs = 5_000;
 
-    public IEnumerable<AccessProbe> All => [.. OfRecords, .. OfGroups, .. OfTransactions, .. OfCluster, .. OfNodes, .. OfTopics];
+    public IEnumerable<AccessProbe> All =>
+        [.. OfRecords, .. OfGroups, .. OfTransactions, .. OfCluster, .. OfUsers, .. OfNodes, .. OfTopics];
 
     /// <summary>With a topic, these make the name exist.</summary>
     public AccessProbe Commit => Of(9, new OffsetCommitRequest { GroupId = name, Topics = [new() { Name = name, Partitions = [new()] }] });
@@ -136,6 +137,18 @@ internal sealed class AccessProbes(string name, Uuid topicId)
             ),
             Of(0, new DescribeTransactionsRequest { TransactionalIds = [name] }),
             Of(0, new ListTransactionsRequest()),
+        ];
+
+    private AccessProbe[] OfUsers =>
+        [
+            Of(1, new DescribeClientQuotasRequest()),
+            Of(1, new AlterClientQuotasRequest { Entries = [new() { Entity = [new() { EntityType = "user", EntityName = name }] }] }),
+            Of(0, new DescribeUserScramCredentialsRequest { Users = [new() { Name = name }] }),
+            Of(0, new AlterUserScramCredentialsRequest { Deletions = [new() { Name = name, Mechanism = 1 }] }),
+            Of(3, new CreateDelegationTokenRequest { OwnerPrincipalType = "User", OwnerPrincipalName = name }),
+            Of(2, new RenewDelegationTokenRequest()),
+            Of(2, new ExpireDelegationTokenRequest()),
+            Of(3, new DescribeDelegationTokenRequest { Owners = null }),
         ];
 
     private AccessProbe[] OfCluster =>
