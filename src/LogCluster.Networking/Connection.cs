@@ -3,6 +3,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
+using LogCluster.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Networking;
@@ -90,7 +91,9 @@ public sealed partial class Connection : IDisposable
     /// <summary>Cancelled when this side closes the connection.</summary>
     internal CancellationToken Closing => _closing.Token;
 
-    /// <summary>Set before the start for a connection on trial: judges its first frame. False ends the connection.</summary>
+    /// <summary>
+    /// Set before the start for a connection on trial: judges its first request after any login. False ends the connection.
+    /// </summary>
     internal Func<PooledBuffer, bool>? IsAdmitted { get; set; }
 
     /// <summary>Null on a listener without TLS and SASL.</summary>
@@ -158,11 +161,8 @@ public sealed partial class Connection : IDisposable
         while (await _channel.ReceiveAsync() is { } frame)
         {
             Volatile.Write(ref _lastActivity, _time.GetTimestamp());
-            if (_started == 0 && IsAdmitted?.Invoke(frame) == false)
-            {
-                frame.Dispose();
-                return;
-            }
+            if (IsAdmitted is not null && Guard is null)
+                EndTrial(frame);
 
             // A request that waited may have muted the connection while this frame was being read.
             if (Mute.IsOn)
@@ -170,6 +170,9 @@ public sealed partial class Connection : IDisposable
             if (_responseBudget.AwaitedBytes > 0)
                 await WaitForMemoryAsync(frame);
             var reply = Guard is null ? null : await InspectAsync(Guard, frame);
+            // Only the login shows whether the peer is a node, and ApiVersions comes before it.
+            if (IsAdmitted is not null && reply is null && frame.Span is not [0, (byte)ApiKey.ApiVersions, ..])
+                EndTrial(frame);
             if (reply is null)
                 await _processor.ReadyAsync();
             var run = reply is null ? _processor.Start(frame, this) : new RequestRun(default, new(reply.Response));
@@ -184,6 +187,16 @@ public sealed partial class Connection : IDisposable
             if (Mute.IsOn)
                 await Mute.WaitAsync(this);
         }
+    }
+
+    private void EndTrial(PooledBuffer frame)
+    {
+        var isAdmitted = IsAdmitted!(frame);
+        IsAdmitted = null;
+        if (isAdmitted)
+            return;
+        frame.Dispose();
+        throw new IOException("The reserved connections are for nodes.");
     }
 
     /// <summary>Disposes the frame unless it passes.</summary>
