@@ -34,6 +34,10 @@ internal static class AcceptedDifferences
             "our voter is in the log with its directory (KIP-853); the script gives Kafka static voters"
         ),
         new(ApiKey.DescribeQuorum, "metadata quorum", "Listeners", "our quorum of one also serves the client listener"),
+        new(ApiKey.AlterClientQuotas, "", "[InvalidRequest].ErrorMessage", OwnMessage),
+        new(ApiKey.DescribeClientQuotas, "by 'ip user'", "ErrorMessage", OwnMessage),
+        new(ApiKey.DescribeClientQuotas, "strictly by 'ip user'", "ErrorMessage", OwnMessage),
+        new(ApiKey.DescribeClientQuotas, "a name with", "ErrorMessage", OwnMessage),
         new(ApiKey.Fetch, "no replica", "CurrentLeader", "we name the leader from version 12 on, and Kafka from version 16 on"),
         new(ApiKey.FindCoordinator, "a coordinator of no known type", "ErrorMessage", OwnMessage),
         new(ApiKey.FindCoordinator, "a coordinator of a share group", "Error", NoShareGroups),

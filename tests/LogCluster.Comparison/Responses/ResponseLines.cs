@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Reflection;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
+using LogCluster.Protocol;
 
 namespace LogCluster.Comparison.Responses;
 
@@ -33,6 +34,7 @@ internal sealed class ResponseLines
         "MemberId",
         "GroupInstanceId",
         "TransactionalId",
+        "EntityType",
         "ErrorCode",
     ];
 
@@ -115,6 +117,8 @@ internal sealed class ResponseLines
 
     private string? KeyOf(object item)
     {
+        if (item is DescribeClientQuotasResponse.EntryData quota)
+            return string.Join(' ', quota.Entity.Select(part => $"{part.EntityType}/{part.EntityName}").Order(StringComparer.Ordinal));
         foreach (var name in Keys)
         {
             if (

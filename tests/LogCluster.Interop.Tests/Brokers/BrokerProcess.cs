@@ -223,7 +223,7 @@ internal sealed partial class BrokerProcess : IBrokers
     }
 
     [GeneratedRegex(
-        @"^LogCluster \S+ is ready on PLAINTEXT://(?<host>\S+):(?<port>\d+) \(node \d+, data in \S+\)$",
+        @"^LogCluster \S+ is ready on \w+://(?<host>\S+):(?<port>\d+)(, \S+)* \(node \d+, data in \S+\)$",
         RegexOptions.ExplicitCapture
     )]
     public static partial Regex ReadyLine();
