@@ -9,6 +9,7 @@ namespace LogCluster.Comparison;
 internal static class AcceptedDifferences
 {
     private const string NoShareGroups = "we do not support share groups, and the message says so";
+    private const string NoAnonymousTokens = "our controllers refuse tokens to anonymous callers as brokers do";
     private const string OwnMessage = "our message names the exact fault";
     private const string OwnConfig = "we have our own keys, and defaults that let a node start without configuration";
 
@@ -133,6 +134,10 @@ internal static class AcceptedDifferences
         new(ApiKey.Metadata, "Broker that creates", "-automatic]", "we wait for a topic that we create; Kafka lets the client retry"),
         new(ApiKey.DescribeCluster, "Controller", "EndpointType", "we name our type of endpoint when the request wants another"),
         new(ApiKey.UpdateRaftVoter, "Controller", "CurrentLeader", "we give no address to a node of another cluster"),
+        new(ApiKey.CreateDelegationToken, "Controller", "", NoAnonymousTokens),
+        new(ApiKey.RenewDelegationToken, "Controller", "", NoAnonymousTokens),
+        new(ApiKey.ExpireDelegationToken, "Controller", "", NoAnonymousTokens),
+        new(ApiKey.DescribeDelegationToken, "Controller", "", NoAnonymousTokens),
         new(ApiKey.BrokerHeartbeat, "Controller", "ErrorCode", "we tell an unknown broker from one with a stale epoch"),
         new(ApiKey.AlterPartition, "Controller", "ErrorCode", "we check the broker also in a request without partitions"),
     ];
@@ -140,6 +145,8 @@ internal static class AcceptedDifferences
     public static string? ReasonFor(Call call, Difference difference) =>
         difference switch
         {
+            _ when call.Api == ApiKey.DescribeUserScramCredentials && call.Name.StartsWith("Controller", StringComparison.Ordinal) =>
+                "Kafka's controllers announce this API, but answer every caller with UNKNOWN_SERVER_ERROR",
             // No rule may hide that only one side denies.
             _ when $"{difference.Kafka}{difference.Own}".Contains("AuthorizationFailed", StringComparison.Ordinal) => null,
             { Own: "\"Cluster authorization failed.\"", Kafka: { } message }

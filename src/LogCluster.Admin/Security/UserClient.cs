@@ -32,7 +32,7 @@ public sealed class UserClient(Cluster cluster)
         var controller = await cluster.ControllerAsync();
         foreach (var mechanism in ScramMechanism.All)
         {
-#pragma warning disable RS0030 // Nobody may foresee a salt.
+#pragma warning disable RS0030 // A salt must be unpredictable.
             var salt = RandomNumberGenerator.GetBytes(SaltBytes);
 #pragma warning restore RS0030
             var credential = new AlterUserScramCredentialsRequest.ScramCredentialUpsertion

@@ -64,7 +64,7 @@ internal sealed class DescribeClientQuotasHandler(BrokerEnvironment node)
     private const sbyte AnyName = 2;
 
     protected override Verdict Authorize(DescribeClientQuotasRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.DescribeConfigs, Resource.Cluster), Reject);
+        Require(context.Access.Check(AclOperation.DescribeConfigs, Resource.Cluster), fault => Reject(fault with { Message = null }));
 
     protected override ValueTask<DescribeClientQuotasResponse?> HandleAsync(DescribeClientQuotasRequest request, RequestContext context)
     {

@@ -84,8 +84,8 @@ internal sealed class DescribeUserScramCredentialsHandler(BrokerEnvironment node
         Require(context.Access.Check(AclOperation.Describe, Resource.Cluster), fault => new()
             {
                 ErrorCode = fault.Code,
-                ErrorMessage = fault.Message,
-                Results = request.Users?.ConvertAll(_ => Reject("", fault.Code, fault.Message)) ?? [],
+                ErrorMessage = null,
+                Results = request.Users?.ConvertAll(_ => Reject("", fault.Code, message: null)) ?? [],
             });
 
     protected override ValueTask<DescribeUserScramCredentialsResponse?> HandleAsync(

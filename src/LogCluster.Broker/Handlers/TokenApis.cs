@@ -73,7 +73,7 @@ internal sealed class CreateDelegationTokenHandler(BrokerEnvironment node)
             || request.Renewers.Exists(renewer => renewer.PrincipalType != Principal.UserType)
         )
             return Reject(ErrorCode.InvalidPrincipalType);
-#pragma warning disable RS0030 // Whoever knew the seed of the node could foresee the ids.
+#pragma warning disable RS0030 // The node's seeded source is predictable.
         var tokenId = Base64Url.EncodeToString(RandomNumberGenerator.GetBytes(16));
 #pragma warning restore RS0030
         try

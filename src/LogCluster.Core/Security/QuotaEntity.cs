@@ -1,7 +1,7 @@
 namespace LogCluster.Core.Security;
 
 /// <summary>
-/// Whom a quota limits (KIP-546): a user, a client id, both, or an address. A part is null if the entity does not have it.
+/// The subject of a quota (KIP-546): a user, a client id, both, or an address. A part is null if the entity does not have it.
 /// </summary>
 public readonly record struct QuotaEntity(string? User = null, string? ClientId = null, string? Ip = null)
 {

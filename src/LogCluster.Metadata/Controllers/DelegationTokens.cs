@@ -19,9 +19,10 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
     private const int TokensPerRequesterMax = 10_000;
 
     private const int PrincipalsLengthMax = 4_096;
-    private const int RemovalsPerTurnMax = 1_000;
 
     private readonly string? _secretKey = SecretKeyOf(config);
+
+    private static int RemovalsPerTurnMax => Knob.Of(1_000);
 
     /// <summary>Null where tokens are disabled.</summary>
     public static string? SecretKeyOf(NodeConfig config) => config.Text("delegation.token.secret.key") is { Length: > 0 } key ? key : null;
@@ -103,7 +104,7 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
         timers.Schedule(isSoon ? 1 : (long)config.Delay("delegation.token.expiry.check.interval.ms").TotalMilliseconds, () =>
         {
             var removals = new DelegationTokens(state.Image.Credentials, config, timers.NowMs).RemoveExpired();
-            ScheduleRemoval(state, timers, isSoon: removals.Count == RemovalsPerTurnMax);
+            ScheduleRemoval(state, timers, isSoon: removals.Count > 0);
             return new MetadataDecision<NoReply>(default, removals);
         });
     }

@@ -61,7 +61,7 @@ internal static class TenantsCommand
             if (!context.Get(adopt))
                 await RefuseOverlapAsync(context.Admin, tenant);
             var password = source.Read(context);
-            // The password comes last: nobody logs in without limits, and the command can be repeated after a failure.
+            // The password comes last: the tenant never logs in without limits, and the command can be repeated after a failure.
             await context.Admin.Acls.AddAsync(AclsOf(tenant));
             await context.Admin.Quotas.ChangeAsync(new(tenant), rates);
             await context.Admin.Users.SetPasswordAsync(tenant, password);
