@@ -103,6 +103,12 @@ public static class EventIds
     public const int ConnectionClosed = 6001;
     public const int ConnectionRefused = 6002;
     public const int InvalidFrame = 6003;
+    public const int LoginRefused = 6101;
+    public const int OwnLoginFailed = 6102;
+    public const int ListenersOpen = 6103;
+    public const int CertificatesReloaded = 6104;
+    public const int CertificatesKept = 6105;
+    public const int CertificateExpired = 6106;
 
     // 7000: transactions
     public const int TransactionsLoaded = 7001;
@@ -110,15 +116,7 @@ public static class EventIds
     public const int TransactionTopicMissing = 7003;
     public const int TransactionTimedOut = 7004;
 
-    // 8000: authentication
-    public const int LoginRefused = 8001;
-    public const int OwnLoginFailed = 8002;
-    public const int ListenersOpen = 8003;
-    public const int CertificatesReloaded = 8004;
-    public const int CertificatesKept = 8005;
-    public const int CertificateExpired = 8006;
-
-    // 8100: audit
+    // 8000: audit
     public const int AccessDenied = 8101;
     public const int ChangeMade = 8102;
     public const int ManyDenials = 8103;

@@ -66,7 +66,17 @@ groups:
           description: "The consumers of this group are connected, but have not committed any offset for ten minutes."
           command: "logctl offsets lag {{ $labels.group }} --watch"
 
-      # Nodes have no TLS yet, so this watches what cert-manager issues for a gateway in front of them. A certificate that was never issued expires at 0, and one
+      - alert: LogClusterListenerCertificateExpiring
+        expr: logcluster_certificate_expiration_timestamp_seconds < time() + 7 * 86400
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of listener {{ $labels.listener }} on {{ $labels.instance }} is valid only until {{ $value | humanizeTimestamp }}"
+          description: "Replace its file; the node loads it without a restart. Clients and other nodes fail once it has expired."
+          command: "logctl health"
+
+      # This one watches what cert-manager issues, also for a gateway in front of the nodes. A certificate that was never issued expires at 0, and one
       # whose renewal is not due yet is only short-lived.
       - alert: LogClusterCertificateExpiring
         expr: >-

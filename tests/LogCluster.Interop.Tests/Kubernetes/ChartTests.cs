@@ -92,15 +92,27 @@ public sealed class ChartTests
         }
 
         Assert.NotEmpty(nodes);
-        var file = Path.GetTempFileName();
+        var directory = Directory.CreateTempSubdirectory("logcluster-chart-").FullName;
+        var file = Path.Combine(directory, "server.properties");
+        if (manifest.Contains("/etc/logcluster-tls", StringComparison.Ordinal))
+            await WriteCertificatesAsync(values, directory);
         foreach (var node in nodes)
         {
-            await File.WriteAllLinesAsync(file, node);
+            await File.WriteAllLinesAsync(file, node.Select(line => line.Replace("/etc/logcluster-tls", directory)));
             var done = await Command.RunAsync(["config", "--config", file], ("NODE_IP", "10.0.0.1"));
             Assert.True(done.ExitCode == 0, $"{string.Join('\n', node)}\n{done.Errors}");
         }
 
-        File.Delete(file);
+        Directory.Delete(directory, recursive: true);
+    }
+
+    /// <summary>Writes the generated Secret of the nodes as Kubernetes would mount it.</summary>
+    private static async Task WriteCertificatesAsync(string values, string directory)
+    {
+        var secrets = await Helm.TemplateAsync("--show-only", "templates/secrets.yaml", "--set", values);
+        var data = secrets.Split('\n').Single(line => line.Contains("ca.crt: ", StringComparison.Ordinal)).Split('{', '}')[1];
+        foreach (var entry in data.Split(", ").Select(entry => entry.Split(": ")))
+            await File.WriteAllBytesAsync(Path.Combine(directory, entry[0]), Convert.FromBase64String(entry[1]));
     }
 
     [HelmTheory]

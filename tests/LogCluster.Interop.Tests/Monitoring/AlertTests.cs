@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Confluent.Kafka;
@@ -25,6 +27,7 @@ public sealed partial class AlertTests
     {
         var rules = await File.ReadAllTextAsync(Path.Combine(Files, "alerts.yaml"));
         using var disk = new GrowingDirectory();
+        var expiringPort = BrokerProcess.FreePort();
         int[] ports = [BrokerProcess.FreePort(), BrokerProcess.FreePort(), BrokerProcess.FreePort()];
         await using var cluster = await BrokerCluster.StartAsync(3, id =>
             [
@@ -34,7 +37,7 @@ public sealed partial class AlertTests
             ]
         );
         await using var certificates = new CertificateMetrics();
-        await using var prometheus = await PrometheusProcess.StartAsync([.. ports, certificates.Port], Shorten(rules));
+        await using var prometheus = await PrometheusProcess.StartAsync([.. ports, certificates.Port, expiringPort], Shorten(rules));
         await CreateTopicsAsync(cluster);
 
         using var stop = new CancellationTokenSource();
@@ -66,7 +69,13 @@ public sealed partial class AlertTests
         ]);
         await cluster.Nodes[1].KillAsync();
         certificates.Add("logcluster-gateway", expiresInDays: 10, renewsInDays: -20);
-        await prometheus.UntilDataAsync(AlertName().Matches(rules).Select(alert => Fired(alert.Groups["name"].Value)));
+        const string OfListener = "LogClusterListenerCertificateExpiring";
+        await prometheus.UntilDataAsync(
+            AlertName().Matches(rules).Select(alert => alert.Groups["name"].Value).Except([OfListener]).Select(name => Fired(name))
+        );
+        // Last, because this node is an active controller, too.
+        await using var expiring = await StartWithExpiringCertificateAsync(expiringPort);
+        await prometheus.UntilDataAsync([Fired(OfListener)]);
         await again.CancelAsync();
         await Task.WhenAll(running);
     }
@@ -255,5 +264,22 @@ public sealed partial class AlertTests
             );
 
         public void Dispose() => Directory.Delete(Path, recursive: true);
+    }
+
+    private static Task<BrokerProcess> StartWithExpiringCertificateAsync(int httpPort)
+    {
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        using var certificate = new CertificateRequest("CN=expiring", key, HashAlgorithmName.SHA256).CreateSelfSigned(
+            DateTimeOffset.UtcNow,
+            DateTimeOffset.UtcNow.AddDays(3)
+        );
+        return BrokerProcess.StartAsync(
+            $"logcluster.http.listener=127.0.0.1:{httpPort}",
+            "listener.security.protocol.map=PLAINTEXT:SSL",
+            "inter.broker.listener.name=PLAINTEXT",
+            "ssl.keystore.type=PEM",
+            $"ssl.keystore.key={key.ExportPkcs8PrivateKeyPem()}",
+            $"ssl.keystore.certificate.chain={certificate.ExportCertificatePem()}"
+        );
     }
 }
