@@ -1,4 +1,3 @@
-using LogCluster.Chaos.Clients;
 using LogCluster.Chaos.Faults;
 using LogCluster.Chaos.Nodes;
 

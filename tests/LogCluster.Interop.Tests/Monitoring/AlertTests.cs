@@ -266,14 +266,14 @@ public sealed partial class AlertTests
         public void Dispose() => Directory.Delete(Path, recursive: true);
     }
 
-    private static Task<BrokerProcess> StartWithExpiringCertificateAsync(int httpPort)
+    private static async Task<BrokerProcess> StartWithExpiringCertificateAsync(int httpPort)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         using var certificate = new CertificateRequest("CN=expiring", key, HashAlgorithmName.SHA256).CreateSelfSigned(
             DateTimeOffset.UtcNow,
             DateTimeOffset.UtcNow.AddDays(3)
         );
-        return BrokerProcess.StartAsync(
+        return await BrokerProcess.StartAsync(
             $"logcluster.http.listener=127.0.0.1:{httpPort}",
             "listener.security.protocol.map=PLAINTEXT:SSL",
             "inter.broker.listener.name=PLAINTEXT",
