@@ -5,7 +5,7 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// Finds out who the peer of one accepted connection is, and keeps its requests away until then. Used by the receiving loop.
+/// Authenticates the peer of one accepted connection, and refuses its requests until then. Used by the receiving loop.
 /// </summary>
 public interface IConnectionGuard
 {
@@ -18,7 +18,7 @@ public interface IConnectionGuard
     /// <summary>Runs before the first frame. Throws <see cref="IOException"/> to end the connection.</summary>
     Task OpenAsync();
 
-    /// <summary>Null lets the frame pass. The caller keeps the frame in any case.</summary>
+    /// <summary>Null lets the frame pass. The guard never disposes the frame.</summary>
     ValueTask<GuardReply?> InspectAsync(PooledBuffer frame);
 }
 

@@ -6,18 +6,18 @@ using LogCluster.Security.Tls;
 
 namespace LogCluster.Security;
 
-/// <summary>What one listener asks of its clients, and the limits until they have shown it. Thread-safe.</summary>
+/// <summary>The TLS and SASL settings of one listener, and its limits for clients before their login. Thread-safe.</summary>
 public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProvider Time)
 {
     /// <summary>From the accept to the end of the login.</summary>
     public required TimeSpan LoginTimeMax { get; init; }
 
-    /// <summary>A refused client waits so long for its answer, which slows down guessing (KIP-306).</summary>
+    /// <summary>Delays the response to a failed login, which slows down guessing (KIP-306).</summary>
     public required TimeSpan RefusalDelay { get; init; }
 
     public required FrameRestriction BeforeLogin { get; init; }
 
-    /// <summary>Learns who was refused, and why.</summary>
+    /// <summary>Called with the address and the reason of each refusal.</summary>
     public required Action<PeerAddress, string> Refused { get; init; }
 
     public bool AdmitsStrangers => Sasl is null && Tls is not { RequiresCertificate: true };

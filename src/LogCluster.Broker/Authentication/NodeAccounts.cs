@@ -7,7 +7,7 @@ namespace LogCluster.Broker.Authentication;
 /// <summary>The users and delegation tokens of the metadata, for SCRAM. Thread-safe.</summary>
 /// <param name="tokenSecret"><c>delegation.token.secret.key</c>; null if tokens are off.</param>
 /// <param name="own">
-/// On a listener of controllers, the login of this node itself. It counts before the metadata, which controllers have only after they
+/// On a listener of controllers, the login of this node itself. It overrides the metadata, which controllers have only after they
 /// have logged in to each other.
 /// </param>
 internal sealed class NodeAccounts(Func<CredentialsImage> credentials, string? tokenSecret, SaslLogin? own) : IScramAccounts

@@ -6,8 +6,8 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Controllers;
 
-/// <summary>What goes to the controller together with a client's request, and its form in an Envelope (KIP-590).</summary>
-/// <param name="Version">Of the request: another version may lack fields that it has.</param>
+/// <summary>The origin of a forwarded request, and its encoding in an Envelope (KIP-590).</summary>
+/// <param name="Version">The client's API version. Forwarding keeps it, because another version may lack fields.</param>
 internal readonly record struct ClientCall(Caller Caller, string? ClientId, short Version)
 {
     /// <summary>The client as quotas see it.</summary>

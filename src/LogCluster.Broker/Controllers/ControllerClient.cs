@@ -243,7 +243,7 @@ internal sealed class ControllerClient(
 
     /// <summary>
     /// Forwards a client's request. This node has authorized it; a controller on another node does so again. <paramref name="errorOf"/>
-    /// returns where NOT_CONTROLLER would be.
+    /// selects the error code that may be NOT_CONTROLLER.
     /// </summary>
     private Task<TResponse> ForwardAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> request,

@@ -36,10 +36,10 @@ internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     /// <summary>The whole request goes on to <see cref="HandleAsync"/>.</summary>
     protected static Verdict Allowed => default;
 
-    /// <summary>The same, but the handler checks each resource where it meets it.</summary>
+    /// <summary>Checks nothing here: <see cref="HandleAsync"/> must authorize each resource itself.</summary>
     protected static Verdict CheckedByHandler => default;
 
-    /// <summary>The access that the request needs. Not called for a caller whose access is unlimited.</summary>
+    /// <summary>Checks the ACLs, and may remove denied resources from the request. Skipped for unlimited access.</summary>
     protected abstract Verdict Authorize(TRequest request, RequestContext context);
 
     /// <summary>For the audit log: what the request has changed, each a phrase such as "deleted topic/orders". Never a secret.</summary>
@@ -88,7 +88,7 @@ internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
         try
         {
             var verdict = context.Access.IsUnlimited ? Allowed : Authorize(request, context);
-            // Clients take a denial for final, but retry after a closed connection.
+            // Clients treat a denial as final, but retry after a closed connection.
             if (!verdict.IsAllowed && !context.Table.Authorizer.IsReady)
                 throw new InvalidFrameException(
                     $"{context.Caller.Principal} is not in super.users, and this node has not loaded the ACLs yet."

@@ -6,7 +6,7 @@ namespace LogCluster.Networking.Tcp;
 
 /// <summary>
 /// Threads for the expensive work that any stranger can ask for: handshakes and the hashing of passwords. A flood of it takes half of the
-/// processors at most, and stands in no queue of the loops or the thread pool. They start at the first use. Thread-safe.
+/// processors at most, and blocks neither the event loops nor the thread pool. The threads start at the first use. Thread-safe.
 /// </summary>
 public static class LoginThreads
 {

@@ -10,12 +10,12 @@ namespace LogCluster.Security.Sasl;
 
 /// <summary>
 /// The logins of one accepted connection, as frames in and frames out. It awaits a handshake, then messages, and then lets requests pass
-/// until the session ends. A session with an end can begin again with a handshake, for the same user (KIP-368). After version 0 of the
+/// until the session ends. If the session can expire, the same user may re-authenticate (KIP-368). After version 0 of the
 /// handshake the messages are bare frames. Not thread-safe, and unusable after a refusal.
 /// </summary>
 public sealed class SaslSession(SaslServer server, TimeProvider time)
 {
-    /// <summary>A client asks again if its first version was too new.</summary>
+    /// <summary>Limits ApiVersions requests before the login. A client retries if its first version was too new.</summary>
     private const int VersionRequestsMax = 4;
 
     private SaslOffer? _offer;

@@ -30,7 +30,7 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
         return ScramCredential.Of(mechanism, mechanism.SaltPassword(password, salt, iterations), salt, iterations);
     }
 
-    /// <summary>For a client that sends the password itself.</summary>
+    /// <summary>Checks a clear password, as in an HTTP Basic login, against the SCRAM credential.</summary>
     public Task<bool> AcceptsAsync(string user, string password) =>
         LoginThreads.RunAsync(() =>
         {
