@@ -365,6 +365,9 @@ public sealed class NoBrokerException(IReadOnlyList<IOException> faults)
             + $"{string.Join("; ", faults.Select(fault => fault.Message.TrimEnd('.')))}."
     )
 {
+    /// <summary>True if the brokers respond, but the handshake or the login failed. Other clients may well get in.</summary>
+    public bool IsLoginRefused { get; } = faults.Any(fault => fault is LoginException);
+
     /// <summary>True if no address exists or nothing listens there. After any other fault the brokers may well run.</summary>
     public bool HasNoListener { get; } =
         faults.All(fault =>

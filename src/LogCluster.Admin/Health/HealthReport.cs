@@ -19,6 +19,10 @@ public static class HealthReport
         {
             hasTls = (await admin.Cluster.AnyAsync()).Certificate is not null;
         }
+        catch (NoBrokerException e) when (e.IsLoginRefused)
+        {
+            return [new HealthCheck("brokers", null, [new Finding.CheckFailed(e)])];
+        }
         catch (AdminException e)
         {
             return

@@ -7,7 +7,7 @@ namespace LogCluster.Broker.Requests;
 /// <summary>
 /// The address at which a client reaches a broker: what the broker registered for the client's listener, so that all brokers name the same.
 /// Unless <c>advertised.listeners</c> has a host, a lone node names the address by which the client came: that works through port
-/// forwarding.
+/// forwarding. With TLS it gives its name instead, because the client compares that with the certificate.
 /// </summary>
 internal sealed class AdvertisedListeners(NodeSettings settings)
 {
@@ -19,6 +19,8 @@ internal sealed class AdvertisedListeners(NodeSettings settings)
         if (_isLone && broker.Id == settings.Self)
         {
             var address = settings.Advertised.FirstOrDefault(spec => spec.Name == connection.Listener)?.Address ?? connection.Local;
+            if (settings.ProtocolOf(connection.Listener).HasTls)
+                return address with { Host = settings.CertifiedHostOf(connection.Listener, connection.Local) };
             return address.Host.Length > 0 ? address : address with { Host = connection.Local.Host };
         }
 

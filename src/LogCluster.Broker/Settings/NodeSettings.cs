@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Networking;
 using LogCluster.Replication.Voters;
 using LogCluster.Security.Settings;
 
@@ -121,6 +122,12 @@ internal sealed record NodeSettings(
             : null;
         return spec with { Address = spec.Address with { Host = asVoter ?? (Quorum.IsAlone ? "localhost" : HostName.Value) } };
     }
+
+    /// <summary>The host that the certificate of a listener must have, for a client that came to this local address.</summary>
+    public string CertifiedHostOf(string listener, PeerAddress local) =>
+        Configured(AllListeners.First(spec => spec.Name == listener)) is { NamesHost: true } named ? named.Address.Host
+        : ListenerSpec.IsLoopback(local.Host) ? "localhost"
+        : HostName.Value;
 
     /// <summary>
     /// Adds the default that depends on these settings: on a developer's machine no other member of a group is on its way.

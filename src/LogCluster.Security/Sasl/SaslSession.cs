@@ -68,13 +68,13 @@ public sealed class SaslSession(SaslServer server, TimeProvider time)
                 Mechanisms = names,
             }
         );
-        return _offer is null ? Refuse($"The client asks for another mechanism than {string.Join(", ", names)}.", response) : new(response);
+        return _offer is null ? Refuse($"The client asks for a mechanism other than {string.Join(", ", names)}.", response) : new(response);
     }
 
     private ValueTask<GuardReply?> ReadMessageAsync(ReadOnlyMemory<byte> frame) =>
         Read<SaslAuthenticateRequest>(frame, ApiKey.SaslAuthenticate) is var (header, request)
             ? AnswerAsync(header, request.AuthBytes)
-            : new(Refuse("The client sent something else than SaslAuthenticate during its login."));
+            : new(Refuse("The client sent a request other than SaslAuthenticate during its login."));
 
     private async ValueTask<GuardReply?> AnswerAsync(RequestHeader? header, ReadOnlyMemory<byte> message)
     {

@@ -28,6 +28,25 @@ public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_lone_node_with_TLS_advertises_the_name_in_its_certificate()
+    {
+        (await new Logctl().RunAsync($"security init {_directory.Path}")).Succeeded();
+        await using var node = await BrokerProcess.StartAsync(
+            $"listeners=SSL://localhost:{_port}",
+            "ssl.keystore.type=PEM",
+            $"ssl.keystore.location={_directory.Path}/node-1/node.pem"
+        );
+        var config = new AdminClientConfig
+        {
+            BootstrapServers = $"localhost:{_port}",
+            SecurityProtocol = SecurityProtocol.Ssl,
+            SslCaLocation = $"{_directory.Path}/ca.pem",
+        };
+        using var admin = new AdminClientBuilder(config).SetLogHandler((_, _) => { }).Build();
+        Assert.Equal("localhost", Assert.Single(admin.GetMetadata(TimeSpan.FromMinutes(1)).Brokers).Host);
+    }
+
+    [Fact]
     public async Task A_noisy_tenant_is_held_near_its_rate_while_another_is_not_slowed()
     {
         await StartAsync(nodes: 1);

@@ -76,7 +76,15 @@ public sealed class LogDumpTests(GoldenDirectories golden) : IClassFixture<Golde
         switch (expected.ValueKind)
         {
             case JsonValueKind.Object:
-                Assert.All(expected.EnumerateObject(), field => AssertHolds(field.Value, actual.GetProperty(field.Name)));
+                foreach (var field in expected.EnumerateObject())
+                {
+                    // Kafka prints the SCRAM credentials; we hide them.
+                    if (field.Name is "salt" or "storedKey" or "serverKey")
+                        Assert.Equal("", actual.GetProperty(field.Name).ToString());
+                    else
+                        AssertHolds(field.Value, actual.GetProperty(field.Name));
+                }
+
                 break;
             case JsonValueKind.Array:
                 Assert.Equal(expected.GetArrayLength(), actual.GetArrayLength());

@@ -196,6 +196,8 @@ internal sealed class AclArguments
         if (typed.Split('/', 2) is not [var word, { Length: > 0 } name])
             throw new WrongCommandLineException($"{typed} is no resource: write topic/NAME, group/NAME, transactional-id/NAME or cluster.");
         var type = Parse<ResourceType>(word, "type of resource");
+        if (type == ResourceType.Topic && name[..^1].Contains('*', StringComparison.Ordinal))
+            throw new WrongCommandLineException($"{typed} matches no topic: a * can only end the name.");
         return name is [_, .., '*'] ? (new(type, name[..^1]), PatternType.Prefixed) : (new(type, name), PatternType.Literal);
     }
 

@@ -57,6 +57,8 @@ internal static class QuotasCommand
 
     private static QuotaEntity ParseEntity(string[] words)
     {
+        if (Array.Exists(words, word => word.StartsWith("user/User:", StringComparison.Ordinal)))
+            throw new WrongCommandLineException("Write user/NAME: only ACLs put User: before a name.");
         var entity = QuotaEntity.Of(
             words.Select(word => word.Split('/', 2) is [var type, { Length: > 0 } name] ? (type, name == "*" ? null : name) : ("", null))
         );
@@ -111,6 +113,8 @@ internal sealed class RateOptions
             key is QuotaKeys.Produce or QuotaKeys.Consume ? Shown.ParseSize(text) ?? 0
             : double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var number) ? number
             : 0;
-        return rate > 0 ? rate : throw new WrongCommandLineException($"{option} {text}: use a rate above 0, or none.");
+        return rate > 0
+            ? rate
+            : throw new WrongCommandLineException($"{option} {text}: write a number above 0 for each second, such as 50 or 10MB, or none.");
     }
 }

@@ -30,7 +30,11 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
     public List<ClusterFile> MakeFiles()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        var request = Request("CN=LogCluster CA", key, X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign);
+        var request = Request(
+            $"CN=LogCluster CA {RandomNumberGenerator.GetHexString(8)}",
+            key,
+            X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign
+        );
         request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForCertificateAuthority(pathLengthConstraint: 0));
         using var authority = request.CreateSelfSigned(_validFrom, _validFrom.AddDays(AuthorityDays));
         List<ClusterFile> files =
