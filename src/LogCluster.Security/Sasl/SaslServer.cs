@@ -32,6 +32,7 @@ public sealed class SaslServer
         switch (name)
         {
             case SaslNames.OAuthBearer:
+                RefuseForeignTokenRules(settings);
                 return new(name, new OAuthServer(settings, time).RespondAsync, sessionMax);
             case SaslNames.Plain:
                 _plain = new PlainServer(settings);
@@ -39,6 +40,16 @@ public sealed class SaslServer
             default:
                 _scram.Add(new ScramServer(ScramMechanism.Find(name) ?? throw SaslNames.Unsupported(Key, name), accounts));
                 return new(name, _scram[^1].RespondAsync, sessionMax);
+        }
+    }
+
+    /// <summary>Strimzi's plug-in and Kafka's validator of unsigned tokens take their rules from JAAS options.</summary>
+    private static void RefuseForeignTokenRules(SecuritySettings settings)
+    {
+        foreach (var option in JaasOptions.Of(settings).Keys)
+        {
+            if (option.StartsWith("oauth.", StringComparison.Ordinal) || option.StartsWith("unsecuredValidator", StringComparison.Ordinal))
+                throw new InvalidDataException($"{JaasOptions.Key} has {option}, but tokens are checked only by sasl.oauthbearer.*.");
         }
     }
 }

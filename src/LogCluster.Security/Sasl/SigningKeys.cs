@@ -22,6 +22,7 @@ internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
     private volatile IList<SecurityKey> _keys = [];
     private Task<string?>? _reading;
     private long _readAt;
+    private bool _readsForAge;
 
     /// <summary>Throws <see cref="LoginException"/> if the key is unknown and the provider does not answer.</summary>
     public async Task<IList<SecurityKey>> FindAsync(string keyId)
@@ -32,7 +33,10 @@ internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
         {
             var age = time.GetElapsedTime(_readAt);
             if (_reading is null || (_reading.IsCompleted && (age >= _ageMax || (!isKnown && age >= PauseMin))))
-                (_reading, _readAt) = (Task.Run(ReadAsync), time.GetTimestamp());
+                (_reading, _readAt, _readsForAge) = (Task.Run(ReadAsync), time.GetTimestamp(), age >= _ageMax);
+            // An old key may have been withdrawn. A fresh one need not wait for a reading that a stranger has caused.
+            if (isKnown && !_readsForAge)
+                return _keys;
             reading = _reading;
         }
 

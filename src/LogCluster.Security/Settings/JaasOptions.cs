@@ -20,7 +20,7 @@ internal static partial class JaasOptions
         var options = new Dictionary<string, string>(StringComparer.Ordinal);
         if (settings.Text(Key) is not { } text)
             return options;
-        if (Entry().Match(text) is not { Success: true, Groups: var parts })
+        if (Entry().Match(QuoteOrComment().Replace(text, "${quote} ")) is not { Success: true, Groups: var parts })
             throw new InvalidDataException($"{Key} must have the form: MODULE required NAME=\"VALUE\" ...;");
         if (!Modules.Contains(parts["module"].Value, StringComparer.Ordinal))
             throw new InvalidDataException($"{Key} names {parts["module"].Value}, but LogCluster runs no Java classes.");
@@ -38,6 +38,9 @@ internal static partial class JaasOptions
         RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture
     )]
     private static partial Regex Entry();
+
+    [GeneratedRegex("""(?<quote>"(\\.|[^\\"])*"|'(\\.|[^\\'])*')|//[^\r\n]*|/\*[\s\S]*?(\*/|\z)""", RegexOptions.ExplicitCapture)]
+    private static partial Regex QuoteOrComment();
 
     [GeneratedRegex(@"\\(?<letter>.)")]
     private static partial Regex Escape();

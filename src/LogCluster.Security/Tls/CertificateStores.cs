@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.RegularExpressions;
 using LogCluster.Security.Settings;
+using Org.BouncyCastle.Asn1.Misc;
 using Org.BouncyCastle.Pkcs;
 using Org.BouncyCastle.Security;
 
@@ -83,7 +84,7 @@ internal sealed partial class CertificateStores
                 null => null,
                 [0xFE, 0xED, 0xFE, 0xED, ..] => OpenJks(content, password, withKey: store == KeyStore),
                 _ when IsPem(content) => OpenPem(Encoding.UTF8.GetString(content), withKey: store == KeyStore),
-                _ => X509CertificateLoader.LoadPkcs12Collection(content, password),
+                _ => OpenPkcs12(content, password, withKey: store == KeyStore),
             };
             return certificates is [] ? throw new InvalidDataException($"{NameOf(store)} has no certificate.") : certificates;
         }
@@ -118,6 +119,23 @@ internal sealed partial class CertificateStores
             var otherCause = isEncrypted ? ", or ssl.key.password is wrong" : "";
             throw new InvalidDataException($"{NameOf(KeyStore)} has no private key that belongs to its first certificate{otherCause}.", e);
         }
+    }
+
+    private static X509Certificate2Collection OpenPkcs12(byte[] content, string? password, bool withKey)
+    {
+        var limits = new Pkcs12LoaderLimits(Pkcs12LoaderLimits.Defaults) { MaxCertificates = null };
+        var all = X509CertificateLoader.LoadPkcs12Collection(content, password, loaderLimits: limits);
+        if (withKey || !all.Any(certificate => certificate.HasPrivateKey))
+            return all;
+        // The issuers in the chain of a key are not trusted. Only an attribute, which .NET hides, tells trusted entries from them.
+        var store = new Pkcs12StoreBuilder().Build();
+        using var stream = new MemoryStream(content);
+        store.Load(stream, (password ?? "").ToCharArray());
+        var marked = store
+            .Aliases.Select(store.GetCertificate)
+            .Where(entry => entry?[MiscObjectIdentifiers.id_oracle_pkcs12_trusted_key_usage] is not null)
+            .Select(entry => X509CertificateLoader.LoadCertificate(entry.Certificate.GetEncoded()));
+        return [.. all.Where(certificate => certificate.HasPrivateKey), .. marked];
     }
 
     private X509Certificate2Collection OpenJks(byte[] content, string? password, bool withKey)

@@ -33,9 +33,16 @@ public sealed class TlsContext
         (_settings, _time, _readAt) = (settings, time, time.GetTimestamp());
         _protocols = ProtocolsOf(settings.List("ssl.enabled.protocols"));
         if (settings.List("ssl.cipher.suites") is [_, ..] suites)
+        {
             _ciphers = OperatingSystem.IsLinux()
                 ? new CipherSuitesPolicy(suites.Select(SuiteOf))
                 : throw new InvalidDataException("ssl.cipher.suites works only on Linux.");
+            // A version without a suite fails every handshake, also those of the other version.
+            _protocols &= suites.Aggregate(SslProtocols.None, (versions, name) => versions | VersionOf(SuiteOf(name)));
+            if (_protocols == SslProtocols.None)
+                throw new InvalidDataException("ssl.cipher.suites has no suite for a version in ssl.enabled.protocols.");
+        }
+
         _stores = new CertificateStores(settings);
         _material = Material.Of(_stores);
     }
@@ -49,7 +56,7 @@ public sealed class TlsContext
             ? new DateTimeOffset(own.IntermediateCertificates.Append(own.TargetCertificate).Min(link => link.NotAfter.ToUniversalTime()))
             : null;
 
-    internal bool HasTrustStore => _material.Trusted is not null;
+    public bool HasTrustStore => _material.Trusted is not null;
 
     /// <summary>The client's side. Throws <see cref="LoginException"/>.</summary>
     public async Task ConnectAsync(SslStream stream, PeerAddress server)
@@ -168,6 +175,9 @@ public sealed class TlsContext
         SslProtocols IfNamed(string name, SslProtocols protocol) =>
             names.Length == 0 || names.Contains(name, StringComparer.Ordinal) ? protocol : SslProtocols.None;
     }
+
+    /// <summary>The numbers of the suites of TLS 1.3 begin with 0x13 (RFC 8446, B.4).</summary>
+    private static SslProtocols VersionOf(TlsCipherSuite suite) => ProtocolsOf([(int)suite >> 8 == 0x13 ? "TLSv1.3" : "TLSv1.2"]);
 
     private static TlsCipherSuite SuiteOf(string name) =>
         Enum.TryParse<TlsCipherSuite>(name, out var suite)

@@ -99,4 +99,25 @@ public sealed class OAuthTests : IDisposable
         );
         Assert.Equal("User:alice", await login);
     }
+
+    [Fact]
+    public async Task A_known_key_does_not_wait_for_the_search_for_an_unknown_one()
+    {
+        var url = $"http://127.0.0.1:{BrokerProcess.FreePort()}/";
+        using var provider = new HttpListener { Prefixes = { url } };
+        provider.Start();
+        await using var server = Listen($"sasl.oauthbearer.jwks.endpoint.url={url}");
+        var keys = Encoding.UTF8.GetBytes(_ca.KeySet);
+        var first = ShowAsync(server, _ca.Token());
+        (await provider.GetContextAsync().WaitAsync(GuardedListener.Patience)).Response.Close(keys, willBlock: true);
+        Assert.Equal("User:alice", await first);
+        server.Time.Advance(TimeSpan.FromSeconds(5));
+        using var forger = new TestAuthority();
+        var stranger = ShowAsync(server, forger.Token(keyId: "unknown"));
+        var hanging = await provider.GetContextAsync().WaitAsync(GuardedListener.Patience);
+        Assert.Equal("User:alice", await ShowAsync(server, _ca.Token()));
+        hanging.Response.Close(keys, willBlock: true);
+        // Had alice waited for the end of the reading, the reason would be its timeout.
+        Assert.Contains("no valid signature", await stranger, StringComparison.Ordinal);
+    }
 }

@@ -172,4 +172,14 @@ public sealed class SaslTests : IAsyncLifetime
                 Task.FromResult(message[0] == 'n' ? $"{message.Split(',')[^1]}x,s=AAAA,i=4096" : "v=AAAA")
             )
         );
+
+    [Theory]
+    [InlineData("//user_x=y user_old=gone\n")]
+    [InlineData("/*user_x=y\n user_old=gone it's over */")]
+    public void A_user_in_a_comment_cannot_log_in(string comment)
+    {
+        var server = new PlainServer(GuardedListener.Settings($"{GuardedListener.Jaas} {comment} user_a=\"//b/*c*/\"; // end"));
+        Assert.False(server.Accepts("old", "gone"));
+        Assert.True(server.Accepts("a", "//b/*c*/"));
+    }
 }

@@ -84,11 +84,11 @@ internal sealed class TestAuthority : IDisposable
         return $"ssl.keystore.location={Write($"{name}/tls.crt", [.. chain.Select(link => link.ExportCertificatePem())])}";
     }
 
-    public string Token(string claims = Claims, string algorithm = "RS256")
+    public string Token(string claims = Claims, string algorithm = "RS256", string keyId = "k")
     {
         var content = string.Join(
             '.',
-            new[] { $$"""{"alg":"{{algorithm}}","kid":"k"}""", claims }.Select(part =>
+            new[] { $$"""{"alg":"{{algorithm}}","kid":"{{keyId}}"}""", claims }.Select(part =>
                 Base64Url.EncodeToString(Encoding.UTF8.GetBytes(part))
             )
         );

@@ -108,6 +108,7 @@ public sealed class TlsTests : IDisposable
     [Theory]
     [InlineData("ssl.enabled.protocols=TLSv1.3", "ssl.enabled.protocols=TLSv1.2")]
     [InlineData("ssl.cipher.suites=TLS_AES_256_GCM_SHA384", "ssl.cipher.suites=TLS_AES_128_GCM_SHA256")]
+    [InlineData("ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "ssl.enabled.protocols=TLSv1.3")]
     public async Task Only_the_configured_versions_and_suites_are_spoken(string own, string other)
     {
         await using var server = Listen(own);
@@ -194,5 +195,33 @@ public sealed class TlsTests : IDisposable
             Assert.Throws<InvalidDataException>(() => Listen([.. stores, "ssl.keystore.password=x"])).Message,
             StringComparison.Ordinal
         );
+        await new Tool("keytool", ["-importcert", .. common, keys, "-alias", "ca", "-file", _ca.PathOf("ca.crt")]).OutputAsync();
+        await using var issued = Listen();
+        Assert.Equal(Anonymous, await issued.TryAsync(Ssl, $"ssl.truststore.location={keys}", "ssl.truststore.password=secret"));
+    }
+
+    [Fact]
+    public async Task A_key_store_as_trust_store_does_not_trust_its_issuers()
+    {
+        var own = _ca.Issue("CN=own");
+        await using var server = Listen(["ssl.client.auth=required", .. TrustPkcs12([own, WithoutKey(_ca.Root)])]);
+        Assert.Equal("User:CN=own", await server.TryAsync(Ssl, _ca.Trust, _ca.Store("client", own)));
+        Assert.DoesNotMatch("^User:", await server.TryAsync(Ssl, _ca.Trust, _ca.Store("client", _ca.Issue("CN=sibling"))));
+    }
+
+    [Fact]
+    public async Task A_trust_store_can_have_hundreds_of_certificates()
+    {
+        var trust = TrustPkcs12([.. Enumerable.Range(0, 200).Select(i => _ca.Issue($"CN={i}")).Append(_ca.Root).Select(WithoutKey)]);
+        await using var server = Listen();
+        Assert.Equal(Anonymous, await server.TryAsync([Ssl, .. trust]));
+    }
+
+    private static X509Certificate2 WithoutKey(X509Certificate2 certificate) => X509CertificateLoader.LoadCertificate(certificate.RawData);
+
+    private string[] TrustPkcs12(X509Certificate2Collection certificates)
+    {
+        File.WriteAllBytes(_ca.PathOf("trust.p12"), certificates.Export(X509ContentType.Pkcs12, "secret")!);
+        return [$"ssl.truststore.location={_ca.PathOf("trust.p12")}", "ssl.truststore.password=secret"];
     }
 }
