@@ -49,6 +49,9 @@ public sealed class ContainerImagesTests
     [InlineData(BitnamiRoles, "/bitnami", "log.dirs", "/bitnami/kafka/data")]
     [InlineData(BitnamiRoles, "", "offsets.topic.replication.factor", "1")]
     [InlineData($"{BitnamiRoles} KAFKA_CFG_MAX_REQUEST_SIZE=1 KAFKA_CLIENT_PASSWORDS=", "", "node.id", "1")]
+    [InlineData(BitnamiRoles, "", "ssl.client.auth", "required")]
+    [InlineData($"{BitnamiRoles} KAFKA_TLS_CLIENT_AUTH=none", "", "ssl.client.auth", "none")]
+    [InlineData("KAFKA_SSL_KEYSTORE_FILENAME=a KAFKA_SSL_KEYSTORE_LOCATION=/a", "", "ssl.keystore.location", "/a")]
     public void A_node_does_what_the_image_does(string variables, string paths, string key, string? value)
     {
         var config = Load(variables, paths, out var fault);
@@ -79,10 +82,24 @@ public sealed class ContainerImagesTests
         "/mnt/shared/config/server.properties",
         "Cannot read the configuration file /mnt/shared/config/server.properties"
     )]
+    [InlineData("KAFKA_CLIENT_USERS=a", "", "KAFKA_CLIENT_USERS is set")]
+    [InlineData("KAFKA_TLS_CLIENT_AUTH=required KAFKA_CFG_SSL_CLIENT_AUTH=none", "", "differ")]
+    [InlineData("KAFKA_SSL_TRUSTSTORE_FILENAME=a", "", "Set ssl.truststore.location")]
+    [InlineData("KAFKA_SSL_KEY_CREDENTIALS=a", "", "Set ssl.key.password")]
+    [InlineData("KAFKA_OPTS=-Dcom.sun.net.ssl.checkRevocation=true", "", "revoked")]
+    [InlineData("KAFKA_OPTS=-Djavax.net.ssl.trustStore=/secret", "", "only Java reads")]
     public void A_node_refuses_what_it_cannot_honour(string variables, string paths, string mentioned)
     {
         Assert.Null(Load(variables, paths, out var fault));
         Assert.Contains(mentioned, fault, StringComparison.Ordinal);
         Assert.DoesNotContain("secret", fault, StringComparison.Ordinal);
     }
+
+    [Theory]
+    [InlineData("KAFKA_TLS_SSL_HOST_CLIENT_AUTH", "ssl_host")]
+    [InlineData("KAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH", "sasl_ssl")]
+    [InlineData("KAFKA_CFG_LISTENER_NAME_SASL_PLAINTEXT_SSL_CLIENT_AUTH", "sasl_plaintext")]
+    [InlineData("KAFKA_CFG_LISTENER_NAME_SASL_SSL_CLIENT_AUTH", "sasl")]
+    public void A_variable_of_Bitnami_reaches_its_listener(string variable, string listener) =>
+        Assert.Equal("required", Load($"{variable}=required", "", out _)!.OfListeners[$"listener.name.{listener}.ssl.client.auth"].Value);
 }

@@ -73,10 +73,10 @@ public sealed class NodeAuthentication
     /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public TlsServer OpenHttps() => Explained(HttpListener, () =>
         {
-            var settings = _settings.OfListener(HttpListener);
+            var (settings, context) = (_settings.OfListener(HttpListener), ContextOf(HttpListener));
             // Probes have no certificate, so the value for all listeners only makes this one ask.
-            var clientAuth = settings.Prefixed(ClientAuthKey) ?? (settings.Text(ClientAuthKey) is "none" ? null : "requested");
-            return new TlsServer(ContextOf(HttpListener), settings, clientAuth);
+            var implied = context.HasTrustStore && settings.Text(ClientAuthKey) is not "none" ? "requested" : null;
+            return new TlsServer(context, settings, settings.Prefixed(ClientAuthKey) ?? implied);
         });
 
     /// <summary>Whether the user could log in with this password on some listener. A refusal is reported, and delayed.</summary>
@@ -121,13 +121,24 @@ public sealed class NodeAuthentication
         var open = node.AllListeners.Where(own =>
             !ListenerSpec.IsLoopback(own.Address.Host) && _listeners[own.Name] is not { AdmitsStrangers: false }
         );
-        if (string.Join(", ", open.Select(own => $"{own.Name}://{own.Address}")) is { Length: > 0 } names)
+        if (string.Join(", ", open.Select(own => $"{own.Name}://{own.Address}").Concat(UnguardedHttp())) is { Length: > 0 } names)
             _logger.LogListenersOpen(names);
     }
 
     internal IConnectionGuard? GuardOf(string listener, IFrameChannel channel) => _listeners[listener]?.GuardOf(channel);
 
     private TimeSpan RefusalDelay => _settings.Milliseconds("connection.failed.authentication.delay.ms");
+
+    /// <summary>Without an authorizer the pages ask for no login.</summary>
+    private string[] UnguardedHttp()
+    {
+        if (_settings.Text(HttpListenerAddress.Key) is not { } text || _settings.Text("authorizer.class.name") is not null)
+            return [];
+        var address = HttpListenerAddress.Parse(text);
+        var requiresCertificate =
+            HttpListenerAddress.HasTls(text) && _settings.OfListener(HttpListener).Prefixed(ClientAuthKey) is "required";
+        return requiresCertificate || ListenerSpec.IsLoopback(address.Host) ? [] : [$"{HttpListener}://{address}"];
+    }
 
     private ListenerSecurity? OpenListener(NodeSettings node, ListenerSpec listener)
     {

@@ -3,6 +3,7 @@ using LogCluster.Broker.Requests;
 using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -31,7 +32,8 @@ internal sealed class AlterConfigsHandler(BrokerEnvironment node)
             new ConfigResource(resource.ResourceType, resource.ResourceName),
             resource.Configs.ConvertAll(config => config.Name),
             [.. resource.Configs.Where(config => config.Value is null).Select(config => config.Name)],
-            resource.Configs.Find(config => config.Name == CordonedDirectories.Key)?.Value
+            resource.Configs.Find(config => config.Name == CordonedDirectories.Key)?.Value,
+            resource.Configs.Select(config => (config.Name, config.Value))
         );
 
     protected override IEnumerable<string> ChangesOf(AlterConfigsRequest request, AlterConfigsResponse response) =>
@@ -85,7 +87,10 @@ internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
                     config.Name == CordonedDirectories.Key
                     && config.ConfigOperation is (sbyte)ConfigOperation.Set or (sbyte)ConfigOperation.Append
                 )
-                ?.Value
+                ?.Value,
+            from config in resource.Configs
+            where config.ConfigOperation != (sbyte)ConfigOperation.Delete
+            select (config.Name, config.ConfigOperation == (sbyte)ConfigOperation.Set ? config.Value : null)
         );
 
     protected override Fault? ChangeLoggers(
@@ -119,11 +124,13 @@ internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
 
 /// <summary>The keys that a request changes of one resource.</summary>
 /// <param name="Cordoned">The new <c>cordoned.log.dirs</c>, or what is added to them. Only the broker itself can check them.</param>
+/// <param name="Written">The keys that are not removed. The value is null if a list is only added to or subtracted from.</param>
 internal readonly record struct RequestedChange(
     ConfigResource Resource,
     List<string> Keys,
     List<string> KeysWithoutValue,
-    string? Cordoned
+    string? Cordoned,
+    IEnumerable<(string Key, string? Value)> Written
 );
 
 /// <summary>
@@ -231,6 +238,15 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
             && CordonedDirectories.FaultOf(change.Cordoned, node.Config) is { } fault
         )
             return new Fault(ErrorCode.InvalidRequest, fault);
+        if (type == ConfigResource.BrokerType && (name.Length == 0 || name == node.Self.ToString()))
+        {
+            foreach (var (key, value) in change.Written)
+            {
+                if (DynamicBrokerConfigs.ValidateOfListener(key, value, name.Length == 0 ? null : node.Config) is { } refusal)
+                    return new Fault(ErrorCode.InvalidConfig, refusal);
+            }
+        }
+
         return type switch
         {
             ConfigResource.BrokerLoggerType => NodeResources.FaultOf(name, node.Self, "Unexpected node id. Expected {0}, but received {1}"),

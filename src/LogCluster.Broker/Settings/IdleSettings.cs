@@ -6,6 +6,8 @@ namespace LogCluster.Broker.Settings;
 /// <summary>Logs the settings that the node accepts although they have no effect. One thread at a time calls it.</summary>
 internal sealed class IdleSettings(ILogger logger)
 {
+    private static readonly string[] Mechanisms = ["plain", "scram-sha-256", "scram-sha-512", "oauthbearer"];
+
     private KeyValuePair<string, string>[] _dynamic = [];
 
     public void LogStatic(NodeConfig config) =>
@@ -22,12 +24,17 @@ internal sealed class IdleSettings(ILogger logger)
     /// <summary>A mistyped prefix would silently leave its listener less protected.</summary>
     private static IEnumerable<string> OfNoListener(NodeConfig config) =>
         config.OfListeners.Keys.Where(key =>
-            ForeignKeys.FindSecurityKey(key) is { HasEffect: false }
+            ForeignKeys.FindSecurityKey(key) is not { HasEffect: true } known
             || !ListenerRules
                 .ReadProtocols(config)
                 .Keys.Append("http")
-                .Any(name => key.StartsWith($"listener.name.{name.ToLowerInvariant()}.", StringComparison.Ordinal))
+                .Any(name => ScopesOf(name.ToLowerInvariant(), known).Contains(ForeignKeys.ScopeOf(key, known), StringComparer.Ordinal))
         );
+
+    private static string[] ScopesOf(string listener, ConfigDefinition key) =>
+        key.Name.StartsWith("ssl.", StringComparison.Ordinal)
+            ? [listener]
+            : [listener, .. Mechanisms.Select(mechanism => $"{listener}.{mechanism}")];
 
     private void Log(List<string> keys)
     {

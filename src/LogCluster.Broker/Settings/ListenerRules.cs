@@ -22,6 +22,8 @@ internal static class ListenerRules
                 throw new BrokerConfigurationException(
                     $"{MapKey} has {entry}, but needs NAME:PROTOCOL with a protocol of {string.Join(", ", SecurityProtocol.All)}."
                 );
+            if (protocols.TryGetValue(name.ToUpperInvariant(), out var earlier) && earlier != protocol)
+                throw new BrokerConfigurationException($"{MapKey} gives {name} two protocols, {earlier} and {protocol}.");
             protocols[name.ToUpperInvariant()] = protocol;
         }
 
@@ -36,6 +38,7 @@ internal static class ListenerRules
             .Concat(OfPorts(node))
             .Concat(OfAdvertised(node))
             .Concat(OfInterBrokerListener(node, config))
+            .Concat(OfClientAuth(node, config))
             .FirstOrDefault();
 
     private static IEnumerable<string> OfProtocols(NodeSettings node, NodeConfig config)
@@ -59,6 +62,28 @@ internal static class ListenerRules
         var own = node.AllListeners.Select(listener => listener.Name);
         foreach (var name in config.List("early.start.listeners").Except(own, StringComparer.OrdinalIgnoreCase))
             yield return $"early.start.listeners names {name}, which is not among the listeners.";
+    }
+
+    /// <summary>Kafka ignores a misspelled prefix, and then lets in clients without a certificate.</summary>
+    private static IEnumerable<string> OfClientAuth(NodeSettings node, NodeConfig config)
+    {
+        var own = node.AllListeners.Select(listener => listener.Name.ToLowerInvariant()).ToList();
+        if (config.IsGiven(HttpListenerAddress.Key))
+            own.Add("http");
+        var exact = own.Concat(node.Protocols.Keys.Select(name => name.ToLowerInvariant())).ToList();
+        foreach (var (key, value) in config.OfListeners)
+        {
+            if (ForeignKeys.FindSecurityKey(key) is not { Name: "ssl.client.auth" } known)
+                continue;
+            var scope = ForeignKeys.ScopeOf(key, known);
+            if (!exact.Contains(scope, StringComparer.Ordinal) && own.Find(name => Blurred(name) == Blurred(scope)) is { } meant)
+            {
+                yield return $"{key} ({value.Origin}) misses its listener. Write listener.name.{meant}.{known.Name}; "
+                    + "in a variable, __ stands for an underscore and ___ for a hyphen.";
+            }
+        }
+
+        static string Blurred(string name) => name.ToLowerInvariant().Replace('_', '.').Replace('-', '.');
     }
 
     private static IEnumerable<string> OfRoles(NodeSettings node)

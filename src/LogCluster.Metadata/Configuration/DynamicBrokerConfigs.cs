@@ -41,6 +41,25 @@ public static class DynamicBrokerConfigs
             : null;
     }
 
+    /// <summary>
+    /// Null unless this would change TLS or SASL of a listener, which a node reads only at its start. The value in force passes, because
+    /// that is how tools make Kafka read a renewed store.
+    /// </summary>
+    /// <param name="value">Null for an addition to a list, or a subtraction.</param>
+    /// <param name="node">The configuration of the broker; null for all brokers.</param>
+    public static string? ValidateOfListener(string key, string? value, NodeConfig? node)
+    {
+        if (ForeignKeys.FindSecurityKey(key) is not { } known)
+            return null;
+        // With SASL a listener does not inherit ssl.client.auth, and a mechanism inherits from its listener first.
+        var inherits = known.Name != "ssl.client.auth" && !ForeignKeys.ScopeOf(key, known).Contains('.', StringComparison.Ordinal);
+        var inForce = node?.OfListeners.GetValueOrDefault(key)?.Value ?? (inherits ? node?.Text(known.Name) : null);
+        return value is not null && value.Trim() == inForce
+            ? null
+            : $"A node reads {known.Name} only at its start: change its configuration file, and restart it. "
+                + "To renew a certificate, replace the file of the store; that needs no restart.";
+    }
+
     private static bool IsSecurity(ConfigDefinition definition) =>
         definition.Dynamic == PerBroker && definition.Name.StartsWith("ssl.", StringComparison.Ordinal);
 

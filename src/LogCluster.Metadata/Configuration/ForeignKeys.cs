@@ -142,6 +142,11 @@ public static class ForeignKeys
             ? known
             : null;
 
+    /// <summary>
+    /// The LISTENER or LISTENER.MECHANISM in a key for which <see cref="FindSecurityKey"/> has found <paramref name="known"/>.
+    /// </summary>
+    public static string ScopeOf(string key, ConfigDefinition known) => key[ListenerPrefix.Length..^(known.Name.Length + 1)];
+
     /// <summary>The name of a listener and perhaps of a SASL mechanism stand between the prefix and a key of the table.</summary>
     private static ConfigDefinition? FindOfListener(string key) =>
         key.StartsWith(ListenerPrefix, StringComparison.Ordinal)

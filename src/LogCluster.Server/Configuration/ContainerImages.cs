@@ -14,6 +14,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     private const string ApacheClusterId = "5L6g3nShT-eMCtK--X86sw";
 
     private const string OwnData = "data/meta.properties";
+    private const string ClientAuthKey = "ssl.client.auth";
 
     /// <summary>In the order of their precedence.</summary>
     private static readonly string[] ClusterIdVariables = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "CLUSTER_ID"];
@@ -41,8 +42,11 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
         "transaction.state.log.min.isr",
     ];
 
-    private static readonly string[] Passwords =
+    private static readonly string[] Logins =
     [
+        "KAFKA_CLIENT_USERS",
+        "KAFKA_INTER_BROKER_USER",
+        "KAFKA_CONTROLLER_USER",
         "KAFKA_CLIENT_PASSWORDS",
         "KAFKA_INTER_BROKER_PASSWORD",
         "KAFKA_CONTROLLER_PASSWORD",
@@ -60,7 +64,8 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     private bool IsImage => IsBitnami || Text("KAFKA_PROCESS_ROLES") is not null;
 
     /// <summary>True for a variable that <see cref="Complete"/> reads although it names no key.</summary>
-    public static bool Reads(string variable) => ClusterIdVariables.Contains(variable, StringComparer.Ordinal);
+    public static bool Reads(string variable) =>
+        ClusterIdVariables.Contains(variable, StringComparer.Ordinal) || ClientAuthKeyOf(variable) is not null;
 
     /// <summary>
     /// Returns the values that the image would add to <paramref name="given"/>, which override them. Null if the node cannot do what the
@@ -80,29 +85,40 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
         if (!IsGiven("listeners") && ofKafka.FindLast(value => value.Key == "advertised.listeners") is { } advertised)
             added.Add(advertised with { Key = "listeners", Value = OnAllAddresses(advertised.Value!) });
         if (IsBitnami)
-            added.AddRange(BitnamiSingleCopies.Select(key => Default(key, "1")));
+            added.AddRange([.. BitnamiSingleCopies.Select(key => Default(key, "1")), Default(ClientAuthKey, "required")]);
+        var variables = environment.Keys.OfType<string>().Where(name => Text(name) is not null).Order(StringComparer.Ordinal).ToList();
+        foreach (var name in variables)
+        {
+            if (ClientAuthKeyOf(name) is { } key)
+                added.Add(new ConfigValue(key, Text(name), ConfigSource.StaticBroker, name));
+        }
+
         var volume = IsGiven("log.dirs") || IsGiven("log.dir") ? null : Volume;
         if (volume is not null)
             added.Add(Default("log.dirs", volume));
         fault =
             volume is not null && exists(OwnData)
                 ? $"This node has data in ./data, but the image keeps it in {volume}. Set log.dirs to the one that you mean."
-                : environment
-                    .Keys.OfType<string>()
-                    .Order(StringComparer.Ordinal)
-                    .Select(RefusalOf)
-                    .FirstOrDefault(refusal => refusal is not null);
+                : variables.Select(name => RefusalOf(name, given)).FirstOrDefault(refusal => refusal is not null);
         return fault is null ? added : null;
     }
 
     private string? Volume => IsImage ? Array.Find(IsBitnami ? BitnamiVolumes : Volumes, volume => exists(volume.Mount)).Directory : null;
 
-    private string? RefusalOf(string name) =>
+    private string? RefusalOf(string name, List<ConfigValue> given) =>
         name switch
         {
-            _ when Text(name) is null => null,
-            _ when Passwords.Any(password => name == password || name == $"{password}_FILE") =>
-                $"{name} is set, but the node takes passwords only from Kafka's own settings. "
+            _ when ClientAuthKeyOf(name) is { } key
+                    && given.FindLast(value => value.Key == key) is { } other
+                    && other.Value?.Trim() != Text(name) => $"{name} and {key} ({other.Origin}) differ. Remove one of them.",
+            _ when StoreKeyOf(name) is { } key && !given.Exists(value => value.Key == key && !string.IsNullOrWhiteSpace(value.Value)) =>
+                $"{name} is not supported. Set {key} instead.",
+            "KAFKA_OPTS" when Text(name)!.Contains("checkRevocation=true", StringComparison.OrdinalIgnoreCase) =>
+                $"{name} has checkRevocation=true, but the node does not check whether a certificate is revoked.",
+            "KAFKA_OPTS" when Text(name)!.Contains("javax.net.ssl.trustStore", StringComparison.Ordinal) =>
+                $"{name} has javax.net.ssl.trustStore, which only Java reads. Remove it, and set ssl.truststore.location.",
+            _ when Logins.Any(login => name == login || name == $"{login}_FILE") =>
+                $"{name} is set, but the node takes users and passwords only from Kafka's own settings. "
                     + "Remove it, and set sasl.jaas.config or ssl.keystore.password.",
             "KAFKA_INITIAL_CONTROLLERS" or "KAFKA_INITIAL_CONTROLLERS_FILE" or "KAFKA_INITIAL_CONTROLLERS_COMMAND" =>
                 $"{name} is not supported. Set KAFKA_CFG_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE=true: new controllers then create a cluster.",
@@ -113,6 +129,26 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             or "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS_COMMAND" =>
                 $"{name} is set, but the node runs no commands. Set the value itself.",
             "KAFKA_CLUSTER_ID_FILE" or "KAFKA_KRAFT_CLUSTER_ID_FILE" => $"{name} is not supported. Set KAFKA_CLUSTER_ID instead.",
+            _ => null,
+        };
+
+    /// <summary>Bitnami has one variable for all listeners, and one for each.</summary>
+    private static string? ClientAuthKeyOf(string variable) =>
+        variable.Split('_') switch
+        {
+            ["KAFKA", "TLS", "CLIENT", "AUTH"] => ClientAuthKey,
+            ["KAFKA", "TLS", .. var listener, "CLIENT", "AUTH"] =>
+                $"listener.name.{string.Join('_', listener).ToLowerInvariant()}.{ClientAuthKey}",
+            _ => null,
+        };
+
+    /// <summary>The key that an image derives from a variable that names one of its files of secrets.</summary>
+    private static string? StoreKeyOf(string variable) =>
+        variable.Split('_') switch
+        {
+            ["KAFKA", "SSL", var store, "FILENAME"] => $"ssl.{store.ToLowerInvariant()}.location",
+            ["KAFKA", "SSL", var store, "CREDENTIALS"] => $"ssl.{store.ToLowerInvariant()}.password",
+            ["KAFKA", "TLS", "TRUSTSTORE", "FILE"] => "ssl.truststore.location",
             _ => null,
         };
 

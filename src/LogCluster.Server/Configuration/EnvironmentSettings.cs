@@ -58,7 +58,7 @@ internal static partial class EnvironmentSettings
         [
             .. OfKafka(environment)
                 .Where(IsKnown)
-                .Concat(Of(environment, BitnamiPrefix, []))
+                .Concat(Of(environment, BitnamiPrefix, []).Select(WithProtocolAsListener))
                 .Where(value => value.Value is not "" || !NeverEmpty.Contains(value.Key)),
             .. Of(environment, Prefix, NotKeys),
         ];
@@ -95,6 +95,16 @@ internal static partial class EnvironmentSettings
             .Replace('_', '.')
             .Replace("...", "-", StringComparison.Ordinal)
             .Replace("..", "_", StringComparison.Ordinal);
+
+    /// <summary>Bitnami's image keeps the underscore of the listeners SASL_SSL and SASL_PLAINTEXT.</summary>
+    private static ConfigValue WithProtocolAsListener(ConfigValue value)
+    {
+        var key = value
+            .Key.Replace("listener.name.sasl.ssl.", "listener.name.sasl_ssl.", StringComparison.Ordinal)
+            .Replace("listener.name.sasl.plaintext.", "listener.name.sasl_plaintext.", StringComparison.Ordinal);
+        // Otherwise the listener is called SASL, and ssl begins its key.
+        return ForeignKeys.Contains(key) ? value with { Key = key } : value;
+    }
 
     private static bool IsKnown(ConfigValue value) =>
         ConfigTable.Find(ConfigScope.Broker, value.Key) is not null || ForeignKeys.Contains(value.Key);

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using LogCluster.Broker.Authentication;
@@ -127,37 +126,5 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
         public static NoServices Instance { get; } = new();
 
         public object? GetService(Type serviceType) => null;
-    }
-}
-
-/// <summary>Reads <c>logcluster.http.listener</c>.</summary>
-internal static class HttpListenerAddress
-{
-    public const string Key = "logcluster.http.listener";
-
-    private const string TlsScheme = "https://";
-
-    public static bool HasTls(string text) => text.StartsWith(TlsScheme, StringComparison.Ordinal);
-
-    /// <summary>
-    /// HOST:PORT, :PORT for every address of the machine, or [IPv6]:PORT, each also after https://. Throws with one plain sentence for
-    /// anything else.
-    /// </summary>
-    public static PeerAddress Parse(string text)
-    {
-        var colon = text.LastIndexOf(':');
-        var start = HasTls(text) ? TlsScheme.Length : 0;
-        var host = colon < start ? "" : text[start..colon].Trim('[', ']');
-        if (
-            colon < 0
-            || host.Contains('/', StringComparison.Ordinal)
-            || !int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
-            || port > 65535
-        )
-        {
-            throw new BrokerConfigurationException($"{Key} is {text}, which is no host:port.");
-        }
-
-        return new PeerAddress(host, port);
     }
 }

@@ -153,7 +153,7 @@ public sealed class CredentialTests
     [Theory]
     [InlineData("listener.name.other.ssl.keystore.password")]
     [InlineData("listener.name.other.plain.sasl.jaas.config")]
-    public void A_secret_is_in_no_value_synonym_or_log_line(string key)
+    public void A_secret_cannot_change_and_is_in_no_value_synonym_or_log_line(string key)
     {
         using var broker = new TestBroker([.. Open, .. Tokens, ("ssl.keystore.password", Secret), (key, Secret)]);
         broker.Run(async admin =>
@@ -170,6 +170,10 @@ public sealed class CredentialTests
                     },
                 ],
             };
+            var refusal = (await admin.CallAsync(change, 1)).Responses[0];
+            Assert.Equal(ErrorCode.InvalidConfig, refusal.ErrorCode);
+            Assert.DoesNotContain(Secret, refusal.ErrorMessage, StringComparison.Ordinal);
+            change.Resources[0].Configs[0] = new() { Name = key, Value = Secret };
             Assert.Null((await admin.CallAsync(change, 1)).Responses[0].ErrorMessage);
             var request = new DescribeConfigsRequest
             {
