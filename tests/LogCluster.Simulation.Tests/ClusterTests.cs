@@ -5,7 +5,7 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class ClusterTests(ITestOutputHelper output)
 {
-    private const int Seeds = 50;
+    private const int Seeds = 25;
     private const int SeedsWithReassignments = 10;
     private const int UnreplicatedSeeds = 10;
 

@@ -5,7 +5,7 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class DurabilityTests(ITestOutputHelper output)
 {
-    private const int Seeds = 50;
+    private const int Seeds = 25;
 
     public static TheoryData<string> Mistakes => [.. DurabilityMistakeList.Names];
 

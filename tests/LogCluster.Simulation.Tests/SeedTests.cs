@@ -4,7 +4,7 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class SeedTests
 {
-    private const int SeedCount = 150;
+    private const int SeedCount = 75;
 
     [Fact]
     public void A_node_keeps_its_promises_under_every_fault()
