@@ -167,6 +167,13 @@ public sealed partial class Connection : IDisposable
             // A request that waited may have muted the connection while this frame was being read.
             if (Mute.IsOn)
                 await Mute.WaitAsync(this);
+            // A close ends the wait, but must be no way around it. Only the last records of a producer with acks=0 still count.
+            if (Mute.IsOn && IsAbandoned && frame.Span is not [0, (byte)ApiKey.Produce, ..])
+            {
+                frame.Dispose();
+                continue;
+            }
+
             if (_responseBudget.AwaitedBytes > 0)
                 await WaitForMemoryAsync(frame);
             var reply = Guard is null ? null : await InspectAsync(Guard, frame);

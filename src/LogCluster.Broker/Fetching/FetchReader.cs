@@ -59,10 +59,10 @@ internal sealed class FetchReader(
     }
 
     /// <summary>Reads all targets once. The first pass of a replica's fetch reports its progress to the leader.</summary>
-    public FetchRound Read(List<FetchTarget> targets, bool isFirst)
+    public FetchRound Read(List<FetchTarget> targets, bool isFirst, bool withRecords)
     {
         var round = new FetchRound(targets.Count);
-        var bytesLeft = bytesMax;
+        var bytesLeft = withRecords ? bytesMax : 0;
         FetchKey? checkedTopic = null;
         Fault? denial = null;
         foreach (var target in targets)
@@ -88,7 +88,7 @@ internal sealed class FetchReader(
                     partition,
                     target,
                     Math.Max(Math.Min(target.Wanted.PartitionMaxBytes, bytesLeft), 0),
-                    minOneBatch: round.TotalBytes == 0,
+                    minOneBatch: withRecords && round.TotalBytes == 0,
                     isFirst
                 );
             round.Add(

@@ -3,7 +3,6 @@ using LogCluster.Broker.Requests;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
-using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -96,7 +95,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
             );
             if (reader.IsReplica && context.Access.IsNode)
                 context.Connection.UseBudget(_broker.InterBrokerBudget);
-            using var round = await ReadEnoughAsync(request, reader, session, session?.Targets ?? targets!, wait.Time, context.Connection);
+            using var round = await ReadEnoughAsync(request, reader, session, session?.Targets ?? targets!, wait.Time, context);
             if (_broker.Metrics is { } metrics)
             {
                 foreach (var (target, partition, read) in round.Reads)
@@ -137,17 +136,20 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
         FetchSession? session,
         FetchTargets targets,
         TimeSpan maxWait,
-        Connection connection
+        RequestContext context
     )
     {
         var started = _broker.Time.GetTimestamp();
         for (var isFirst = true; ; isFirst = false)
         {
-            var round = reader.Read(targets.CollectDue(), isFirst);
+            // Before each read, or many connections that wait would all get the next batch.
+            var isInDebt = context.Usage is { HasFetchDebt: true };
+            var round = reader.Read(targets.CollectDue(), isFirst, withRecords: !isInDebt);
             var left = maxWait - _broker.Time.GetElapsedTime(started);
             if (
                 round.AvailableBytes >= request.MinBytes
                 || round.IsUrgent
+                || isInDebt
                 || targets.Count == 0
                 || left <= TimeSpan.Zero
                 || session is { IsOvertaken: true }
@@ -166,7 +168,7 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
                 throw;
             }
 
-            if (maxWait > ShortWaitMax && connection.IsAbandoned)
+            if (maxWait > ShortWaitMax && context.Connection.IsAbandoned)
                 return round;
             // A replica that is caught up fetches without end. Do not read again only to find nothing.
             var isOver = session is { IsOvertaken: true } || _broker.Time.GetElapsedTime(started) >= maxWait;

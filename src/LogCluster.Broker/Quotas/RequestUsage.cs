@@ -35,6 +35,10 @@ internal sealed class RequestUsage
             ? (int)Math.Clamp(quota.Rate * _quotas.SampleMs / 1_000, 1, int.MaxValue)
             : int.MaxValue;
 
+    /// <summary>True while the client is above its quota for reading, through whichever connection.</summary>
+    public bool HasFetchDebt =>
+        _quotas.Image.For(_client, QuotaKeys.Consume) is { } quota && _quotas.Charge(quota, _client, amount: 0) >= 1;
+
     public void ChargeBytes(string key, long bytes)
     {
         if (_quotas.Image.For(_client, key) is { } quota)

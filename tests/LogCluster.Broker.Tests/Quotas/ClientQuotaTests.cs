@@ -67,6 +67,27 @@ public sealed class ClientQuotaTests
     }
 
     [Fact]
+    public void A_new_connection_of_a_consumer_in_debt_gets_its_records_later_in_the_same_session()
+    {
+        using var broker = new TestBroker();
+        broker.Run(async first =>
+        {
+            await first.CreateTopicAsync("t");
+            await first.ProduceAsync("t", Batches.OfSize(5 * Rate));
+            await SetAsync(first, Everybody, QuotaKeys.Consume, Rate);
+            var fetch = Fetch(LastFetchVersionByName, "t", Uuid.Zero, 0);
+            await first.CallAsync(fetch, LastFetchVersionByName);
+            using var second = await broker.ConnectAsync();
+            fetch.SessionEpoch = 0;
+            var empty = await second.CallAsync(fetch, LastFetchVersionByName);
+            Assert.Empty(Batches.ValuesOf(empty.Only().Records));
+            Assert.InRange(empty.ThrottleTimeMs, 4_000, 5_100);
+            (fetch.SessionId, fetch.SessionEpoch, fetch.Topics) = (empty.SessionId, 1, []);
+            Assert.Single(Batches.ValuesOf((await second.CallAsync(fetch, LastFetchVersionByName)).Only().Records));
+        });
+    }
+
+    [Fact]
     public void The_response_comes_at_once_and_a_muted_connection_holds_up_neither_others_nor_a_stop()
     {
         using var broker = new TestBroker();
