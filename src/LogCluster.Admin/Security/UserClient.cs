@@ -25,6 +25,21 @@ public sealed class UserClient(Cluster cluster)
         return credentials.ToLookup(one => one.User, one => one.Mechanism, StringComparer.Ordinal);
     }
 
+    /// <summary>Whether the user owns a delegation token that this client may see. An anonymous client sees none.</summary>
+    public async Task<bool> OwnsTokensAsync(string user)
+    {
+        var broker = await cluster.AnyAsync();
+        if (!broker.Supports(ApiKey.DescribeDelegationToken))
+            return false;
+        using var response = await broker.SendAsync(
+            new DescribeDelegationTokenRequest { Owners = [new() { PrincipalType = Principal.UserType, PrincipalName = user }] }
+        );
+        if (response.Body.ErrorCode is ErrorCode.DelegationTokenAuthDisabled or ErrorCode.DelegationTokenRequestNotAllowed)
+            return false;
+        response.Body.ErrorCode.ThrowIfError("Listing tokens");
+        return response.Body.Tokens.Exists(token => token.PrincipalName == user);
+    }
+
     /// <summary>Creates the user if necessary. Each mechanism needs its own request, so repeat the call after a failure.</summary>
     public async Task SetPasswordAsync(string user, string password)
     {

@@ -122,12 +122,12 @@ internal sealed class ControllerClient(
             machine => machine.TokensAt(time.GetUtcNow()).Renew(request, call.Caller.Principal)
         );
 
-    public Task<ExpireDelegationTokenResponse> ExpireTokenAsync(ExpireDelegationTokenRequest request, ClientCall call) =>
+    public Task<ExpireDelegationTokenResponse> ExpireTokenAsync(ExpireDelegationTokenRequest request, ClientCall call, bool mayExpireAny) =>
         ForwardCommandAsync(
             request,
             call,
             response => response.ErrorCode,
-            machine => machine.TokensAt(time.GetUtcNow()).Expire(request, call.Caller.Principal)
+            machine => machine.TokensAt(time.GetUtcNow()).Expire(request, call.Caller.Principal, mayExpireAny)
         );
 
     public Task<ElectLeadersResponse> ElectLeadersAsync(ElectLeadersRequest request, ClientCall call) =>

@@ -23,13 +23,18 @@ internal static class TokenApis
             new DescribeDelegationTokenHandler(node),
             new TokenExpiryHandler<RenewDelegationTokenRequest, RenewDelegationTokenResponse>(
                 node,
-                node.ControllerClient.RenewTokenAsync,
+                (request, context) => node.ControllerClient.RenewTokenAsync(request, context.Call),
                 (request, response) => (request.Hmac, response.ErrorCode, response.ExpiryTimestampMs),
                 error => new() { ErrorCode = error, ExpiryTimestampMs = -1 }
             ),
             new TokenExpiryHandler<ExpireDelegationTokenRequest, ExpireDelegationTokenResponse>(
                 node,
-                node.ControllerClient.ExpireTokenAsync,
+                (request, context) =>
+                    node.ControllerClient.ExpireTokenAsync(
+                        request,
+                        context.Call,
+                        context.Access.Allows(AclOperation.Alter, Resource.Cluster)
+                    ),
                 (request, response) => (request.Hmac, response.ErrorCode, response.ExpiryTimestampMs),
                 error => new() { ErrorCode = error, ExpiryTimestampMs = -1 }
             ),
@@ -113,11 +118,11 @@ internal sealed class CreateDelegationTokenHandler(BrokerEnvironment node)
 }
 
 /// <summary>
-/// RenewDelegationToken and ExpireDelegationToken 1-2. No ACL applies: the controller accepts only the owner and the renewers.
+/// RenewDelegationToken and ExpireDelegationToken 1-2. For the owner and the renewers; ALTER on the cluster may expire any token.
 /// </summary>
 internal sealed class TokenExpiryHandler<TRequest, TResponse>(
     BrokerEnvironment node,
-    Func<TRequest, ClientCall, Task<TResponse>> send,
+    Func<TRequest, RequestContext, Task<TResponse>> send,
     Func<TRequest, TResponse, (ReadOnlyMemory<byte> Hmac, ErrorCode Error, long ExpiryMs)> outcomeOf,
     Func<ErrorCode, TResponse> reject
 ) : ApiHandler<TRequest, TResponse>
@@ -137,7 +142,7 @@ internal sealed class TokenExpiryHandler<TRequest, TResponse>(
                 node.Config,
                 node.Time.GetUtcNow().ToUnixTimeMilliseconds()
             );
-            var response = await send(request, context.Call);
+            var response = await send(request, context);
             var (hmac, error, expiryMs) = outcomeOf(request, response);
             if (error != ErrorCode.None)
                 return response;

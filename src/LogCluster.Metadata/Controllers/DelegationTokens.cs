@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -19,6 +20,9 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
     private const int TokensPerRequesterMax = 10_000;
 
     private const int PrincipalsLengthMax = 4_096;
+
+    /// <summary>Any user can ask for a search, so it must not compute the HMAC of each token. An entry ends with its record.</summary>
+    private static readonly ConditionalWeakTable<DelegationTokenRecord, Fingerprint> Fingerprints = [];
 
     private readonly string? _secretKey = SecretKeyOf(config);
 
@@ -73,10 +77,10 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
     }
 
     /// <summary>A negative period removes the token.</summary>
-    public Decision<ExpireDelegationTokenResponse> Expire(ExpireDelegationTokenRequest request, Principal caller)
+    public Decision<ExpireDelegationTokenResponse> Expire(ExpireDelegationTokenRequest request, Principal caller, bool mayExpireAny)
     {
         var token = Find(request.Hmac);
-        var error = Check(token, caller);
+        var error = token is not null && mayExpireAny ? ErrorCode.None : Check(token, caller);
         if (error != ErrorCode.None)
             return new ExpireDelegationTokenResponse { ErrorCode = error };
         if (request.ExpiryTimePeriodMs < 0)
@@ -87,13 +91,14 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
         return new MetadataDecision<ExpireDelegationTokenResponse>(new() { ExpiryTimestampMs = changed.ExpirationTimestamp }, [changed]);
     }
 
-    /// <summary>Null for an unknown HMAC. The time of a comparison does not show how much of it was right.</summary>
-    public DelegationTokenRecord? Find(ReadOnlyMemory<byte> hmac) =>
-        _secretKey is null
-            ? null
-            : image.Tokens.Values.FirstOrDefault(token =>
-                CryptographicOperations.FixedTimeEquals(CredentialsImage.HmacOf(token.TokenId, _secretKey), hmac.Span)
-            );
+    /// <summary>Null for an unknown HMAC. It compares hashes, so its time does not show how much of the HMAC was right.</summary>
+    public DelegationTokenRecord? Find(ReadOnlyMemory<byte> hmac)
+    {
+        if (_secretKey is null)
+            return null;
+        var wanted = SHA256.HashData(hmac.Span);
+        return image.Tokens.Values.FirstOrDefault(token => HashOf(token, _secretKey).AsSpan().SequenceEqual(wanted));
+    }
 
     /// <summary>Removes expired tokens at intervals, while this controller leads.</summary>
     internal static void ScheduleRemoval(ControllerState state, HostTimers timers, bool isSoon = false)
@@ -107,6 +112,15 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
             ScheduleRemoval(state, timers, isSoon: removals.Count > 0);
             return new MetadataDecision<NoReply>(default, removals);
         });
+    }
+
+    private static byte[] HashOf(DelegationTokenRecord token, string secretKey)
+    {
+        if (Fingerprints.TryGetValue(token, out var known) && known.SecretKey == secretKey)
+            return known.Hash;
+        var hash = SHA256.HashData(CredentialsImage.HmacOf(token.TokenId, secretKey));
+        Fingerprints.AddOrUpdate(token, new(secretKey, hash));
+        return hash;
     }
 
     private List<IMetadataRecord> RemoveExpired() => [.. image.Tokens.Values.Where(HasExpired).Take(RemovalsPerTurnMax).Select(Removal)];
@@ -138,4 +152,6 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
             MaxTimestamp = token.MaxTimestamp,
             ExpirationTimestamp = Math.Min(token.MaxTimestamp, After(periodMs)),
         };
+
+    private sealed record Fingerprint(string SecretKey, byte[] Hash);
 }

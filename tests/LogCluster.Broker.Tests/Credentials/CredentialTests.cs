@@ -139,6 +139,49 @@ public sealed class CredentialTests
     }
 
     [Fact]
+    public void Alter_on_the_cluster_expires_any_token_but_renews_none()
+    {
+        using var cluster = TestCluster.Combined(1, [.. Tokens, Closed, ("super.users", "User:ANONYMOUS")]);
+        cluster.Run(1, async admin =>
+        {
+            await admin.AddAclsAsync(Allow(AclOperation.Alter, Resource.Cluster, "bob"));
+            var token = await CallAsync(cluster, User("alice"), new CreateDelegationTokenRequest());
+            var renewed = await CallAsync(cluster, User("bob"), new RenewDelegationTokenRequest { Hmac = token.Hmac });
+            Assert.Equal(ErrorCode.DelegationTokenOwnerMismatch, renewed.ErrorCode);
+            var expiry = new ExpireDelegationTokenRequest { Hmac = token.Hmac, ExpiryTimePeriodMs = -1 };
+            Assert.Equal(ErrorCode.None, (await CallAsync(cluster, User("bob"), expiry)).ErrorCode);
+            Assert.Equal(ErrorCode.DelegationTokenNotFound, (await CallAsync(cluster, User("bob"), expiry)).ErrorCode);
+        });
+    }
+
+    /// <summary>The simulator has one thread and no real time, but each HMAC allocates some 200 bytes.</summary>
+    [Fact]
+    public void A_search_does_not_compute_the_secrets_of_all_tokens_again()
+    {
+        using var cluster = TestCluster.Combined(1, Tokens[0]);
+        cluster.Run(async () =>
+        {
+            var withNone = await CostOfSearchAsync();
+            for (var count = 0; count < 300; count++)
+                await CallAsync(cluster, User("eve"), new CreateDelegationTokenRequest());
+            Assert.InRange(await CostOfSearchAsync(), 0, withNone + 10_000);
+        });
+
+        async Task<long> CostOfSearchAsync()
+        {
+            var least = long.MaxValue;
+            for (var round = 0; round < 5; round++)
+            {
+                var before = GC.GetAllocatedBytesForCurrentThread();
+                await CallAsync(cluster, User("eve"), new RenewDelegationTokenRequest { Hmac = new byte[64] });
+                least = Math.Min(least, GC.GetAllocatedBytesForCurrentThread() - before);
+            }
+
+            return least;
+        }
+    }
+
+    [Fact]
     public void Tokens_need_a_secret_key()
     {
         using var cluster = TestCluster.Combined(1);

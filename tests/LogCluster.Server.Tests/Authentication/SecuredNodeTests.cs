@@ -149,6 +149,27 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         Assert.Equal(Core.ErrorCode.DelegationTokenRequestNotAllowed, further.Body.ErrorCode);
     }
 
+    [Theory]
+    [InlineData("users")]
+    [InlineData("tenants")]
+    public async Task A_name_is_not_free_while_it_owns_a_token(string kind)
+    {
+        using var admin = await ConnectAsync(node.Ssl, ByCertificate);
+        using var token = await admin.SendAsync(
+            new CreateDelegationTokenRequest { OwnerPrincipalType = "User", OwnerPrincipalName = kind },
+            3,
+            GuardedListener.Patience
+        );
+        var create = node.Logctl(node.Ssl, ByCertificate, kind, "create", kind, "--generate");
+        Assert.Contains("still owns", (await create.TryAsync()).Errors, StringComparison.Ordinal);
+        using var expired = await admin.SendAsync(
+            new ExpireDelegationTokenRequest { Hmac = token.Body.Hmac, ExpiryTimePeriodMs = -1 },
+            2,
+            GuardedListener.Patience
+        );
+        await create.OutputAsync();
+    }
+
     [Fact]
     public async Task Logctl_says_what_it_lacks()
     {

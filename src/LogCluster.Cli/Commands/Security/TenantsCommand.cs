@@ -58,6 +58,7 @@ internal static class TenantsCommand
                 );
             if ((await context.Admin.Users.ListAsync()).Contains(tenant))
                 throw new LogctlException($"User {tenant} exists.");
+            await UsersCommand.RefuseTokenOwnerAsync(context, tenant);
             if (!context.Get(adopt))
                 await RefuseOverlapAsync(context.Admin, tenant);
             var password = source.Read(context);

@@ -17,6 +17,13 @@ internal static class UsersCommand
             Delete(common),
         };
 
+    /// <summary>The token of an earlier user of this name would log in as the new one.</summary>
+    public static async Task RefuseTokenOwnerAsync(CommandContext context, string user)
+    {
+        if (await context.Admin.Users.OwnsTokensAsync(user))
+            throw new LogctlException($"The name {user} still owns delegation tokens. Expire them first, or choose another name.");
+    }
+
     private static LogctlCommand List(CommonOptions common) =>
         new LogctlCommand("list", "Lists the users that have a SCRAM password.", "logctl users list").WithAction(common, async context =>
         {
@@ -39,6 +46,8 @@ internal static class UsersCommand
             var user = context.Get(name);
             if ((await context.Admin.Users.ListAsync()).Contains(user) == isNew)
                 throw isNew ? new LogctlException($"User {user} exists. See: logctl users password --help") : Unknown(user);
+            if (isNew)
+                await RefuseTokenOwnerAsync(context, user);
             var password = source.Read(context);
             await context.Admin.Users.SetPasswordAsync(user, password);
             using var rows = context.Rows("user", "action", "password");
