@@ -83,7 +83,13 @@ spec:
           lifecycle:
             # Waits until the others can do without this node: their replicas have caught up after the last restart. If all nodes wait, the release is being removed.
             preStop:
-              httpGet: {path: "/health/safe-to-stop?wait={{ min 600 (max (div $.Values.terminationGracePeriodSeconds 2) (sub $.Values.terminationGracePeriodSeconds 60)) }}", port: http}
+              {{- $wait := min 600 (max (div $.Values.terminationGracePeriodSeconds 2) (sub $.Values.terminationGracePeriodSeconds 60)) }}
+              {{- if $.Values.security.acls }}
+              # The node does not know the kubelet's address, and lets no stranger announce its stop.
+              exec: {command: [logctl, health, --announce-stop, "9464", --wait, "{{ max 1 $wait }}s"]}
+              {{- else }}
+              httpGet: {path: "/health/safe-to-stop?wait={{ $wait }}", port: http}
+              {{- end }}
           securityContext: {{- include "logcluster.containerSecurity" $ | nindent 12 }}
           resources: {{- toYaml .resources | nindent 12 }}
           volumeMounts:

@@ -6,6 +6,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
 using LogCluster.Security;
 using LogCluster.Security.Sasl;
 using LogCluster.Security.Settings;
@@ -80,16 +81,24 @@ public sealed class NodeAuthentication
         });
 
     /// <summary>Whether the user could log in with this password on some listener. A refusal is reported, and delayed.</summary>
-    public async Task<bool> LogInOverHttpAsync(PeerAddress remote, string user, string password)
+    /// <param name="aborted">Ends the wait for the check with false.</param>
+    public async Task<bool> LogInOverHttpAsync(PeerAddress remote, string user, string password, CancellationToken aborted)
     {
-        foreach (var sasl in _listeners.Values.Select(listener => listener?.Sasl).OfType<SaslServer>())
+        try
         {
-            if (await sasl.AcceptsAsync(user, password))
-                return true;
+            foreach (var sasl in _listeners.Values.Select(listener => listener?.Sasl).OfType<SaslServer>())
+            {
+                if (await LoginThreads.TakeTurnAsync(() => sasl.AcceptsAsync(user, password), aborted))
+                    return true;
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            return false;
         }
 
         ReportRefusal(HttpListener, remote, "The user is unknown, or the password is wrong.");
-        await Task.Delay(RefusalDelay, _time);
+        await Task.Delay(RefusalDelay, _time, CancellationToken.None);
         return false;
     }
 

@@ -13,6 +13,25 @@ public static class LoginThreads
     /// <summary>Each connection has one entry at most.</summary>
     private static readonly Lazy<BlockingCollection<Action>> Queue = new(Start);
 
+    private static readonly SemaphoreSlim Turn = new(1);
+
+    /// <summary>
+    /// For callers that no limit of connections bounds: one at a time may use the threads. One that is cancelled before its turn costs
+    /// nothing, and gets <see cref="OperationCanceledException"/>.
+    /// </summary>
+    public static async Task<T> TakeTurnAsync<T>(Func<Task<T>> work, CancellationToken cancellation)
+    {
+        await Turn.WaitAsync(cancellation);
+        try
+        {
+            return await work();
+        }
+        finally
+        {
+            Turn.Release();
+        }
+    }
+
     /// <summary>The caller continues on its own scheduler.</summary>
     public static async Task<T> RunAsync<T>(Func<T> work)
     {

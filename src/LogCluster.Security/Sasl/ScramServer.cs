@@ -21,7 +21,8 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
     /// <summary>Real messages have some hundred characters. The first one stays in memory until the second arrives.</summary>
     private const int MessageLengthMax = 4_096;
 
-    private readonly byte[] _decoyKey = RandomNumberGenerator.GetBytes(32);
+    /// <summary>One for all listeners, as a real user has the same salt on all.</summary>
+    private static readonly byte[] DecoyKey = RandomNumberGenerator.GetBytes(32);
 
     /// <summary>Hashes the password with a fresh salt.</summary>
     public static ScramCredential CredentialOf(ScramMechanism mechanism, string password, int iterations = ScramCredential.IterationsMin)
@@ -82,12 +83,15 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
             return (await LoginThreads.RunAsync(() => CredentialOf(mechanism, token.Password)), token.Owner);
         if (!isToken && accounts.FindUser(name, mechanism) is { } credential)
             return (credential, new Identity(Principal.User(name)));
-        return (DecoyFor(name), null);
+        // A real token has a fresh salt for each login.
+        return (isToken ? DecoyWith(RandomNumberGenerator.GetBytes(32)) : DecoyFor(name), null);
     }
 
     /// <summary>An unknown user fails at the same step as a wrong password.</summary>
     private ScramCredential DecoyFor(string name) =>
-        new(HMACSHA256.HashData(_decoyKey, Encoding.UTF8.GetBytes(name)), new byte[mechanism.HashBytes], [], ScramCredential.IterationsMin);
+        DecoyWith(HMACSHA256.HashData(DecoyKey, Encoding.UTF8.GetBytes($"{mechanism.Name},{name}")));
+
+    private ScramCredential DecoyWith(byte[] salt) => new(salt, new byte[mechanism.HashBytes], [], ScramCredential.IterationsMin);
 
     private bool IsKeyOf(ScramCredential credential, byte[] clientKey) =>
         CryptographicOperations.FixedTimeEquals(mechanism.Hash(clientKey), credential.StoredKey);

@@ -33,7 +33,8 @@ internal static class HttpCaller
         var isAccepted = await node.LogInOverHttpAsync(
             AddressOf(context.Connection.RemoteIpAddress, context.Connection.RemotePort),
             user,
-            password
+            password,
+            context.RequestAborted
         );
         // A feature of the request hides that of the connection, and ends with the request.
         if (isAccepted)

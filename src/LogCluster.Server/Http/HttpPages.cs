@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net;
 using System.Text;
 using System.Text.Json;
 using LogCluster.Broker;
@@ -36,7 +37,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         if (path == "/metrics")
             return new(MetricsAsync(access));
         if (path == "/health/safe-to-stop")
-            return new(SafeToStopAsync(access, query, aborted));
+            return new(SafeToStopAsync(caller, access, query, aborted));
         return new(
             path switch
             {
@@ -65,9 +66,9 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
 
     /// <summary>
     /// <c>?wait=60</c> announces that the node will stop, and waits until it may, but at most for so many seconds: a preStop hook of
-    /// Kubernetes asks only once.
+    /// Kubernetes asks only once. A caller that may not announce it only waits.
     /// </summary>
-    private async Task<HttpPage> SafeToStopAsync(Access access, string query, CancellationToken aborted)
+    private async Task<HttpPage> SafeToStopAsync(Caller caller, Access access, string query, CancellationToken aborted)
     {
         var waitSeconds = 0;
         if (
@@ -82,9 +83,28 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
             return HttpPage.Json(400, $$"""{"error":"The only parameter is wait, with up to {{WaitSecondsMax}} seconds."}""");
         }
 
+        var limit = TimeSpan.FromSeconds(waitSeconds);
         var safety =
-            query.Length > 0 ? await node.WaitForStopAsync(TimeSpan.FromSeconds(waitSeconds), aborted) : await node.CheckStopAsync();
+            query.Length > 0 && MayAnnounceStop(caller, access.IsNode)
+                ? await node.WaitForStopAsync(limit, aborted)
+                : await WatchStopAsync(limit, aborted);
         return Health(access, "safe", ("reasons", safety.Reasons), ("interruptions", safety.Interruptions));
+    }
+
+    /// <summary>An announcement holds up the stops of other nodes.</summary>
+    internal static bool MayAnnounceStop(Caller caller, bool hasClusterAction) =>
+        hasClusterAction || (IPAddress.TryParse(caller.Host, out var address) && IPAddress.IsLoopback(address));
+
+    private async Task<StopSafety> WatchStopAsync(TimeSpan limit, CancellationToken aborted)
+    {
+        var started = TimeProvider.System.GetTimestamp();
+        while (true)
+        {
+            var safety = await node.CheckStopAsync();
+            if (safety.Reasons.Count == 0 || aborted.IsCancellationRequested || TimeProvider.System.GetElapsedTime(started) >= limit)
+                return safety;
+            await Task.Delay(TimeSpan.FromSeconds(1), CancellationToken.None);
+        }
     }
 
     /// <summary>Status 200 if the first list is empty, otherwise 503. Everybody gets the status: probes do not log in.</summary>

@@ -28,7 +28,10 @@ internal sealed class HttpsConnections(NodeAuthentication node)
             if (first.Buffer.IsEmpty)
                 return;
             plain.Input.AdvanceTo(first.Buffer.Start);
-            await LoginThreads.RunAsync(() => _tls.AcceptAsync(stream)).Unwrap();
+            // The turn ends when the handshake first waits for the peer.
+            await LoginThreads
+                .TakeTurnAsync(() => LoginThreads.RunAsync(() => _tls.AcceptAsync(stream)), connection.ConnectionClosed)
+                .Unwrap();
             connection.Features.Set(_tls.PrincipalOf(PeerCertificate.Of(stream.RemoteCertificate)));
         }
         catch (Exception e) when (e is IOException or OperationCanceledException)

@@ -4,6 +4,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Interop.Processes;
 using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
 using LogCluster.Protocol;
 using LogCluster.Security.Sasl;
 
@@ -55,6 +56,32 @@ public sealed class SaslTests : IAsyncLifetime
         Assert.Equal($"{mechanism}: The password of {user} is wrong.", await Server.NextRefusalAsync());
         Assert.Contains(Refused, await Server.TryAsync(Login(mechanism, "nobody", password)), StringComparison.Ordinal);
         Assert.Equal($"{mechanism}: The user or token is unknown.", await Server.NextRefusalAsync());
+    }
+
+    [Fact]
+    public async Task The_salt_of_an_unknown_user_varies_as_a_real_one_does()
+    {
+        var salt = await SaltAsync(ScramMechanism.Sha256);
+        Assert.Equal(salt, await SaltAsync(ScramMechanism.Sha256));
+        Assert.NotEqual(salt, await SaltAsync(ScramMechanism.Sha512), StringComparer.Ordinal);
+        Assert.NotEqual(salt, await SaltAsync(ScramMechanism.Sha256, ",tokenauth=true"), StringComparer.Ordinal);
+
+        async Task<string> SaltAsync(ScramMechanism mechanism, string extension = "") =>
+            (await new ScramServer(mechanism, Server).RespondAsync($"n,,n=nobody,r=abc{extension}")).Answer.Split(',')[1];
+    }
+
+    [Fact]
+    public async Task A_login_that_is_abandoned_before_its_turn_never_runs()
+    {
+        using var aborted = new CancellationTokenSource();
+        var slow = new TaskCompletionSource<bool>();
+        var first = LoginThreads.TakeTurnAsync(() => slow.Task, CancellationToken.None);
+        var second = LoginThreads.TakeTurnAsync(() => Task.FromResult(true), aborted.Token);
+        await aborted.CancelAsync();
+        var fault = await Record.ExceptionAsync(() => second);
+        slow.SetResult(true);
+        Assert.True(await first);
+        Assert.True(fault is OperationCanceledException);
     }
 
     [Fact]

@@ -11,6 +11,9 @@ internal static class HealthCommand
 {
     private const double DiskPercentMax = 95;
 
+    /// <summary>The longest wait that the page accepts.</summary>
+    private const int AnnouncedSecondsMax = 600;
+
     private static readonly TimeSpan WaitInterval = TimeSpan.FromSeconds(1);
 
     public static LogctlCommand Create(CommonOptions common)
@@ -31,6 +34,11 @@ internal static class HealthCommand
             Description = "Checks only whether this node may stop: partitions and controllers go on without it.",
             HelpName = "NODE",
         };
+        var announce = new Option<int?>("--announce-stop")
+        {
+            Description = "Tells the node with this HTTP port on 127.0.0.1 that it will stop, and checks that it may.",
+            HelpName = "PORT",
+        };
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "health",
@@ -44,9 +52,12 @@ internal static class HealthCommand
             wait,
             disk,
             stop,
+            announce,
             watch,
         }.WithAction(common, async context =>
         {
+            if (context.Get(announce) is { } port)
+                return await AnnounceStopAsync(context, port, context.Get(wait) is { } limit ? WaitOption.Parse(limit) : TimeSpan.Zero);
             Func<Task<IReadOnlyList<HealthCheck>>> run = () => RunAsync(context, context.Get(stop), context.Get(disk));
             if (context.Get(wait) is { } text)
                 return Show(context, await WaitAsync(context, WaitOption.Parse(text), run));
@@ -79,6 +90,29 @@ internal static class HealthCommand
             if (checks.All(check => check.IsHealthy) || Stopwatch.GetElapsedTime(started) + WaitInterval > patience)
                 return checks;
             await Task.Delay(WaitInterval, context.Cancellation);
+        }
+    }
+
+    /// <summary>For a preStop hook in an image without a shell: with an authorizer, the kubelet's own request announces nothing.</summary>
+    private static async Task<int> AnnounceStopAsync(CommandContext context, int port, TimeSpan patience)
+    {
+        var seconds = (int)Math.Min(patience.TotalSeconds, AnnouncedSecondsMax);
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { Timeout = TimeSpan.FromSeconds(seconds + 30) };
+        try
+        {
+            using var response = await http.GetAsync(
+                new Uri($"http://127.0.0.1:{port}/health/safe-to-stop?wait={seconds}"),
+                context.Cancellation
+            );
+            if (!response.IsSuccessStatusCode)
+                throw new LogctlException(
+                    $"The node may not stop: {(await response.Content.ReadAsStringAsync(context.Cancellation)).Trim()}"
+                );
+            return ExitCode.Done;
+        }
+        catch (Exception e) when (e is HttpRequestException or UriFormatException or { InnerException: TimeoutException })
+        {
+            throw new LogctlException($"No node responds over plain HTTP on 127.0.0.1:{port}: {e.Message}");
         }
     }
 

@@ -97,6 +97,7 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             inter.broker.listener.name=BROKER
             listener.name.controller.ssl.client.auth=required
             listener.name.broker.ssl.client.auth=required
+            listener.name.http.ssl.client.auth=requested
             sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512
             ssl.keystore.type=PEM
             ssl.keystore.location={PathOf($"node-{id}/node.pem")}
