@@ -94,7 +94,7 @@ public sealed partial class Connection : IDisposable
     /// <summary>
     /// Set before the start for a connection on trial: judges its first request after any login. False ends the connection.
     /// </summary>
-    internal Func<PooledBuffer, bool>? IsAdmitted { get; set; }
+    internal Func<PooledBuffer, bool>? MayUseReservation { get; set; }
 
     /// <summary>Null on a listener without TLS and SASL.</summary>
     internal IConnectionGuard? Guard { get; init; }
@@ -161,7 +161,7 @@ public sealed partial class Connection : IDisposable
         while (await _channel.ReceiveAsync() is { } frame)
         {
             Volatile.Write(ref _lastActivity, _time.GetTimestamp());
-            if (IsAdmitted is not null && Guard is null)
+            if (MayUseReservation is not null && Guard is null)
                 EndTrial(frame);
 
             // A request that waited may have muted the connection while this frame was being read.
@@ -178,7 +178,7 @@ public sealed partial class Connection : IDisposable
                 await WaitForMemoryAsync(frame);
             var reply = Guard is null ? null : await InspectAsync(Guard, frame);
             // Only the login shows whether the peer is a node, and ApiVersions comes before it.
-            if (IsAdmitted is not null && reply is null && frame.Span is not [0, (byte)ApiKey.ApiVersions, ..])
+            if (MayUseReservation is not null && reply is null && frame.Span is not [0, (byte)ApiKey.ApiVersions, ..])
                 EndTrial(frame);
             if (reply is null)
                 await _processor.ReadyAsync();
@@ -198,8 +198,8 @@ public sealed partial class Connection : IDisposable
 
     private void EndTrial(PooledBuffer frame)
     {
-        var isAdmitted = IsAdmitted!(frame);
-        IsAdmitted = null;
+        var isAdmitted = MayUseReservation!(frame);
+        MayUseReservation = null;
         if (isAdmitted)
             return;
         frame.Dispose();

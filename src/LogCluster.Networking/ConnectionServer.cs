@@ -121,7 +121,7 @@ public sealed partial class ConnectionServer(
 
     private bool TryAddOnTrial(Connection connection, string limit)
     {
-        connection.IsAdmitted = frame => EndTrial(connection, limit, processor.IsFromNode(frame, connection));
+        connection.MayUseReservation = frame => EndTrial(connection, limit, processor.IsFromNode(frame, connection));
         if (_places.TryAddOnTrial(connection, limit, _limits))
             return true;
         // Silent connections must not keep the reserved places, either.

@@ -66,7 +66,7 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
 
         private void Admit(Identity identity)
         {
-            Caller = Caller with { Principal = identity.Principal, IsTokenAuthenticated = identity.IsDelegated };
+            Caller = Caller with { Principal = identity.Principal, IsTokenAuthenticated = identity.IsTokenAuthenticated };
             channel.Restrict(null);
             _isAdmitted = true;
         }

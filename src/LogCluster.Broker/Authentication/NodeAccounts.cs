@@ -27,7 +27,7 @@ internal sealed class NodeAccounts(Func<CredentialsImage> credentials, string? t
         var expiryMs = Math.Clamp(token.ExpirationTimestamp, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds());
         return (
             Convert.ToBase64String(CredentialsImage.HmacOf(id, tokenSecret)),
-            new Identity(owner, DateTimeOffset.FromUnixTimeMilliseconds(expiryMs), IsDelegated: true)
+            new Identity(owner, DateTimeOffset.FromUnixTimeMilliseconds(expiryMs), IsTokenAuthenticated: true)
         );
     }
 }

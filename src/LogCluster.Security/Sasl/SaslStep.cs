@@ -19,7 +19,7 @@ public abstract record SaslStep(string Answer)
 
 /// <summary>The user that a login has proven.</summary>
 /// <param name="ExpiresAt">Of a token; null for a password.</param>
-public sealed record Identity(Principal Principal, DateTimeOffset? ExpiresAt = null, bool IsDelegated = false);
+public sealed record Identity(Principal Principal, DateTimeOffset? ExpiresAt = null, bool IsTokenAuthenticated = false);
 
 /// <summary>The names that mechanisms and their messages share.</summary>
 public static class SaslNames

@@ -55,11 +55,11 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
         var (header, clientNonce) = ($"{binding},{authorizationId},", nonce[2..]);
         var fullNonce = clientNonce + ScramClient.NewNonce();
         var challenge = $"r={fullNonce},s={Convert.ToBase64String(credential.Salt)},i={credential.Iterations}";
-        var begun = new Begun(header, clientNonce, fullNonce, $"{message[header.Length..]},{challenge}", credential, identity);
+        var begun = new PendingLogin(header, clientNonce, fullNonce, $"{message[header.Length..]},{challenge}", credential, identity);
         return new SaslStep.Challenge(challenge, last => Task.FromResult<SaslStep>(Finish(begun, last)));
     }
 
-    private SaslStep.Success Finish(Begun begun, string message)
+    private SaslStep.Success Finish(PendingLogin begun, string message)
     {
         var clientKey = new byte[mechanism.HashBytes];
         if (Split(message) is not [['c', '=', .. var binding], ['r', '=', .. var nonce], .., ['p', '=', .. var proof]])
@@ -98,7 +98,7 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
 
     private static string[] Split(string message) => message.Length <= MessageLengthMax ? message.Split(',') : [];
 
-    private sealed record Begun(
+    private sealed record PendingLogin(
         string Header,
         string ClientNonce,
         string Nonce,

@@ -96,7 +96,7 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
         name.StartsWith('a') ? ScramServer.CredentialOf(mechanism, Password) : null;
 
     public (string Password, Identity Owner)? FindToken(string id) =>
-        id == "token" ? (Password, new Identity(Principal.User("owner"), _tokenExpiry, IsDelegated: true)) : null;
+        id == "token" ? (Password, new Identity(Principal.User("owner"), _tokenExpiry, IsTokenAuthenticated: true)) : null;
 
     public RequestRun Start(PooledBuffer frame, Connection connection)
     {

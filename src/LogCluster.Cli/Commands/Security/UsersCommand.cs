@@ -46,6 +46,8 @@ internal static class UsersCommand
             var user = context.Get(name);
             if ((await context.Admin.Users.ListAsync()).Contains(user) == isNew)
                 throw isNew ? new LogctlException($"User {user} exists. See: logctl users password --help") : Unknown(user);
+            if (isNew && user.StartsWith("User:", StringComparison.Ordinal))
+                throw new WrongCommandLineException("Write the name alone: only ACLs put User: before it.");
             if (isNew)
                 await RefuseTokenOwnerAsync(context, user);
             var password = source.Read(context);
