@@ -38,7 +38,7 @@ public sealed class TlsContext
                 ? new CipherSuitesPolicy(suites.Select(SuiteOf))
                 : throw new InvalidDataException("ssl.cipher.suites works only on Linux.");
             // A version without a suite fails every handshake, also those of the other version.
-            _protocols &= suites.Aggregate(SslProtocols.None, (versions, name) => versions | VersionOf(SuiteOf(name)));
+            _protocols &= ProtocolsOf([.. suites.Select(name => VersionOf(SuiteOf(name)))]);
             if (_protocols == SslProtocols.None)
                 throw new InvalidDataException("ssl.cipher.suites has no suite for a version in ssl.enabled.protocols.");
         }
@@ -177,7 +177,7 @@ public sealed class TlsContext
     }
 
     /// <summary>The numbers of the suites of TLS 1.3 begin with 0x13 (RFC 8446, B.4).</summary>
-    private static SslProtocols VersionOf(TlsCipherSuite suite) => ProtocolsOf([(int)suite >> 8 == 0x13 ? "TLSv1.3" : "TLSv1.2"]);
+    private static string VersionOf(TlsCipherSuite suite) => (int)suite >> 8 == 0x13 ? "TLSv1.3" : "TLSv1.2";
 
     private static TlsCipherSuite SuiteOf(string name) =>
         Enum.TryParse<TlsCipherSuite>(name, out var suite)

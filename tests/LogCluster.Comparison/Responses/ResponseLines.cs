@@ -16,6 +16,7 @@ internal sealed class ResponseLines
     /// <summary>Fields that identify an item of a list. The first one that the item has is its key.</summary>
     private static readonly string[] Keys =
     [
+        "Mechanism",
         "TopicName",
         "Topic",
         "Name",

@@ -10,6 +10,9 @@ namespace LogCluster.Simulation.Reloads;
 /// <param name="ignored">Names of fields and properties, without a leading underscore, that no file holds.</param>
 internal sealed class StateFields(params string[] ignored)
 {
+    /// <summary>A cycle would otherwise take all the memory of the machine.</summary>
+    private const int PathLengthMax = 4_000;
+
     private readonly SortedDictionary<string, string> _values = new(StringComparer.Ordinal);
 
     public StateFields Add(string path, object? value)
@@ -26,6 +29,9 @@ internal sealed class StateFields(params string[] ignored)
                 foreach (var (index, item) in items.Cast<object?>().Index())
                     Add($"{path}[{index}]", item);
                 break;
+            case var _ when value.GetType() is { IsGenericType: true } type && type.GetGenericTypeDefinition() == typeof(Lazy<>):
+                // An index of other fields, which only one of the two states may have built.
+                break;
             default:
                 AddFields(path, value);
                 break;
@@ -36,6 +42,8 @@ internal sealed class StateFields(params string[] ignored)
 
     private void AddFields(string path, object value)
     {
+        if (path.Length > PathLengthMax)
+            throw new InvalidOperationException($"The state refers to itself: {path}");
         foreach (var field in value.GetType().GetFields(BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic))
         {
             // The compiler names the field of a property <Name>k__BackingField.
