@@ -285,14 +285,7 @@ internal sealed partial class MetadataQuorum : IDisposable
         var timeout = TimeSpan.FromMilliseconds(timers.RequestTimeoutMs);
         var client = OpenClient("registration", timeout, timeout, waitsUntilApplied: false);
         _incarnation = Uuid.Random(_runtime.OwnRandom());
-        var registration = new ControllerRegistration(
-            Raft,
-            _cache,
-            _metadataLoader.Applied,
-            client,
-            _settings,
-            _incarnation
-        );
+        var registration = new ControllerRegistration(Raft, _cache, _metadataLoader.Applied, client, _settings, _incarnation);
         _ = _runtime.Loops.RunAsync("controller registration", registration.RunAsync);
         var membership = _membership = new VoterMembership(
             Raft,
