@@ -138,10 +138,11 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         using var owner = await ConnectAsync(node.Ssl, ByCertificate);
         var request = new CreateDelegationTokenRequest { MaxLifetimeMs = -1 };
         using var token = await owner.SendAsync(request, 2, GuardedListener.Patience);
+        var password = Convert.ToBase64String(token.Body.Hmac.Span);
         string[] login =
         [
             .. node.Login("SCRAM-SHA-512"),
-            $"{GuardedListener.Jaas} username={token.Body.TokenId} password={Convert.ToBase64String(token.Body.Hmac.Span)} tokenauth=true;",
+            $"{GuardedListener.Jaas} username={token.Body.TokenId} password='{password}' tokenauth=true;",
         ];
         await node.Logctl(node.Sasl, login, "topics", "create", "delegated").OutputAsync();
         using var bearer = await ConnectAsync(node.Sasl, login);
