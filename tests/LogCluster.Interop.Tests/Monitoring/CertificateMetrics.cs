@@ -10,6 +10,7 @@ namespace LogCluster.Interop.Monitoring;
 internal sealed class CertificateMetrics : IAsyncDisposable
 {
     private readonly HttpListener _listener = new();
+    private readonly CancellationTokenSource _stop = new();
     private readonly Task _serving;
     private volatile string _text = "";
 
@@ -32,17 +33,17 @@ internal sealed class CertificateMetrics : IAsyncDisposable
 
     private async Task ServeAsync()
     {
-        while (_listener.IsListening)
+        while (!_stop.IsCancellationRequested)
         {
             try
             {
-                using var response = (await _listener.GetContextAsync()).Response;
+                using var response = (await _listener.GetContextAsync().WaitAsync(_stop.Token)).Response;
                 response.ContentType = "text/plain; version=0.0.4";
                 var body = Encoding.UTF8.GetBytes(_text);
                 response.ContentLength64 = body.Length;
-                await response.OutputStream.WriteAsync(body);
+                await response.OutputStream.WriteAsync(body, _stop.Token);
             }
-            catch (Exception e) when (e is HttpListenerException or InvalidOperationException or IOException)
+            catch (Exception e) when (e is HttpListenerException or InvalidOperationException or IOException or OperationCanceledException)
             {
                 // The scrape timed out, or the test is over.
             }
@@ -51,7 +52,9 @@ internal sealed class CertificateMetrics : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        _listener.Close();
+        await _stop.CancelAsync();
         await _serving;
+        _listener.Close();
+        _stop.Dispose();
     }
 }
