@@ -74,7 +74,18 @@ public sealed class LostMajorityTests
         Assert.Contains("could not be checked: no leader for 1 of 1", health["groups"], StringComparison.Ordinal);
         Assert.Contains("could not be checked: no leader for 1 of 1", health["transactions"], StringComparison.Ordinal);
 
-        var elected = (await logctl.RunAsync($"{GoOn} -o jsonl")).Succeeded().Objects;
+        // Right after its start, the controller may not know yet where the logs end.
+        var election = await logctl.RunAsync($"{GoOn} -o jsonl");
+        for (var clock = Stopwatch.StartNew(); AsksToTryAgain(election) && clock.Elapsed < Patience; )
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(500));
+            election = await logctl.RunAsync($"{GoOn} -o jsonl");
+        }
+
+        var elected = election.Succeeded().Objects;
         Assert.Equal(["elected", "elected", "elected"], elected.Select(row => row.GetProperty("result").GetString()));
     }
+
+    private static bool AsksToTryAgain(CommandResult result) =>
+        result.Lines.Any(line => line.Contains("Try again in a few seconds", StringComparison.Ordinal));
 }
