@@ -166,7 +166,7 @@ public sealed class BrokerNode(
         return settings.WithOwnDefaults(config);
     }
 
-    /// <summary>What a caller may do on a page over HTTP. From any thread.</summary>
+    /// <summary>Returns the permissions of a caller on an HTTP page. Thread-safe.</summary>
     public Access AccessOf(Caller caller, string page) => new(Authorizer, caller, page);
 
     /// <summary>Updates the metrics that are not counted as things happen. Call it before metrics are read. From any thread.</summary>

@@ -22,7 +22,7 @@ public interface IConnectionGuard
     ValueTask<GuardReply?> InspectAsync(PooledBuffer frame);
 }
 
-/// <summary>What a guard says to a frame that it does not let pass.</summary>
+/// <summary>The response of a guard to a frame that it intercepts.</summary>
 /// <param name="Response">Null sends nothing.</param>
 /// <param name="IsLast">The connection ends after the response.</param>
 public sealed record GuardReply(WireWriter? Response, bool IsLast = false);

@@ -9,7 +9,7 @@ namespace LogCluster.Networking;
 /// </summary>
 public interface IDialer
 {
-    /// <summary>What <see cref="BrokerClient"/> runs before its first request; null for a listener without SASL.</summary>
+    /// <summary><see cref="BrokerClient"/> runs this login before its first request; null for a listener without SASL.</summary>
     ILogin? Login => null;
 
     /// <summary>Opens an outgoing connection; throws <see cref="IOException"/> when the peer does not respond.</summary>

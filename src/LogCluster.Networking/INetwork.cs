@@ -91,7 +91,7 @@ public readonly record struct IncomingFrame(int HeldBytes, int ReceivedBytes);
 /// <param name="Budget">For all but small frames, so that strangers cannot take the memory of clients.</param>
 public sealed record FrameRestriction(int BytesMax, MemoryBudget Budget);
 
-/// <summary>What a verified certificate says.</summary>
+/// <summary>The subject and the validity period of a verified certificate.</summary>
 public sealed record PeerCertificate(X500DistinguishedName Subject, DateTimeOffset NotBefore, DateTimeOffset NotAfter)
 {
     public static PeerCertificate? Of(X509Certificate? certificate) =>

@@ -5,7 +5,7 @@ using LogCluster.Security.Tls;
 
 namespace LogCluster.Security;
 
-/// <summary>What a client, or a node as the client of another, shows to one listener. Thread-safe.</summary>
+/// <summary>The TLS and SASL settings with which a client or a node connects to one listener. Thread-safe.</summary>
 public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
 {
     public static ClientSecurity None { get; } = new(Tls: null, Sasl: null);

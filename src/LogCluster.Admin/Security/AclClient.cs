@@ -74,7 +74,7 @@ public sealed class AclClient(Cluster cluster)
     }
 }
 
-/// <summary>What the cluster would decide.</summary>
+/// <summary>The decision that the cluster's authorizer would make.</summary>
 /// <param name="KnowsSettings">
 /// False if the broker hides the authorizer's settings, as Kafka does. The decision then assumes their defaults.
 /// </param>

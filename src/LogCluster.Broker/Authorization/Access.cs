@@ -4,7 +4,7 @@ using LogCluster.Core.Security;
 namespace LogCluster.Broker.Authorization;
 
 /// <summary>
-/// What one caller may do. Each call uses the ACLs of that moment. <c>Check</c> is for what the caller asked for, and audits a denial;
+/// Authorizes one caller. Each call uses the current ACLs. <c>Check</c> is for resources that the caller named, and audits a denial;
 /// <c>Allows</c> is silent, for filters and alternatives. Thread-safe.
 /// </summary>
 public readonly struct Access

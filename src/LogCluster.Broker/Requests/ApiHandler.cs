@@ -164,7 +164,7 @@ internal sealed class RequestContext(
     /// <summary>For a request that goes on to the controller.</summary>
     public ClientCall Call => new(Caller, ClientId, Version);
 
-    /// <summary>Changes are audited on a node with an authorizer, and for every caller with a name.</summary>
+    /// <summary>The node audits a change if it has an authorizer, or if the caller has logged in.</summary>
     public bool IsAudited => Table.Authorizer.Policy is not null || Caller.Principal != Principal.Anonymous;
 
     /// <summary>

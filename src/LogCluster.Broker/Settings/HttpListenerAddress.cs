@@ -14,8 +14,8 @@ public static class HttpListenerAddress
     public static bool HasTls(string text) => text.StartsWith(TlsScheme, StringComparison.Ordinal);
 
     /// <summary>
-    /// HOST:PORT, :PORT for every address of the machine, or [IPv6]:PORT, each also after http:// or https://. Throws with one plain
-    /// sentence for anything else.
+    /// Parses HOST:PORT, [IPv6]:PORT or :PORT, which means all addresses of the machine. The text may begin with http:// or https://.
+    /// Throws if it has another form.
     /// </summary>
     public static PeerAddress Parse(string text)
     {

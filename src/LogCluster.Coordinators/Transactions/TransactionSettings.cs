@@ -3,7 +3,7 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Transactions;
 
-/// <summary>What the transaction coordinator takes from the configuration of its node. Immutable.</summary>
+/// <summary>The node's settings for its transaction coordinator. Immutable.</summary>
 public sealed record TransactionSettings
 {
     public int TimeoutMsMax { get; init; } = 900_000;

@@ -42,7 +42,7 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
     public override string ToString() => string.Join(' ', Parts.Select(part => $"{part.Type}/{part.Name ?? "*"}"));
 }
 
-/// <summary>What a quota limits, with Kafka's names. Each is a rate for one second on one node.</summary>
+/// <summary>Kafka's names of the quotas. Each is a rate for one second on one node.</summary>
 public static class QuotaKeys
 {
     public const string Produce = "producer_byte_rate";

@@ -7,8 +7,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// The sessions of the brokers, which only the leading controller tracks. No record holds them. A new active controller assumes a full
-/// session for every unfenced broker, and probes them at once (ControllerTakeover). Used by the controller's commands only.
+/// The sessions of the brokers, which only the leading controller tracks. No record holds them. A new active controller gives each
+/// unfenced broker a new session, and probes it at once (ControllerTakeover). Only the controller's commands use this class.
 /// </summary>
 internal sealed class BrokerSessions
 {

@@ -3,7 +3,7 @@ using LogCluster.Core.Security;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// What clients have used of their quotas. Those that agree in the parts that a quota's entity has share an account. Clients choose their
+/// Tracks quota usage. Clients share an account if they have the same values for the parts of a quota's entity. Clients choose their
 /// ids, so the accounts have a limit: beyond it all newcomers under one quota share one. For one thread at a time.
 /// </summary>
 /// <param name="isIdle">Whether a new account would be as good at this time, in ms.</param>

@@ -31,7 +31,7 @@ public sealed class LeaderAppends
 
     /// <summary>
     /// Null when the batch may be appended at once. For the first batch of a transaction the coordinator has to verify that the partition
-    /// belongs to it, and the guard is then passed to <see cref="Append(Memory{byte}, short, short, VerificationGuard?)"/>.
+    /// belongs to it. The caller then passes the guard to <see cref="Append(Memory{byte}, short, short, VerificationGuard?)"/>.
     /// </summary>
     public VerificationGuard? StartVerification(ReadOnlySpan<byte> records)
     {

@@ -6,7 +6,7 @@ namespace LogCluster.Server.Development;
 internal static class DevCluster
 {
     /// <summary>Returns the exit code, after all nodes have ended.</summary>
-    /// <param name="arguments">The user's arguments for every node. They override the settings of the layout.</param>
+    /// <param name="arguments">Each node gets these arguments. They override the settings of the layout.</param>
     /// <param name="stop">Completes when the nodes must stop cleanly.</param>
     /// <param name="kill">Completes when the user no longer waits for that.</param>
     public static async Task<int> RunAsync(DevLayout layout, IReadOnlyList<string> arguments, Task stop, Task kill)

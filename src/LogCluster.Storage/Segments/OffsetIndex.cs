@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Tells where to start searching for an offset. It has one entry for every <c>index.interval.bytes</c>: the last offset of a batch,
+/// Tells where to start searching for an offset. Entries lie <c>index.interval.bytes</c> apart. Each has the last offset of a batch,
 /// relative to the segment's base offset, and its position. Results are hints: the caller checks that a batch starts there.
 /// </summary>
 internal sealed class OffsetIndex(IDisk disk, SegmentFile name, long baseOffset, int bytesMax) : IDisposable

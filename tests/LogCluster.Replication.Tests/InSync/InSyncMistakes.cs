@@ -16,7 +16,7 @@ internal static class InSyncMistakes
             ["lets a replica join before it has what is committed"] = new JoinsAtOnce(),
             ["lets a replica join a new leader at its old high watermark"] = new JoinsAtOldHighWatermark(),
             ["believes the leader's high watermark beyond its own log"] = new BelievesMoreThanItHas(),
-            ["counts an offset of which it is not told that it is there"] = new CountsNonMembers(),
+            ["waits for the replicas outside the ISR instead of its members"] = new CountsNonMembers(),
         };
 
     private sealed class WaitsForNoReplica : InSyncRules
