@@ -83,10 +83,13 @@ public sealed class TransactionTests
         }
     }
 
-    [Fact]
-    public void A_transaction_stays_aborted_when_the_rebuild_of_its_index_meets_a_marker_with_a_wrong_checksum()
+    [Theory]
+    [InlineData(RecordBatchLayout.HeaderSizeBytes + 2, 0x55)]
+    [InlineData(RecordBatchLayout.AttributesAt + 1, 0x10)] // Looks like data of the transaction.
+    [InlineData(RecordBatchLayout.AttributesAt + 1, 0x00)] // Looks like data outside it.
+    public void A_transaction_stays_aborted_when_the_rebuild_of_its_index_meets_a_marker_with_a_wrong_checksum(int at, byte value)
     {
-        var test = WithLostMarker((file, markerAt) => file.Write(markerAt + RecordBatchLayout.HeaderSizeBytes + 2, [0x55]));
+        var test = WithLostMarker((file, markerAt) => file.Write(markerAt + at, [value]));
         test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
         AssertStillAborted(test);
     }

@@ -254,17 +254,18 @@ internal sealed class LogLoader
             segment.Transactions.StartRebuild();
         segment.StartIndexes();
         var scan = new SegmentScan(segment, fileBytes, nextBase, Math.Max(_options.RecoveryPoint, _options.HighWatermark), mayTruncate);
-        var hasDamagedMarker = false;
+        var hasDamagedBatch = false;
         scan.Run(_epochs.Entries, reader =>
         {
-            hasDamagedMarker |= reader.Header.IsControl && !reader.IsCrcValid;
+            // Any damaged batch may have been a marker, because the damage can be in its flags. A scan that may truncate stops before it.
+            hasDamagedBatch |= !mayTruncate && !reader.IsCrcValid;
             segment.AddToIndexes(reader.Header);
             ProducerReplay.Apply(_producers, segment, reader, _options.NowMs);
             CheckEpoch(reader.Header.LeaderEpoch, reader.Header.BaseOffset);
         });
         var endOffset = scan.EndOffset;
         // The stored entries know more than markers that cannot be read. Without them aborted records would look committed.
-        var unreadFrom = hasDamagedMarker ? segment.BaseOffset : endOffset;
+        var unreadFrom = hasDamagedBatch ? segment.BaseOffset : endOffset;
         var keptAborts = knownAborts.Where(transaction => transaction.LastOffset >= unreadFrom && transaction.LastOffset < nextBase);
         if (mayTruncate)
             segment.Transactions.WriteUnlessFull();
@@ -290,7 +291,7 @@ internal sealed class LogLoader
 
         _producers.EndOffset = _producersOffset = endOffset;
         // The snapshot of the next segment knows what the unread part did to the producers.
-        if (!mayTruncate && (hasDamagedMarker || scan.EndOffset < nextBase))
+        if (!mayTruncate && (hasDamagedBatch || scan.EndOffset < nextBase))
             _producersOffset = -1;
         _report.SegmentsChecked++;
         _report.IndexesRebuilt++;
