@@ -36,7 +36,7 @@ internal static class HealthCommand
         };
         var announce = new Option<int?>("--announce-stop")
         {
-            Description = "Tells the node with this HTTP port on 127.0.0.1 that it will stop, and checks that it may.",
+            Description = "Tells the node with this plain HTTP port on 127.0.0.1 that it will stop, and checks that it may.",
             HelpName = "PORT",
         };
         var watch = WatchOption.Create();
