@@ -138,6 +138,9 @@ public enum ErrorCode : short
     StreamsInvalidTopologyEpoch = 131,
     StreamsTopologyFenced = 132,
     ShareSessionLimitReached = 133,
+    GroupDeletionFailed = 134,
+    StreamsTopologyDescriptionUpdateFailed = 135,
+    ControllerIdNotRegistered = 136,
 }
 
 /// <summary>Properties that the protocol assigns to an <see cref="ErrorCode"/>.</summary>

@@ -33,14 +33,14 @@ internal static class TransactionalCommits
         if (entry?.Modern is not null)
             return ErrorCode.UnknownMemberId;
         if (entry?.Classic is not { } group)
-            return request.GenerationId < 0 ? ErrorCode.None : ErrorCode.IllegalGeneration;
-        if (request.GenerationId < 0 && request.MemberId.Length == 0 && request.GroupInstanceId is null)
+            return request.GenerationIdOrMemberEpoch < 0 ? ErrorCode.None : ErrorCode.IllegalGeneration;
+        if (request.GenerationIdOrMemberEpoch < 0 && request.MemberId.Length == 0 && request.GroupInstanceId is null)
             return ErrorCode.None;
-        if (request.GenerationId < 0 && group.State == ClassicGroupState.Empty)
+        if (request.GenerationIdOrMemberEpoch < 0 && group.State == ClassicGroupState.Empty)
             return ErrorCode.None;
         if (group.Validate(request.MemberId, request.GroupInstanceId) is var error and not ErrorCode.None)
             return error;
-        return rules.IsCurrent(request.GenerationId, group.Generation) ? ErrorCode.None : ErrorCode.IllegalGeneration;
+        return rules.IsCurrent(request.GenerationIdOrMemberEpoch, group.Generation) ? ErrorCode.None : ErrorCode.IllegalGeneration;
     }
 
     private static ErrorCode Commit(

@@ -2,7 +2,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Metadata.Configuration;
 
-/// <summary>Every configuration key of Kafka 4.3 and LogCluster. Immutable; loaded once from the embedded table.</summary>
+/// <summary>Every configuration key of Kafka 4.4 and LogCluster. Immutable; loaded once from the embedded table.</summary>
 public static class ConfigTable
 {
     private static readonly Dictionary<(ConfigScope Scope, string Name), ConfigDefinition> ByName = Load();

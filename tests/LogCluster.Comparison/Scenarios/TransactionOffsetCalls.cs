@@ -102,7 +102,7 @@ internal static class TransactionOffsetCalls
         const string Group = "transacted members";
         calls.AddProducer(Id);
         calls.Add("a generation of a group that does not exist", CommitVersion, peer =>
-            Commit(peer, Id, Group, (Topic, 0, 1)).With(request => (request.MemberId, request.GenerationId) = ("m", 1))
+            Commit(peer, Id, Group, (Topic, 0, 1)).With(request => (request.MemberId, request.GenerationIdOrMemberEpoch) = ("m", 1))
         );
         calls.Add("a member without a generation of a group that does not exist", CommitVersion, peer =>
             Commit(peer, Id, "another group", (Topic, 0, 1)).With(request => request.MemberId = "m")
@@ -117,10 +117,10 @@ internal static class TransactionOffsetCalls
         calls.Add("of a member without a generation", CommitVersion, peer => OfMember(peer, -1, null));
         calls.Add("of an instance that is none", CommitVersion, peer => OfMember(peer, 1, "instance"));
         calls.Add("of an unknown member", CommitVersion, peer =>
-            Commit(peer, Id, Group, (Topic, 0, 2)).With(request => (request.MemberId, request.GenerationId) = ("somebody", 1))
+            Commit(peer, Id, Group, (Topic, 0, 2)).With(request => (request.MemberId, request.GenerationIdOrMemberEpoch) = ("somebody", 1))
         );
         calls.Add("of a generation without a member", CommitVersion, peer =>
-            Commit(peer, Id, Group, (Topic, 0, 2)).With(request => request.GenerationId = 1)
+            Commit(peer, Id, Group, (Topic, 0, 2)).With(request => request.GenerationIdOrMemberEpoch = 1)
         );
         calls.Add("from outside of the group", CommitVersion, peer => Commit(peer, Id, Group, (Topic, 1, 3)));
         calls.Add("from outside of the group, of old", 2, peer => Commit(peer, Id, Group, (Topic, 1, 4)));
@@ -131,7 +131,7 @@ internal static class TransactionOffsetCalls
         TxnOffsetCommitRequest OfMember(Brokers.Peer peer, int generation, string? instance) =>
             Commit(peer, Id, Group, (Topic, 0, 2))
                 .With(request =>
-                    (request.MemberId, request.GenerationId, request.GroupInstanceId) = (peer.Member(Id), generation, instance)
+                    (request.MemberId, request.GenerationIdOrMemberEpoch, request.GroupInstanceId) = (peer.Member(Id), generation, instance)
                 );
     }
 

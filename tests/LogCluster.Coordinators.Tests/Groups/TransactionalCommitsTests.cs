@@ -32,7 +32,7 @@ public sealed class TransactionalCommitsTests
             GroupId = Group,
             ProducerId = producer,
             ProducerEpoch = 0,
-            GenerationId = generation ?? member?.GenerationId ?? -1,
+            GenerationIdOrMemberEpoch = generation ?? member?.GenerationId ?? -1,
             MemberId = memberId ?? member?.MemberId ?? "",
             GroupInstanceId = instanceId,
             Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = 0, CommittedOffset = offset }] }],

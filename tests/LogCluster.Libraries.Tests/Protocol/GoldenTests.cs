@@ -4,7 +4,7 @@ using LogCluster.Golden.Messages;
 
 namespace LogCluster.Protocol.Tests;
 
-/// <summary>The vectors under tests/golden/messages, written by Apache Kafka 4.3.1.</summary>
+/// <summary>The vectors under tests/golden/messages, written by Apache Kafka 4.4.0.</summary>
 public sealed class GoldenTests
 {
     private static readonly string Folder = Path.Combine(GoldenFiles.RepositoryRoot(), "tests", "golden", "messages");

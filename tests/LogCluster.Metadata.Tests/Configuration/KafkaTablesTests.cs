@@ -4,7 +4,7 @@ using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Metadata.Tests.Configuration;
 
-/// <summary>Compares the table of keys with Kafka 4.3.1's.</summary>
+/// <summary>Compares the table of keys with Kafka 4.4.0's.</summary>
 public sealed class KafkaTablesTests
 {
     /// <summary>The keys in the table "Defaults that differ" of the compatibility page, which gives a reason for each.</summary>
@@ -79,5 +79,5 @@ internal sealed class KafkaTablesFactAttribute : FactAttribute
 
     public static string Directory { get; } =
         Environment.GetEnvironmentVariable("LOGCLUSTER_KAFKA_TABLES")
-        ?? Path.Combine(Path.GetDirectoryName(Path.GetDirectoryName(GoldenFiles.Root))!, "..", "shared", "reference", "kafka-tables");
+        ?? Path.Combine(Path.GetDirectoryName(Path.GetDirectoryName(GoldenFiles.Root))!, "..", "shared", "reference", "kafka-4.4", "kafka-tables");
 }

@@ -236,7 +236,7 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
             ProducerId = _self.Id,
             ProducerEpoch = _self.Epoch,
             MemberId = member?.MemberId ?? "",
-            GenerationId = member?.Generation ?? -1,
+            GenerationIdOrMemberEpoch = member?.Generation ?? -1,
             Topics =
             [
                 new()
