@@ -47,7 +47,7 @@ internal sealed partial class NodeReplicas : IDisposable
             SetAside = LogOutdatedLogSetAside,
             DirectoryMissing = LogDirectoryMissing,
         };
-        var node = new PartEnvironment(self, config, runtime, Partitions, Replication, probe, metrics);
+        var node = new PartEnvironment(self, config, Live, runtime, Partitions, Replication, probe, metrics);
         Groups = new NodeGroups(node);
         Transactions = new NodeTransactions(node, Groups.Coordinator);
         _parts = [Groups, Transactions, new NodeUpkeep(node, changed, Live)];

@@ -112,8 +112,12 @@ public sealed class HostTimers : IDisposable
         _wake();
     }
 
+    /// <summary>Changes whenever the machine loses its derived state.</summary>
+    internal int Generation { get; private set; }
+
     internal void CancelAll()
     {
+        Generation++;
         while (_queue.TryDequeue(out var timer, out _))
             timer.Disarm();
         _cancelled = 0;

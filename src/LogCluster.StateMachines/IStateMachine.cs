@@ -14,6 +14,9 @@ public interface IStateMachine
     /// </summary>
     bool HasDerivedState => false;
 
+    /// <summary>The host calls this once, before anything else.</summary>
+    void Attach(ICommandHost host) { }
+
     void Apply(AppliedRecord record);
 
     /// <summary>A transaction ended in this log: its pending records become valid now, or never do.</summary>

@@ -13,7 +13,7 @@ namespace LogCluster.StateMachines;
 /// <see cref="ExecuteAsync"/> and <see cref="Wake"/> may be called from any thread.
 /// </summary>
 #pragma warning disable CA1001 // The loop disposes batch builder and timers when it ends.
-public sealed class StateMachineHost<TMachine>
+public sealed class StateMachineHost<TMachine> : ICommandHost
 #pragma warning restore CA1001
     where TMachine : class, IStateMachine
 {
@@ -61,6 +61,7 @@ public sealed class StateMachineHost<TMachine>
     private volatile bool _isStopping;
     private bool _rejectsAppends;
     private bool _hasMore;
+    private bool _isApplying;
     private IDisposable? _commitWaiter;
     private Task? _loop;
 
@@ -72,6 +73,7 @@ public sealed class StateMachineHost<TMachine>
         Applied = new OffsetMonitor(time);
         _timers = new HostTimers(time, Wake);
         _applier = new LogApplier(log, machine, Applied);
+        machine.Attach(this);
     }
 
     /// <summary>The offset of the first record that the machine has not applied.</summary>
@@ -157,6 +159,19 @@ public sealed class StateMachineHost<TMachine>
         if (_loop is not null)
             await _loop;
     }
+
+    void ICommandHost.ApplyStep(IReadOnlyList<StateRecord> records)
+    {
+        if (_rejectsAppends)
+            throw TooFewInSync();
+        CheckSize(records);
+        _isApplying = true;
+        Apply(records);
+        _isApplying = false;
+    }
+
+    void ICommandHost.Offload<T>(Func<T> compute, Func<T?, Decision<NoReply>> onComputed) where T : class =>
+        OffloadedWork.Start(compute, onComputed, _timers, back => _mailbox.TryPost(new OwnCommand<TMachine>(back) { MayWrite = false }));
 
     private async Task RunAsync()
     {
@@ -380,6 +395,8 @@ public sealed class StateMachineHost<TMachine>
     private bool TryDecide(PendingCommand<TMachine> command)
     {
         Decision decision;
+        var from = _batch.RecordCount;
+        _isApplying = false;
         try
         {
             decision = command.Decide(_machine, _baseOffset + _batch.RecordCount);
@@ -387,18 +404,20 @@ public sealed class StateMachineHost<TMachine>
         }
         catch (Exception e)
         {
-            var failure = new CommandFailedException(e);
+            var isRejected = _rejectsAppends && e is IOException;
+            var failure = isRejected ? e : new CommandFailedException(e);
             command.Complete(failure);
-            if (FailureReport is null)
+            // A step that failed half-way has left the state unlike the batch, so the whole turn fails.
+            if (FailureReport is null || _isApplying)
                 throw;
-            if (e is not DecisionTooLargeException)
+            if (!isRejected && e is not DecisionTooLargeException)
                 FailureReport(e);
             _replies.FailLost(_decisions.SelectMany(decided => decided.Decision.Resolved ?? []).ToHashSet(), failure);
             return false;
         }
 
         _turn.Add(command);
-        CarryOut(decision);
+        CarryOut(decision, from);
         return true;
     }
 
@@ -411,20 +430,22 @@ public sealed class StateMachineHost<TMachine>
             throw new DecisionTooLargeException(bytes, _log.BatchBytesMax);
     }
 
-    private void CarryOut(in Decision decision)
+    private void Apply(IReadOnlyList<StateRecord> records)
     {
-        var from = _batch.RecordCount;
-        if (decision.Transaction is { } part)
-            Begin(part);
-        foreach (var record in decision.Records)
+        foreach (var record in records)
         {
             var offset = _baseOffset + _batch.RecordCount;
             _batch.Append(_timers.NowMs, record.Key, record.Value);
-            _machine.Apply(
-                new AppliedRecord(offset, _timers.NowMs, record.Key, record.Value) { TransactionalProducerId = _batch.ProducerId }
-            );
+            _machine.Apply(new AppliedRecord(offset, _timers.NowMs, record.Key, record.Value) { TransactionalProducerId = _batch.ProducerId });
         }
+    }
 
+    /// <param name="from">The number of records that the batch had before the command.</param>
+    private void CarryOut(in Decision decision, int from)
+    {
+        if (decision.Transaction is { } part)
+            Begin(part);
+        Apply(decision.Records);
         if (decision.Transaction is { Marker: { } marker } ended)
         {
             _machine.ApplyMarker(new AppliedMarker(_baseOffset, ended.ProducerId, marker.IsCommit));

@@ -19,7 +19,7 @@ internal abstract class CoordinatorContext(InternalTopic topic, NodeId self, Nod
     public NodeId Self => self;
 
     /// <summary>The newest image, which arrives before partitions and coordinators change their roles.</summary>
-    protected MetadataImage Image => replication.Image;
+    public MetadataImage Image => replication.Image;
 
     public bool IsAssigned(int partition) => Image.FindTopic(topic.Name)?.Partitions.GetValueOrDefault(partition)?.Leader == self;
 

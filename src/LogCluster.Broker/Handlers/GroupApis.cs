@@ -1,3 +1,4 @@
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
@@ -17,6 +18,26 @@ internal static class GroupApis
     private const int UnbudgetedBytesMax = 16 << 10;
 
     public static int BudgetedBytesOf(RequestContext context) => context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;
+
+    public static ClientIdentity ClientOf(RequestContext context) => new(context.ClientId ?? "", "/" + context.Connection.Remote.Host);
+
+    /// <summary>A member needs READ on its group, and DESCRIBE on each topic that it subscribes to.</summary>
+    public static Fault? CheckMember(Access access, string groupId, IEnumerable<string>? topics) =>
+        access.Check(AclOperation.Read, Resource.Group(groupId)) ?? topics?.Select(topic => access.Check(AclOperation.Describe, Resource.Topic(topic))).FirstOrDefault(fault => fault is not null);
+
+    /// <summary>A description of a group must not reveal topics that the caller may not see.</summary>
+    public static Fault? CheckVisible(Access access, IEnumerable<string> topics) =>
+        access.IsUnlimited || topics.Distinct(StringComparer.Ordinal).All(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)))
+            ? null : new(ErrorCode.TopicAuthorizationFailed, "The group has described topic(s) that the client is not authorized to describe.");
+
+    /// <summary>Null if the cluster serves groups of this type; otherwise UNSUPPORTED_VERSION with the way out.</summary>
+    public static Fault? CheckEnabled(BrokerEnvironment node, string type, string feature)
+    {
+        if (node.Metadata.Current.Features.GetValueOrDefault(feature) == 0)
+            return new(ErrorCode.UnsupportedVersion, $"This cluster has {feature} 0, so it serves no {type} groups. Raise it to 1.");
+        return node.Config.List("group.coordinator.rebalance.protocols").Contains(type, StringComparer.OrdinalIgnoreCase)
+            ? null : new(ErrorCode.UnsupportedVersion, $"This broker serves no {type} groups. Add {type} to group.coordinator.rebalance.protocols.");
+    }
 
     public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, MemoryBudget waiting) =>
         [
@@ -68,9 +89,8 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
 
     private async ValueTask<JoinGroupResponse> JoinAsync(JoinGroupRequest request, RequestContext context)
     {
-        // Java writes an address without a name like this.
-        var client = new ClientIdentity(context.ClientId ?? "", "/" + context.Connection.Remote.Host);
-        var joining = groups.JoinAsync(request, context.Version, client);
+        
+        var joining = groups.JoinAsync(request, context.Version, GroupApis.ClientOf(context));
         context.ReleaseRequest();
         var response = await joining;
         if (context.Version < NullProtocolVersion)

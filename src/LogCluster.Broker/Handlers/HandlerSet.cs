@@ -12,7 +12,8 @@ internal static class HandlerSet
         [
             .. OfEveryNode(node),
             .. GroupApis.Of(node.Groups, node.WaitingBudget),
-            .. TransactionApis.Of(node),
+            .. ConsumerGroupApis.Of(node),
+.. TransactionApis.Of(node),
             .. UnservedApis.All,
             new ProduceHandler(node),
             new FetchHandler(node, random),

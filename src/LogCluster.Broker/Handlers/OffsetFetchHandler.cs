@@ -26,7 +26,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
         if (context.Version < SeveralGroupsVersion)
             return await FetchOneAsync(request, context);
         var running = request
-            .Groups.Select(group => FetchAllowedAsync(group.GroupId, group.Topics, request.RequireStable, context))
+            .Groups.Select(group => FetchAllowedAsync(group, request.RequireStable, context))
             .ToList();
         var response = new OffsetFetchResponse();
         foreach (var group in running)
@@ -41,7 +41,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
             Name = topic.Name,
             PartitionIndexes = topic.PartitionIndexes,
         });
-        var group = await FetchAllowedAsync(request.GroupId, topics?.ToList(), request.RequireStable, context);
+        var group = await FetchAllowedAsync(new() { GroupId = request.GroupId, Topics = topics?.ToList() }, request.RequireStable, context);
         if (group.ErrorCode == ErrorCode.None)
             return new OffsetFetchResponse { Topics = [.. group.Topics.Select(topic => Downgrade(topic.Name, topic.Partitions))] };
         var rejected = new OffsetFetchResponse { ErrorCode = group.ErrorCode };
@@ -55,18 +55,16 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
         return rejected;
     }
 
-    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAllowedAsync(
-        string groupId,
-        List<OffsetFetchRequest.OffsetFetchRequestTopics>? asked,
+    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAllowedAsync(OffsetFetchRequest.OffsetFetchRequestGroup request,
         bool requireStable,
         RequestContext context
     )
     {
-        if (context.Access.Check(AclOperation.Describe, Resource.Group(groupId)) is { } fault)
-            return new() { GroupId = groupId, ErrorCode = fault.Code };
+        if (context.Access.Check(AclOperation.Describe, Resource.Group(request.GroupId)) is { } fault)
+            return new() { GroupId = request.GroupId, ErrorCode = fault.Code };
         var byId = context.Version >= TopicIdVersion;
-        var byDenial = asked?.ToLookup(topic => context.Access.CheckTopic(AclOperation.Describe, byId, topic.TopicId, topic.Name));
-        var group = await FetchAsync(groupId, byDenial?[null].ToList(), requireStable, byId);
+        var byDenial = request.Topics?.ToLookup(topic => context.Access.CheckTopic(AclOperation.Describe, byId, topic.TopicId, topic.Name));
+        var group = await FetchAsync(request, byDenial?[null].ToList(), requireStable, byId);
         if (byDenial is null)
             group.Topics.RemoveAll(topic => !context.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)));
         else if (group.ErrorCode == ErrorCode.None)
@@ -79,8 +77,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
         return group;
     }
 
-    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAsync(
-        string groupId,
+    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAsync(OffsetFetchRequest.OffsetFetchRequestGroup request,
         List<OffsetFetchRequest.OffsetFetchRequestTopics>? asked,
         bool requireStable,
         bool byId
@@ -107,7 +104,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
             }
         }
 
-        var group = await broker.Groups.FetchOffsetsAsync(groupId, known, requireStable);
+        var group = await broker.Groups.FetchOffsetsAsync(request.GroupId, known, requireStable, request.MemberId, request.MemberEpoch);
         if (asked is null)
             DropFormerTopics(group);
         if (group.ErrorCode != ErrorCode.None || !byId)

@@ -59,7 +59,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
                 return Respond(asked, id => Exists(id) ? refusal : ErrorCode.UnknownTopicOrPartition);
         }
 
-        var committed = await broker.Groups.CommitOffsetsAsync(request, guard, topic => image.FindTopic(topic)!.Id);
+        var committed = await broker.Groups.CommitOffsetsAsync(request, context.Version, guard, topic => image.FindTopic(topic)!.Id);
         var errors = committed
             .Topics.SelectMany(topic =>
                 topic.Partitions.Select(partition => (Id: new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode))

@@ -4,23 +4,11 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
 
-/// <summary>The APIs of group protocols that this version does not serve: consumer groups of KIP-848 and share groups of KIP-932.</summary>
+/// <summary>The APIs of group protocols that this version does not serve:  share groups of KIP-932.</summary>
 internal static class UnservedApis
 {
     public static IReadOnlyList<IApiHandler> All { get; } =
     [
-        new UnservedHandler<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse>((_, error) => new() { ErrorCode = error }),
-        new UnservedHandler<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>(
-            (request, error) =>
-                new()
-                {
-                    Groups = request.GroupIds.ConvertAll(groupId => new ConsumerGroupDescribeResponse.DescribedGroup
-                    {
-                        GroupId = groupId,
-                        ErrorCode = error,
-                    }),
-                }
-        ),
         new UnservedHandler<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>((_, error) => new() { ErrorCode = error }),
         new UnservedHandler<ShareGroupDescribeRequest, ShareGroupDescribeResponse>(
             (request, error) =>

@@ -3,6 +3,7 @@ using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Partitions;
 using LogCluster.Broker.Replication;
 using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
@@ -36,7 +37,7 @@ internal interface INodePart
 /// <param name="Metrics">Null on a node that measures nothing.</param>
 internal sealed record PartEnvironment(
     NodeId Self,
-    NodeConfig Config,
+    NodeConfig Config, LiveConfig Live,
     NodeRuntime Runtime,
     PartitionTable Partitions,
     NodeReplication Replication,

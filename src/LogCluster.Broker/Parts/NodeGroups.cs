@@ -2,7 +2,9 @@ using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Groups;
 using LogCluster.Broker.Logging;
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using Microsoft.Extensions.Logging;
@@ -27,6 +29,8 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
     }
 
     public GroupCoordinator Coordinator { get; }
+
+    public NodeConfig Config => _node.Live.Current;
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {

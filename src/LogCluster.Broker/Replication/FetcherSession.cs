@@ -11,10 +11,10 @@ internal sealed class FetcherSession
 {
     private const int FullEpoch = 0;
 
-    private readonly Dictionary<PartitionId, FetchRequest.FetchPartition> _wanted = [];
-    private readonly HashSet<PartitionId> _changed = [];
-    private readonly List<PartitionId> _sent = [];
-    private readonly SortedSet<PartitionId> _forgotten = [];
+    private readonly Dictionary<TopicIdPartition, FetchRequest.FetchPartition> _wanted = [];
+    private readonly HashSet<TopicIdPartition> _changed = [];
+    private readonly List<TopicIdPartition> _sent = [];
+    private readonly SortedSet<TopicIdPartition> _forgotten = [];
     private int _id;
     private int _epoch = FullEpoch;
     private bool _isDenied;
@@ -32,16 +32,16 @@ internal sealed class FetcherSession
     /// <summary>There are changes that the leader does not know.</summary>
     public bool HasChanges => _changed.Count > 0 || _forgotten.Count > 0;
 
-    public bool Contains(PartitionId key) => _wanted.ContainsKey(key);
+    public bool Contains(TopicIdPartition key) => _wanted.ContainsKey(key);
 
-    public void Set(PartitionId key, FetchRequest.FetchPartition position)
+    public void Set(TopicIdPartition key, FetchRequest.FetchPartition position)
     {
         _wanted[key] = position;
         _changed.Add(key);
         _forgotten.Remove(key);
     }
 
-    public void Forget(PartitionId key)
+    public void Forget(TopicIdPartition key)
     {
         if (!_wanted.Remove(key))
             return;

@@ -43,7 +43,7 @@ internal sealed partial class ReplicaFetcher(
     private readonly Lock _lock = new();
     private readonly List<(Partition Partition, LeaderEpoch? Epoch)> _assignments = [];
     private readonly OffsetMonitor _wakes = new(time);
-    private readonly Dictionary<PartitionId, FollowedPartition> _followed = [];
+    private readonly Dictionary<TopicIdPartition, FollowedPartition> _followed = [];
     private readonly PartitionQueue _outdated = new();
     private readonly List<Partition> _unsynced = [];
     private readonly FetcherSession _session = new();
@@ -105,7 +105,7 @@ internal sealed partial class ReplicaFetcher(
         {
             foreach (var (partition, epoch) in _assignments)
             {
-                var key = new PartitionId(partition.TopicId, partition.TopicPartition.Partition);
+                var key = new TopicIdPartition(partition.TopicId, partition.TopicPartition.Partition);
                 if (epoch is { } known)
                     _followed[key] = new FollowedPartition(partition, known, new Backoff(time, settings.BackoffMax));
                 else
@@ -287,7 +287,7 @@ internal sealed partial class ReplicaFetcher(
         {
             foreach (var answer in topic.Partitions)
             {
-                var key = new PartitionId(topic.TopicId, answer.PartitionIndex);
+                var key = new TopicIdPartition(topic.TopicId, answer.PartitionIndex);
                 if (_isStopping || !_followed.TryGetValue(key, out var followed))
                     continue;
                 _outdated.Add(key);

@@ -1,4 +1,7 @@
 using System.Globalization;
+using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Consumer;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
 using LogCluster.Protocol;
@@ -23,6 +26,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         get => _shards.PartitionCount;
         set => _shards.PartitionCount = value;
     }
+
+    /// <summary>The requests of consumer groups (KIP-848).</summary>
+    public ConsumerGroupService Consumers => new(this, context);
 
     /// <summary>For the simulator.</summary>
     internal IEnumerable<Shard<GroupStateMachine>> Shards => _shards.All;
@@ -77,7 +83,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         var join = JoinCommand.From(request, version, client, UniqueId());
         return await _shards.RunAsync(
             request.GroupId,
-            machine => machine.Join(join),
+            machine => machine.Decide(join.GroupId, (group, decision) => ClassicRequests.Join(group, join, decision)),
             error => JoinReplies.Rejected(join.MemberId, error),
             timeout: null
         );
@@ -90,7 +96,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         var sync = SyncCommand.From(request);
         return await _shards.RunAsync(
             sync.GroupId,
-            machine => machine.Sync(sync),
+            machine => machine.Decide(sync.GroupId, (group, decision) => ClassicRequests.Sync(group, sync, decision)),
             // The Java consumer throws on COORDINATOR_LOAD_IN_PROGRESS here. A load loses the rebalance anyway.
             error => new SyncGroupResponse
             {
@@ -105,12 +111,8 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         if (request.GroupId.Length == 0)
             return new HeartbeatResponse { ErrorCode = ErrorCode.InvalidGroupId };
         // While the group is being loaded, its members count as alive. An error would only make them join again.
-        return await _shards.RunAsync(
-            request.GroupId,
-            machine => machine.Heartbeat(request),
-            error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.None : error },
-            settings.CommitTimeout,
-            mayWrite: false
+        return await RunAsync(request.GroupId, (group, decision) => new HeartbeatResponse { ErrorCode = ClassicRequests.Heartbeat(group, request, decision) },
+error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.None : error }
         );
     }
 
@@ -120,7 +122,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             return new LeaveGroupResponse { ErrorCode = ErrorCode.InvalidGroupId };
         return await _shards.RunAsync(
             request.GroupId,
-            machine => machine.Leave(request),
+            machine => machine.Decide(request.GroupId, (group, decision) => decision.Reply(ClassicRequests.Leave(group, request, decision))),
             error => new LeaveGroupResponse { ErrorCode = error },
             settings.CommitTimeout
         );
@@ -137,7 +139,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <summary>
     /// Null when the group's partition knows the transaction already, or is led elsewhere. Otherwise the coordinator of the transaction has
-    /// to verify it before <see cref="CommitOffsetsAsync(TxnOffsetCommitRequest, VerificationGuard?, Func{string, Uuid})"/>.
+    /// to verify it before <see cref="CommitOffsetsAsync(TxnOffsetCommitRequest, short, VerificationGuard?, Func{string, Uuid})"/>.
     /// </summary>
     public VerificationGuard? StartVerification(TxnOffsetCommitRequest request) =>
         _shards.Find(request.GroupId)?.Log.Transactions?.StartVerification(request.ProducerId, request.ProducerEpoch);
@@ -145,8 +147,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// <summary>Commits offsets as part of a transaction: they count once the transaction has committed (KIP-98).</summary>
     /// <param name="topicIdOf">The current id of a topic. A later topic of the same name does not get its offsets.</param>
     public Task<TxnOffsetCommitResponse> CommitOffsetsAsync(
-        TxnOffsetCommitRequest request,
-        VerificationGuard? verified,
+        TxnOffsetCommitRequest request, short version, VerificationGuard? verified,
         Func<string, Uuid> topicIdOf
     )
     {
@@ -154,8 +155,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             _shards.PartitionOf(request.GroupId),
             (machine, log) =>
                 machine.CommitOffsets(
-                    request,
-                    log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None,
+                    request, version, log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None,
                     topicIdOf
                 ),
             error =>
@@ -184,14 +184,13 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     public Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchOffsetsAsync(
         string groupId,
         IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
-        bool requireStable
-    )
+        bool requireStable, string? memberId = null, int memberEpoch = -1)
     {
         return requireStable && _shards.Find(groupId)?.Log.HasFollowerContact == false
             ? Task.FromResult(Rejected(ErrorCode.CoordinatorLoadInProgress))
             : _shards.RunAsync(
                 groupId,
-                machine => machine.FetchOffsets(groupId, topics, requireStable),
+                machine => machine.FetchOffsets(groupId, topics, requireStable, memberId, memberEpoch),
                 Rejected,
                 settings.CommitTimeout,
                 mayWrite: false
@@ -236,29 +235,31 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             settings.CommitTimeout
         );
 
+    public async Task<DescribeGroupsResponse> DescribeGroupsAsync(DescribeGroupsRequest request, short version) =>
+        new() { Groups = await DescribeAsync(request.Groups, (id, group, _) => GroupDescriptions.Described(id, group, version), (id, error) => new() { GroupId = id, ErrorCode = error }) };
+
+    /// <summary>Null if the group does not exist, or this node cannot serve it now.</summary>
+    public Task<GroupSummary?> SummarizeAsync(string groupId) =>
+        RunAsync(groupId, (group, decision) => group is null ? null : new GroupSummary(group.Type, group.StateName, [.. group.Summarize(decision.Image)]), _ => null);
+
     /// <summary>
     /// Describes each group, in the order of the request. A repeated group is described once: its name takes a few bytes of the request,
     /// but its members may take megabytes of the response.
     /// </summary>
-    public async Task<DescribeGroupsResponse> DescribeGroupsAsync(DescribeGroupsRequest request, short version)
+    internal async Task<List<T>> DescribeAsync<T>(IEnumerable<string> groupIds, Func<string, Group?, GroupDecisionBuilder, T> describe, Func<string, ErrorCode, T> reject)
     {
-        var running = request
-            .Groups.Distinct(StringComparer.Ordinal)
-            .Select(groupId =>
-                _shards.RunAsync(
-                    groupId,
-                    machine => machine.Describe(groupId, version),
-                    error => new DescribeGroupsResponse.DescribedGroup { GroupId = groupId, ErrorCode = error },
-                    settings.CommitTimeout,
-                    mayWrite: false
-                )
-            )
-            .ToList();
-        var response = new DescribeGroupsResponse();
+        var running = groupIds.Distinct(StringComparer.Ordinal).Select(id => RunAsync(id, (group, decision) => describe(id, group, decision), error => reject(id, error))).ToList();
+        var described = new List<T>();
         foreach (var group in running)
-            response.Groups.Add(await group);
-        return response;
+            described.Add(await group);
+        return described;
     }
+
+    /// <summary>
+    /// Runs a command that writes through <see cref="GroupDecisionBuilder.Apply"/> only. It also runs while the log rejects appends, so heartbeats keep their sessions then.
+    /// </summary>
+    internal Task<T> RunAsync<T>(string groupId, Func<Group?, GroupDecisionBuilder, T> command, Func<ErrorCode, T> reject) =>
+        _shards.RunAsync(groupId, machine => machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision))), reject, settings.CommitTimeout, mayWrite: false);
 
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>
     public async Task<ListGroupsResponse> ListGroupsAsync(ListGroupsRequest request)
@@ -289,7 +290,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     }
 
     /// <summary>A UUID of version 4 (RFC 9562), as Java's clients and brokers create it, from the node's own source of chance.</summary>
-    private string UniqueId()
+    internal string UniqueId()
     {
         Span<byte> bytes = stackalloc byte[16];
         lock (random)

@@ -1,10 +1,11 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>Collects what one command or timer decides: records to write, and replies to waiting members.</summary>
-internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings settings, IGroupContext context, long dependsOn)
+internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 {
     /// <summary>
     /// The most that one command may write. A few bytes of a request become a record with the names of its group and topic, so a single
@@ -18,11 +19,16 @@ internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings sett
     private readonly List<StateRecord> _records = [];
     private readonly List<DeferredReply> _resolved = [];
 
-    public HostTimers Timers { get; } = timers;
+    public HostTimers Timers => shard.Timers;
 
-    public GroupSettings Settings { get; } = settings;
+    public GroupSettings Settings => shard.Settings;
 
-    public IGroupContext Context { get; } = context;
+    public IGroupContext Context => shard.Context;
+
+    public GroupTable Table => shard.Table;
+
+    /// <summary>The same image for the whole command.</summary>
+    public MetadataImage Image { get; } = shard.Context.Image;
 
     public GroupRules Rules => Settings.Rules;
 
@@ -43,23 +49,29 @@ internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings sett
         _records.Add(record);
     }
 
+    /// <summary>Writes records and applies them at once, as one step of the command (<see cref="ICommandHost.ApplyStep"/>).</summary>
+    public void Apply(params IEnumerable<StateRecord> records)
+    {
+        foreach (var record in records)
+            Write(record);
+        if (_records.Count > 0)
+            shard.Host.ApplyStep(_records);
+        _records.Clear();
+    }
+
+    public GroupConfig ConfigOf(string groupId) => new(groupId, Context.Config, Image);
+
     public void Resolve<TReply>(DeferredReply<TReply> waiting, TReply reply) => _resolved.Add(waiting.Resolve(reply));
 
     /// <summary>
     /// Runs <paramref name="onDue"/> later, in a turn of its own. <paramref name="dependsOnLater"/> returns the offset that its replies
     /// will depend on.
     /// </summary>
-    public HostTimer Schedule(long afterMs, Func<long> dependsOnLater, Action<GroupDecisionBuilder> onDue)
-    {
-        var (timers, settings, context) = (Timers, Settings, Context);
+    public HostTimer Schedule(long afterMs, Func<long> dependsOnLater, Action<GroupDecisionBuilder> onDue) => shard.Schedule(afterMs, dependsOnLater, onDue);
 
-        return timers.Schedule(afterMs, () =>
-        {
-            var decision = new GroupDecisionBuilder(timers, settings, context, dependsOnLater());
-            onDue(decision);
-            return decision.Reply(default(NoReply));
-        });
-    }
+    /// <inheritdoc cref="ICommandHost.Offload"/>
+    public void Offload<T>(Func<T> compute, Action<T?, GroupDecisionBuilder> onComputed)
+        where T : class => shard.Host.Offload(compute, result => shard.Decide(0, later => onComputed(result, later)));
 
     public Decision<TReply> Reply<TReply>(TReply reply) => new(_records, reply) { DependsOnOffset = dependsOn, Resolved = _resolved };
 
@@ -71,6 +83,19 @@ internal sealed class GroupDecisionBuilder(HostTimers timers, GroupSettings sett
             Resolved = _resolved,
             Deferred = waiting,
         };
+}
+
+/// <summary>The parts of a shard that its commands use, for the time of one leadership.</summary>
+internal sealed record GroupShard(GroupTable Table, ICommandHost Host, HostTimers Timers, GroupSettings Settings, IGroupContext Context)
+{
+    public HostTimer Schedule(long afterMs, Func<long> dependsOn, Action<GroupDecisionBuilder> onDue) => Timers.Schedule(afterMs, () => Decide(dependsOn(), onDue));
+
+    public Decision<NoReply> Decide(long dependsOn, Action<GroupDecisionBuilder> command)
+    {
+        var decision = new GroupDecisionBuilder(this, dependsOn);
+        command(decision);
+        return decision.Reply(default(NoReply));
+    }
 }
 
 /// <summary>A task over all groups of a shard. It handles a limited number in each decision, so that it does not block commands.</summary>

@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Core;
 using LogCluster.Protocol;
 
@@ -6,30 +7,13 @@ namespace LogCluster.Coordinators.Groups;
 /// <summary>Describes groups for ListGroups and DescribeGroups.</summary>
 internal static class GroupDescriptions
 {
-    private const string ClassicType = "classic";
+    
 
     /// <summary>The first version in which an unknown group is an error (KIP-1043).</summary>
     private const short GroupNotFoundVersion = 6;
 
     public static ListGroupsResponse.ListedGroup? Listed(GroupEntry entry) =>
-        (entry.Classic, entry.Modern) switch
-        {
-            (_, { } modern) => new()
-            {
-                GroupId = entry.Id,
-                ProtocolType = modern.ProtocolType,
-                GroupState = modern.State,
-                GroupType = modern.Type,
-            },
-            ({ } group, _) => new()
-            {
-                GroupId = entry.Id,
-                ProtocolType = group.ProtocolType ?? "",
-                GroupState = group.State.ToString(),
-                GroupType = ClassicType,
-            },
-            _ => null,
-        };
+        entry.Group is { } group ? new() { GroupId = group.Id, ProtocolType = group.ListedProtocolType, GroupState = group.StateName, GroupType = group.Type } : null;
 
     /// <summary>Filters ignore case. An empty filter accepts everything.</summary>
     public static bool Matches(ListGroupsResponse.ListedGroup group, ListGroupsRequest request) =>
@@ -38,10 +22,10 @@ internal static class GroupDescriptions
     private static bool Matches(List<string> filter, string value) =>
         filter.Count == 0 || filter.Exists(wanted => wanted.Trim().Equals(value, StringComparison.OrdinalIgnoreCase));
 
-    public static DescribeGroupsResponse.DescribedGroup Described(string groupId, ClassicGroup? group, short version)
+    public static DescribeGroupsResponse.DescribedGroup Described(string groupId, Group? found, short version)
     {
-        if (group is null)
-            return NotFound(groupId, version);
+        if (found is not ClassicGroup group)
+            return NotFound(groupId, found, version);
         var isStable = group.State == ClassicGroupState.Stable;
         return new DescribeGroupsResponse.DescribedGroup
         {
@@ -65,11 +49,15 @@ internal static class GroupDescriptions
         };
     }
 
-    private static DescribeGroupsResponse.DescribedGroup NotFound(string groupId, short version)
+    /// <summary>The error for a group that does not exist, or has another type than the request expects.</summary>
+    public static Fault NotOfType(string groupId, Group? found, string type) =>
+        new(ErrorCode.GroupIdNotFound, found is null ? $"Group {Excerpt.Of(groupId)} not found." : $"Group {Excerpt.Of(groupId)} is not a {type} group.");
+
+    private static DescribeGroupsResponse.DescribedGroup NotFound(string groupId, Group? found, short version)
     {
         var dead = new DescribeGroupsResponse.DescribedGroup { GroupId = groupId, GroupState = nameof(ClassicGroupState.Dead) };
         if (version >= GroupNotFoundVersion)
-            (dead.ErrorCode, dead.ErrorMessage) = (ErrorCode.GroupIdNotFound, $"Group {groupId} not found.");
+            (dead.ErrorCode, dead.ErrorMessage) = NotOfType(groupId, found, "classic");
         return dead;
     }
 }

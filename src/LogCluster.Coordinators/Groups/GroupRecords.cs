@@ -1,10 +1,12 @@
+using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups;
 
-/// <summary>Creates the records of <c>__consumer_offsets</c>, in the versions that Kafka 4.3.1 writes.</summary>
+/// <summary>Creates the records of <c>__consumer_offsets</c>, in the versions that Kafka 4.4 writes.</summary>
 internal static class GroupRecords
 {
     private const short GroupMetadataVersion = 3;
@@ -69,7 +71,10 @@ internal static class GroupRecords
         return new StateRecord(Key(new GroupMetadataKey { Group = group.Id }), Value(value, GroupMetadataVersion));
     }
 
-    public static StateRecord GroupTombstone(string groupId) => new(Key(new GroupMetadataKey { Group = groupId }), null);
+    public static StateRecord GroupTombstone(string groupId) => Of(new GroupMetadataKey { Group = groupId }, null);
+
+    /// <summary>A record whose value has only version 0; a tombstone without a value.</summary>
+    public static StateRecord Of(IGroupRecordKey key, IGroupRecordValue? value) => value is null ? new(Key(key), null) : new(Key(key), Value(value, version: 0));
 
     private static ReadOnlyMemory<byte> OffsetKey(string groupId, string topic, int partition) =>
         Key(

@@ -1,3 +1,5 @@
+using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 
 namespace LogCluster.Coordinators.Groups;
@@ -37,9 +39,9 @@ internal class GroupRules
     public virtual int SessionAfterLoadingMs(ClassicMember member) => member.SessionTimeoutMs;
 
     /// <summary>A non-member may commit offsets only while the group is empty.</summary>
-    public virtual bool MayCommitAsNonMember(ClassicGroupState state) => state == ClassicGroupState.Empty;
+    public virtual bool MayCommitAsNonMember(bool isEmpty) => isEmpty;
 
-    public virtual bool MayDeleteGroup(ClassicGroupState state) => state == ClassicGroupState.Empty;
+    public virtual bool MayDeleteGroup(bool isEmpty) => isEmpty;
 
     /// <summary>Offsets of subscribed topics cannot be deleted (KIP-496).</summary>
     public virtual bool MayDeleteOffset(bool isSubscribed) => !isSubscribed;

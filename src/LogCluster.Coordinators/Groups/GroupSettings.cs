@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Metadata.Configuration;
 using LogCluster.StateMachines;
 
@@ -32,6 +33,8 @@ public sealed record GroupSettings
     public TimeSpan CommitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     internal GroupRules Rules { get; init; } = GroupRules.Right;
+
+    internal MemberRules MemberRules { get; init; } = MemberRules.Right;
 
     /// <summary>The rules of the hosts that run the shards.</summary>
     internal HostRules HostRules { get; init; } = HostRules.Right;

@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Replication;
@@ -14,11 +15,16 @@ namespace LogCluster.Coordinators.Groups;
 internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGroupContext context) : IStateMachine
 {
     private readonly GroupTable _table = new();
-    private HostTimers? _timers;
+    private ICommandHost? _host;
+
+    /// <summary>Null until this node leads.</summary>
+    private GroupShard? _led;
 
     public GroupTable Table => _table;
 
     public bool HasDerivedState => true;
+
+    public void Attach(ICommandHost host) => _host = host;
 
     /// <summary>
     /// Skips unreadable records of the log, so that the other groups stay available. A record that a command of this leader has just
@@ -30,7 +36,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         {
             _table.Apply(record);
         }
-        catch (Exception e) when (_timers is null)
+        catch (Exception e) when (_led is null)
         {
             context.OnFailure(
                 shard,
@@ -46,39 +52,18 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     public void Reset()
     {
         _table.Clear();
-        _timers = null;
+        _led = null;
     }
 
     public Decision<NoReply> OnLeading(HostTimers timers)
     {
-        _timers = timers;
+        _led = new GroupShard(_table, _host!, timers, settings, context);
         foreach (var entry in _table.All)
-        {
-            if (entry.Classic is { Members.Count: > 0 } group)
-                Resume(group, NewDecision(group.GroupEndOffset));
-        }
-
+            entry.Group?.Resume(DecisionFor(entry));
         ScheduleExpiry(NewDecision(0));
         return default(NoReply);
     }
 
-    /// <summary>Gives every member a full session to send a heartbeat. A group above the current size limit has to rebalance.</summary>
-    private void Resume(ClassicGroup group, GroupDecisionBuilder decision)
-    {
-        foreach (var member in group.Members)
-            Sessions.Restart(group, member, settings.Rules.SessionAfterLoadingMs(member), decision);
-        if (group.Members.Count <= settings.SizeMax)
-            return;
-        decision.Schedule(
-            0,
-            () => group.GroupEndOffset,
-            later =>
-            {
-                if (group.State == ClassicGroupState.Stable)
-                    Rebalances.Prepare(group, new(RebalanceCause.GroupTooLarge, "the group has more members than group.max.size"), later);
-            }
-        );
-    }
 
     private void ScheduleExpiry(GroupDecisionBuilder decision) =>
         decision.Schedule(
@@ -97,41 +82,15 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
                 )
         );
 
-    public Decision<JoinGroupResponse> Join(JoinCommand join)
-    {
-        var entry = _table.Find(join.GroupId);
-        if (entry?.Modern is not null)
-            return DecisionFor(entry).Reply(JoinReplies.Rejected("", ErrorCode.InconsistentGroupProtocol));
-        if (entry?.Classic is null && !join.IsNewMember)
-            return DecisionFor(entry).Reply(JoinReplies.Rejected(join.MemberId, ErrorCode.UnknownMemberId));
-        var decision = Joins.Decide(_table.AddClassic(join.GroupId), join, DecisionFor(entry));
-        _table.RemoveIfUnused(join.GroupId);
-        return decision;
-    }
 
-    public Decision<SyncGroupResponse> Sync(SyncCommand sync)
-    {
-        var entry = _table.Find(sync.GroupId);
-        return entry?.Classic is { State: not ClassicGroupState.Empty } group
-            ? Syncs.Decide(group, sync, DecisionFor(entry))
-            : DecisionFor(entry).Reply(new SyncGroupResponse { ErrorCode = ErrorCode.UnknownMemberId });
-    }
 
-    public Decision<HeartbeatResponse> Heartbeat(HeartbeatRequest request)
-    {
-        var entry = _table.Find(request.GroupId);
-        var decision = DecisionFor(entry);
-        var error = entry?.Classic is { } group
-            ? Sessions.Heartbeat(group, request.MemberId, request.GroupInstanceId, request.GenerationId, decision)
-            : ErrorCode.UnknownMemberId;
-        return decision.Reply(new HeartbeatResponse { ErrorCode = error });
-    }
 
-    public Decision<LeaveGroupResponse> Leave(LeaveGroupRequest request)
+
+    /// <summary>Runs a command on one group, which is null if it does not exist. The reply depends on that group only.</summary>
+    public Decision<TReply> Decide<TReply>(string groupId, Func<Group?, GroupDecisionBuilder, Decision<TReply>> command)
     {
-        var entry = _table.Find(request.GroupId);
-        var decision = DecisionFor(entry);
-        return decision.Reply(entry?.Classic is { } group ? Leaves.Decide(group, request, decision) : Leaves.NoGroup(request));
+        var entry = _table.Find(groupId);
+        return command(entry?.Group, DecisionFor(entry));
     }
 
     public Decision<OffsetCommitResponse> CommitOffsets(OffsetCommitRequest request, short version)
@@ -142,11 +101,11 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     }
 
     /// <param name="refusal">What the log says to a part of this transaction.</param>
-    public Decision<TxnOffsetCommitResponse> CommitOffsets(TxnOffsetCommitRequest request, ErrorCode refusal, Func<string, Uuid> topicIdOf)
+    public Decision<TxnOffsetCommitResponse> CommitOffsets(TxnOffsetCommitRequest request, short version, ErrorCode refusal, Func<string, Uuid> topicIdOf)
     {
         var entry = _table.Find(request.GroupId);
         var decision = DecisionFor(entry);
-        var response = TransactionalCommits.Decide(entry, request, refusal, topicIdOf, decision);
+        var response = TransactionalCommits.Decide(entry, request, version, refusal, topicIdOf, decision);
         return decision.RecordCount == 0
             ? decision.Reply(response)
             : decision.Reply(response) with
@@ -171,10 +130,11 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     public Decision<OffsetFetchResponse.OffsetFetchResponseGroup> FetchOffsets(
         string groupId,
         IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
-        bool requireStable
-    )
+        bool requireStable, string? memberId, int memberEpoch)
     {
         var entry = _table.Find(groupId);
+        if (entry?.Group?.ValidateFetch(memberId, memberEpoch) is { } error and not ErrorCode.None)
+            return DecisionFor(entry).Reply(new OffsetFetchResponse.OffsetFetchResponseGroup { GroupId = groupId, ErrorCode = error });
         var dependsOn = Math.Max(entry?.CommitsEndOffset ?? 0, _table.RemovalEndOffset);
         return NewDecision(dependsOn).Reply(OffsetFetches.Read(groupId, entry, _table.Pending, topics, requireStable));
     }
@@ -193,11 +153,6 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return decision.Reply(GroupDeletions.Decide(groupId, entry, _table.Pending, decision));
     }
 
-    public Decision<DescribeGroupsResponse.DescribedGroup> Describe(string groupId, short version)
-    {
-        var entry = _table.Find(groupId);
-        return DecisionFor(entry).Reply(GroupDescriptions.Described(groupId, entry?.Classic, version));
-    }
 
     /// <summary>The reply depends on everything that has been applied.</summary>
     public Decision<(ErrorCode Error, List<ListGroupsResponse.ListedGroup> Groups)> List(ListGroupsRequest request)
@@ -221,11 +176,11 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
 
     private GroupDecisionBuilder DecisionFor(GroupEntry? entry) => NewDecision(DependsOn(entry));
 
-    private long DependsOn(GroupEntry? entry) => entry?.GroupEndOffset ?? _table.RemovalEndOffset;
+    private long DependsOn(GroupEntry? entry) => entry?.Group is { GroupEndOffset: > 0 } group ? group.GroupEndOffset : _table.RemovalEndOffset;
 
     private GroupDecisionBuilder NewDecision(long dependsOn)
     {
-        Invariant.Check(_timers is not null);
-        return new GroupDecisionBuilder(_timers, settings, context, dependsOn);
+        Invariant.Check(_led is not null);
+        return new GroupDecisionBuilder(_led, dependsOn);
     }
 }

@@ -1,3 +1,8 @@
+using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Consumer;
+using LogCluster.Coordinators.Groups.Modern;
+using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
@@ -22,14 +27,14 @@ internal sealed class GroupTable
     public GroupEntry? Find(string groupId) => _groups.GetValueOrDefault(groupId);
 
     /// <summary>Adds a group that has no record yet. Its first generation or its first offsets make it durable.</summary>
-    public ClassicGroup AddClassic(string groupId) => GetOrAdd(groupId).Classic ??= new ClassicGroup(groupId);
+    public ClassicGroup AddClassic(string groupId) => (ClassicGroup)(GetOrAdd(groupId).Group ??= new ClassicGroup(groupId));
 
     /// <summary>Undoes <see cref="AddClassic"/> if no member joined.</summary>
     public void RemoveIfUnused(string groupId)
     {
         if (
             Find(groupId) is
-            { Modern: null, Offsets.IsEmpty: true, Classic: { State: ClassicGroupState.Empty, GroupEndOffset: 0, PendingMemberCount: 0 } }
+            { Offsets.IsEmpty: true, Group: { MayExpire: true, GroupEndOffset: 0 } } && !Pending.HasAny(groupId)
         )
             _groups.Remove(groupId);
     }
@@ -69,8 +74,11 @@ internal sealed class GroupTable
             case GroupMetadataKey group:
                 ApplyGroup(group.Group, (GroupMetadataValue?)value, record);
                 break;
-            default:
-                ApplyModern(key, value is not null, record.Offset);
+            case var _ when ConsumerRecords.GroupIdOf(key) is { } groupId:
+                ApplyModern(groupId, static id => new ConsumerGroup(id), key, value, record);
+                break;
+            case var _ when ShareRecords.GroupIdOf(key) is { } groupId:
+                ApplyModern(groupId, static id => new ShareGroup(id), key, value, record);
                 break;
         }
     }
@@ -114,8 +122,7 @@ internal sealed class GroupTable
         }
 
         // A commit by a non-member creates a simple group, which only has offsets.
-        if (!entry.Exists)
-            entry.Classic = new ClassicGroup(key.GroupId);
+        entry.Group ??= new ClassicGroup(key.GroupId);
         var offset = CommittedOffset.From(value, record.Offset);
         if (record.IsPending)
             Pending.Add(record.TransactionalProducerId, key, offset);
@@ -126,54 +133,49 @@ internal sealed class GroupTable
     private void ApplyGroup(string groupId, GroupMetadataValue? value, AppliedRecord record)
     {
         if (value is not null)
-            ClassicGroup.Check(value);
-        var entry = GetOrAdd(groupId);
-        entry.GroupEndOffset = record.Offset + 1;
-        if (value is not null)
         {
-            entry.Classic ??= new ClassicGroup(groupId);
-            entry.Classic.Apply(value);
-            entry.Classic.GroupEndOffset = record.Offset + 1;
-            return;
+            ClassicGroup.Check(value);
+            var group = Find(groupId)?.Group as ClassicGroup ?? Put(new ClassicGroup(groupId), record);
+            group.Apply(value);
+            group.GroupEndOffset = record.Offset + 1;
         }
-
-        if (entry.Classic is { State: not ClassicGroupState.Dead } group)
-            group.Delete(record.TimestampMs);
-        entry.Classic = null;
-        RemovalEndOffset = record.Offset + 1;
-        RemoveIfEmpty(entry);
+        else if (Find(groupId)?.Group is ClassicGroup group)
+        {
+            Remove(group, record);
+        }
     }
 
-    private void ApplyModern(IGroupRecordKey key, bool exists, long recordOffset)
+    /// <summary>After a compaction any record of a group may be its first, and a tombstone may find nothing to remove.</summary>
+    private void ApplyModern<TGroup>(string groupId, Func<string, TGroup> create, IGroupRecordKey key, IGroupRecordValue? value, AppliedRecord record)
+        where TGroup : ModernGroup
     {
-        var (groupId, type, memberId) = key switch
-        {
-            ConsumerGroupMetadataKey group => (group.GroupId, ModernGroup.Consumer, null),
-            ConsumerGroupMemberMetadataKey member => (member.GroupId, ModernGroup.Consumer, member.MemberId),
-            ShareGroupMetadataKey group => (group.GroupId, ModernGroup.Share, null),
-            ShareGroupMemberMetadataKey member => (member.GroupId, ModernGroup.Share, member.MemberId),
-            StreamsGroupMetadataKey group => (group.GroupId, ModernGroup.Streams, null),
-            StreamsGroupMemberMetadataKey member => (member.GroupId, ModernGroup.Streams, member.MemberId),
-            _ => default((string GroupId, string Type, string? MemberId)),
-        };
-        if (groupId is null)
+        var group = Find(groupId)?.Group as TGroup;
+        if (group is null && value is null)
             return;
-        var entry = GetOrAdd(groupId);
-        entry.GroupEndOffset = recordOffset + 1;
-        if (memberId is null && !exists)
-        {
-            entry.Modern = null;
-            RemovalEndOffset = recordOffset + 1;
-        }
-        else if (exists)
-        {
-            // Earlier offset records may have created a simple group.
-            entry.Classic = null;
-            entry.Modern ??= new ModernGroup(type);
-        }
+        group ??= Put(create(groupId), record);
+        (group.GroupEndOffset, group.ChangedAtMs) = (record.Offset + 1, record.TimestampMs);
+        if (value is null && key is ConsumerGroupMetadataKey or StreamsGroupMetadataKey or ShareGroupMetadataKey)
+            Remove(group, record);
+        else
+            group.Apply(key, value);
+    }
 
-        if (memberId is not null)
-            entry.Modern?.SetMember(memberId, exists);
+    /// <summary>Replaces a group of another type, such as the simple group that earlier offset records have created.</summary>
+    private TGroup Put<TGroup>(TGroup group, AppliedRecord record)
+        where TGroup : Group
+    {
+        var entry = GetOrAdd(group.Id);
+        entry.Group?.Delete(record.TimestampMs);
+        entry.Group = group;
+        return group;
+    }
+
+    private void Remove(Group group, AppliedRecord record)
+    {
+        var entry = _groups[group.Id];
+        group.Delete(record.TimestampMs);
+        entry.Group = null;
+        RemovalEndOffset = record.Offset + 1;
         RemoveIfEmpty(entry);
     }
 
@@ -186,56 +188,25 @@ internal sealed class GroupTable
 
     private void RemoveIfEmpty(GroupEntry entry)
     {
-        if (!entry.Exists && entry.Offsets.IsEmpty)
+        if (entry.Group is null && entry.Offsets.IsEmpty)
             _groups.Remove(entry.Id);
     }
 }
 
-/// <summary>Everything that a shard stores for one group id: the group, of either protocol, and its committed offsets.</summary>
+/// <summary>Everything that a shard stores for one group id: the group, of any kind, and its committed offsets.</summary>
 internal sealed class GroupEntry(string id)
 {
     public string Id { get; } = id;
 
-    public ClassicGroup? Classic { get; set; }
-
-    public ModernGroup? Modern { get; set; }
+    public Group? Group { get; set; }
 
     public OffsetTable Offsets { get; } = new();
 
-    /// <summary>The offset after the last record of the group. Replies about the group depend on it.</summary>
-    public long GroupEndOffset { get; set; }
+    
 
     /// <summary>The offset after the last record of its committed offsets.</summary>
     public long CommitsEndOffset { get; set; }
 
-    public bool Exists => Classic is not null || Modern is not null;
+    
 }
 
-/// <summary>
-/// A group of another protocol than the classic one (KIP-848, KIP-932, KIP-1071). The coordinator keeps its offsets but does not serve its
-/// members.
-/// </summary>
-internal sealed class ModernGroup(string type)
-{
-    public const string Consumer = "consumer";
-    public const string Share = "share";
-    public const string Streams = "streams";
-
-    private readonly SortedSet<string> _members = new(StringComparer.Ordinal);
-
-    /// <summary>The type in ListGroups.</summary>
-    public string Type { get; } = type;
-
-    /// <summary>Each of these types has one protocol type with the same name.</summary>
-    public string ProtocolType => Type;
-
-    public string State => _members.Count == 0 ? "Empty" : "Stable";
-
-    public void SetMember(string memberId, bool exists)
-    {
-        if (exists)
-            _members.Add(memberId);
-        else
-            _members.Remove(memberId);
-    }
-}

@@ -1,10 +1,18 @@
 using LogCluster.Coordinators.Shards;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>The node, as its group coordinator sees it. Each shard calls it on its own thread.</summary>
 public interface IGroupContext : ICoordinatorContext
 {
+    /// <summary>The newest metadata.</summary>
+    MetadataImage Image { get; }
+
+    /// <summary>The configuration in force, with its dynamic values.</summary>
+    NodeConfig Config { get; }
+
     void OnRebalanced(GroupRebalance rebalance) { }
 
     /// <summary>Called once during a rebalance that waits long for some members.</summary>
@@ -54,4 +62,16 @@ public enum RebalanceCause
     AssignmentNotFetched,
 
     GroupTooLarge,
+
+    /// <summary>A member changed its topics, its regular expression or its assignor.</summary>
+    SubscriptionChanged,
+
+    /// <summary>A subscribed topic was created, deleted or given more partitions.</summary>
+    TopicsChanged,
+
+    /// <summary>A member did not revoke its partitions, or join again, within its rebalance timeout.</summary>
+    RebalanceTimedOut,
+
+    /// <summary>The group went back to the classic protocol.</summary>
+    Downgraded,
 }

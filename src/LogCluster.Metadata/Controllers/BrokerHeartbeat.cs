@@ -125,7 +125,7 @@ internal sealed class BrokerHeartbeat(
         return true;
     }
 
-    private bool IsOffline(PartitionKey key) =>
+    private bool IsOffline(TopicIdPartition key) =>
         request.OfflineLogDirs.Contains(state.Image.FindTopic(key.TopicId)!.Partitions[key.Partition].DirectoryOf(broker.Id));
 
     /// <summary>Records the directories that accept no new replicas; null keeps them as they are (KIP-1066).</summary>

@@ -105,7 +105,7 @@ internal sealed class BrokerRegistrar(ControllerState state)
     private List<IMetadataRecord> RecordsAfterStop(NodeId broker, bool isClean, ImmutableArray<Uuid> directories)
     {
         var records = new List<IMetadataRecord>();
-        var (complete, incomplete) = (new List<PartitionKey>(), new List<PartitionKey>());
+        var (complete, incomplete) = (new List<TopicIdPartition>(), new List<TopicIdPartition>());
         foreach (var key in state.Index.InSyncOf(broker))
         {
             var partition = PartitionOf(key);
@@ -132,7 +132,7 @@ internal sealed class BrokerRegistrar(ControllerState state)
         return records;
     }
 
-    private PartitionImage PartitionOf(PartitionKey key) => _image.FindTopic(key.TopicId)!.Partitions[key.Partition];
+    private PartitionImage PartitionOf(TopicIdPartition key) => _image.FindTopic(key.TopicId)!.Partitions[key.Partition];
 
     /// <summary>True when no other replica is known to have every committed record.</summary>
     private static bool IsAlone(NodeId broker, PartitionImage partition) =>

@@ -15,7 +15,7 @@ internal sealed class DirectoryAssignment(ControllerState state)
     private readonly MetadataImage _image = state.Image;
     private readonly ClusterView _view = state.View;
     private readonly List<IMetadataRecord> _records = [];
-    private readonly HashSet<PartitionKey> _assigned = [];
+    private readonly HashSet<TopicIdPartition> _assigned = [];
 
     public MetadataDecision<AssignReplicasToDirsResponse> Decide(AssignReplicasToDirsRequest request)
     {
@@ -63,7 +63,7 @@ internal sealed class DirectoryAssignment(ControllerState state)
         // exceeds a batch.
         if (_records.Count >= PartitionSweep.RecordsMax)
             return ErrorCode.RequestTimedOut;
-        var isFirst = _assigned.Add(new PartitionKey(topicId, index));
+        var isFirst = _assigned.Add(new TopicIdPartition(topicId, index));
         if (!isFirst)
             return ErrorCode.RequestTimedOut;
         if (IsOnNewDisk(broker.Id, partition) && directory != DirectoryIds.Unassigned)

@@ -72,16 +72,16 @@ internal static class ElectionByLogs
 /// <param name="surveyed">The survey asked the active brokers of this image.</param>
 internal sealed class SurveyedLogEnds(MetadataImage surveyed, IEnumerable<ReplicaLogEnd> ends)
 {
-    private readonly ILookup<PartitionKey, ReplicaLogEnd> _ends = ends.ToLookup(end => new PartitionKey(end.TopicId, end.Partition));
+    private readonly ILookup<TopicIdPartition, ReplicaLogEnd> _ends = ends.ToLookup(end => new TopicIdPartition(end.TopicId, end.Partition));
 
     private readonly HashSet<(NodeId, long)> _asked =
     [
         .. surveyed.Brokers.Values.Where(broker => broker.IsActive).Select(broker => (broker.Id, broker.Epoch)),
     ];
 
-    public IEnumerable<PartitionKey> Partitions => _ends.Select(reported => reported.Key);
+    public IEnumerable<TopicIdPartition> Partitions => _ends.Select(reported => reported.Key);
 
-    public IEnumerable<ReplicaLogEnd> Of(PartitionKey partition, ClusterView view) =>
+    public IEnumerable<ReplicaLogEnd> Of(TopicIdPartition partition, ClusterView view) =>
         _ends[partition].Where(end => WasAsked(end.Broker, view));
 
     /// <summary>True if the survey asked every replica that is active now.</summary>

@@ -18,7 +18,7 @@ internal sealed class PartitionAlteration(ControllerState state)
     private readonly MetadataImage _image = state.Image;
     private readonly ClusterView _view = state.View;
     private readonly List<IMetadataRecord> _records = [];
-    private readonly HashSet<PartitionKey> _altered = [];
+    private readonly HashSet<TopicIdPartition> _altered = [];
 
     public MetadataDecision<AlterPartitionResponse> Decide(AlterPartitionRequest request)
     {
@@ -55,7 +55,7 @@ internal sealed class PartitionAlteration(ControllerState state)
         if (FaultOf(leader, partition, requested, inSync) is { } fault)
             return Reject(requested, fault);
         // A second change in the same request does not know about the first.
-        if (!_altered.Add(new PartitionKey(topic.Id, requested.PartitionIndex)))
+        if (!_altered.Add(new TopicIdPartition(topic.Id, requested.PartitionIndex)))
             return Reject(requested, ErrorCode.InvalidUpdateVersion);
         var change = new PartitionChangeBuilder(_view, topic, requested.PartitionIndex, partition)
         {

@@ -15,7 +15,7 @@ internal sealed class Reassignment(ControllerState state)
     private readonly MetadataImage _image = state.Image;
     private readonly ClusterView _view = state.View;
     private readonly List<IMetadataRecord> _records = [];
-    private readonly HashSet<PartitionKey> _changed = [];
+    private readonly HashSet<TopicIdPartition> _changed = [];
 
     public MetadataDecision<AlterPartitionReassignmentsResponse> Decide(AlterPartitionReassignmentsRequest request)
     {
@@ -75,7 +75,7 @@ internal sealed class Reassignment(ControllerState state)
             return new Fault(ErrorCode.UnknownTopicOrPartition, $"Unable to find partition {name}:{wanted.PartitionIndex}.");
         if (_records.Count >= PartitionSweep.RecordsMax)
             return new Fault(ErrorCode.PolicyViolation, "Excessively large number of records per request.");
-        if (_changed.Contains(new PartitionKey(topic.Id, wanted.PartitionIndex)))
+        if (_changed.Contains(new TopicIdPartition(topic.Id, wanted.PartitionIndex)))
             return new Fault(ErrorCode.InvalidRequest, $"The partition {name}:{wanted.PartitionIndex} is named more than once.");
         if (wanted.Replicas is null)
             return Cancel(topic, wanted.PartitionIndex, partition);
@@ -157,7 +157,7 @@ internal sealed class Reassignment(ControllerState state)
     {
         if (builder.Build() is not { } change)
             return;
-        _changed.Add(new PartitionKey(topic.Id, index));
+        _changed.Add(new TopicIdPartition(topic.Id, index));
         _records.Add(change);
     }
 

@@ -21,7 +21,7 @@ internal sealed class RequestedElections(ControllerState state)
     private readonly MetadataImage _image = state.Image;
     private readonly ClusterView _view = state.View;
     private readonly List<IMetadataRecord> _records = [];
-    private readonly HashSet<PartitionKey> _elected = [];
+    private readonly HashSet<TopicIdPartition> _elected = [];
 
     public MetadataDecision<ElectLeadersResponse> Decide(ElectLeadersRequest request)
     {
@@ -65,7 +65,7 @@ internal sealed class RequestedElections(ControllerState state)
             return new Fault(ErrorCode.UnknownTopicOrPartition, $"No such partition as {name}-{index}");
         if (type == Preferred ? partition.Leader == partition.PreferredLeader : partition.Leader != NodeId.None)
             return NotNeeded;
-        if (!_elected.Add(new PartitionKey(topic.Id, index)))
+        if (!_elected.Add(new TopicIdPartition(topic.Id, index)))
             return null;
         if (_records.Count >= PartitionSweep.RecordsMax)
             return new Fault(ErrorCode.PolicyViolation, "Excessively large number of records per request.");
@@ -75,7 +75,7 @@ internal sealed class RequestedElections(ControllerState state)
                 "The replicas have not yet said where their logs end. Try again in a few seconds."
             );
         var election = type == Preferred ? Election.Preferred : Election.UncleanByOperator;
-        var reported = type == Preferred ? null : state.LogEnds?.Of(new PartitionKey(topic.Id, index), _view);
+        var reported = type == Preferred ? null : state.LogEnds?.Of(new TopicIdPartition(topic.Id, index), _view);
         var change = ElectionByLogs.Elect(_view, topic, index, reported ?? [], waitsForAll: false)
             ?? new PartitionChangeBuilder(_view, topic, index, partition) { Election = election }.Build();
         if (change is null)

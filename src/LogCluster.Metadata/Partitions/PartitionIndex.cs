@@ -11,31 +11,31 @@ namespace LogCluster.Metadata.Partitions;
 internal sealed class PartitionIndex : IPartitionObserver
 {
     private readonly SortedDictionary<NodeId, BrokerPartitions> _brokers = [];
-    private readonly HashSet<PartitionKey> _leaderless = [];
-    private readonly HashSet<PartitionKey> _imbalanced = [];
-    private readonly HashSet<PartitionKey> _moving = [];
+    private readonly HashSet<TopicIdPartition> _leaderless = [];
+    private readonly HashSet<TopicIdPartition> _imbalanced = [];
+    private readonly HashSet<TopicIdPartition> _moving = [];
 
     /// <summary>Partitions without a leader.</summary>
-    public IReadOnlyList<PartitionKey> Leaderless => Sorted(_leaderless);
+    public IReadOnlyList<TopicIdPartition> Leaderless => Sorted(_leaderless);
 
     /// <summary>Partitions whose leader is not the preferred one.</summary>
-    public IReadOnlyList<PartitionKey> Imbalanced => Sorted(_imbalanced);
+    public IReadOnlyList<TopicIdPartition> Imbalanced => Sorted(_imbalanced);
 
     /// <summary>Partitions with a reassignment in progress.</summary>
-    public IReadOnlyList<PartitionKey> Moving => Sorted(_moving);
+    public IReadOnlyList<TopicIdPartition> Moving => Sorted(_moving);
 
-    public IReadOnlyList<PartitionKey> InSyncOf(NodeId broker) =>
+    public IReadOnlyList<TopicIdPartition> InSyncOf(NodeId broker) =>
         _brokers.TryGetValue(broker, out var partitions) ? Sorted(partitions.InSync) : [];
 
     /// <summary>Partitions where the broker is an eligible leader outside the ISR (KIP-966).</summary>
-    public IReadOnlyList<PartitionKey> EligibleOf(NodeId broker) =>
+    public IReadOnlyList<TopicIdPartition> EligibleOf(NodeId broker) =>
         _brokers.TryGetValue(broker, out var partitions) ? Sorted(partitions.Eligible) : [];
 
     public bool LeadsAnyPartition(NodeId broker) => _brokers.TryGetValue(broker, out var partitions) && partitions.LeadershipCount > 0;
 
     public void OnChanged(Uuid topicId, int partition, PartitionImage? old, PartitionImage? now)
     {
-        var key = new PartitionKey(topicId, partition);
+        var key = new TopicIdPartition(topicId, partition);
         UpdateMembers(key, old?.InSyncReplicas ?? [], now?.InSyncReplicas ?? [], of => of.InSync);
         UpdateMembers(key, old?.EligibleLeaderReplicas ?? [], now?.EligibleLeaderReplicas ?? [], of => of.Eligible);
         if (old is not null && old.Leader != NodeId.None)
@@ -56,10 +56,10 @@ internal sealed class PartitionIndex : IPartitionObserver
     }
 
     private void UpdateMembers(
-        PartitionKey key,
+        TopicIdPartition key,
         ImmutableArray<NodeId> old,
         ImmutableArray<NodeId> now,
-        Func<BrokerPartitions, HashSet<PartitionKey>> members
+        Func<BrokerPartitions, HashSet<TopicIdPartition>> members
     )
     {
         if (old == now)
@@ -77,7 +77,7 @@ internal sealed class PartitionIndex : IPartitionObserver
         return partitions;
     }
 
-    private static void SetMembership(HashSet<PartitionKey> set, PartitionKey key, bool belongs)
+    private static void SetMembership(HashSet<TopicIdPartition> set, TopicIdPartition key, bool belongs)
     {
         if (belongs)
             set.Add(key);
@@ -85,31 +85,21 @@ internal sealed class PartitionIndex : IPartitionObserver
             set.Remove(key);
     }
 
-    private static PartitionKey[] Sorted(HashSet<PartitionKey> set)
+    private static TopicIdPartition[] Sorted(HashSet<TopicIdPartition> set)
     {
-        var keys = new PartitionKey[set.Count];
+        var keys = new TopicIdPartition[set.Count];
         set.CopyTo(keys);
         Array.Sort(keys);
         return keys;
     }
 }
 
-/// <summary>A partition, identified by the id of its topic.</summary>
-internal readonly record struct PartitionKey(Uuid TopicId, int Partition) : IComparable<PartitionKey>
-{
-    public int CompareTo(PartitionKey other)
-    {
-        var byTopic = TopicId.CompareTo(other.TopicId);
-        return byTopic != 0 ? byTopic : Partition.CompareTo(other.Partition);
-    }
-}
-
 /// <summary>The partitions that concern one broker.</summary>
 internal sealed class BrokerPartitions
 {
-    public HashSet<PartitionKey> InSync { get; } = [];
+    public HashSet<TopicIdPartition> InSync { get; } = [];
 
-    public HashSet<PartitionKey> Eligible { get; } = [];
+    public HashSet<TopicIdPartition> Eligible { get; } = [];
 
     public int LeadershipCount { get; set; }
 }

@@ -22,7 +22,7 @@ internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> 
     /// Removes a broker from the ISR and from leadership, and in the same partitions all others that are being fenced. False when there is
     /// more to do.
     /// </summary>
-    public bool RemoveFromIsrAndElect(NodeId broker, IReadOnlyList<PartitionKey> partitions) =>
+    public bool RemoveFromIsrAndElect(NodeId broker, IReadOnlyList<TopicIdPartition> partitions) =>
         Change(cluster.WithFenced(broker), partitions, (view, topic, index, partition) =>
             new PartitionChangeBuilder(view, topic, index, partition)
             {
@@ -34,7 +34,7 @@ internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> 
     /// <summary>
     /// As <see cref="RemoveFromIsrAndElect"/>, for a broker that may have lost records and so is not an eligible leader either (KIP-966).
     /// </summary>
-    public bool RemoveUncleanReplica(NodeId broker, IReadOnlyList<PartitionKey> partitions) =>
+    public bool RemoveUncleanReplica(NodeId broker, IReadOnlyList<TopicIdPartition> partitions) =>
         Change(cluster.WithFenced(broker), partitions, (view, topic, index, partition) => new PartitionChangeBuilder(
                 view,
                 topic,
@@ -48,19 +48,19 @@ internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> 
             });
 
     /// <summary>Elects leaders for partitions without one, after a broker has been unfenced.</summary>
-    public bool ElectAfterUnfencing(NodeId broker, IReadOnlyList<PartitionKey> leaderless) =>
+    public bool ElectAfterUnfencing(NodeId broker, IReadOnlyList<TopicIdPartition> leaderless) =>
         Change(cluster.WithUnfenced(broker), leaderless, (view, topic, index, partition) =>
             new PartitionChangeBuilder(view, topic, index, partition) { Election = view.ElectionFor(topic) }
         );
 
     /// <summary>Clears the last known leaders of partitions whose ISR contains a broker that is certainly alive.</summary>
-    public bool ClearLastKnownLeaders(IReadOnlyList<PartitionKey> inSync) =>
+    public bool ClearLastKnownLeaders(IReadOnlyList<TopicIdPartition> inSync) =>
         Change(cluster, inSync, (view, topic, index, partition) =>
             partition.LastKnownEligibleLeaderReplicas.IsEmpty ? null : new PartitionChangeBuilder(view, topic, index, partition)
         );
 
     /// <summary>Elects leaders. <paramref name="election"/> chooses the kind for each partition, or null to skip it.</summary>
-    public bool Elect(IReadOnlyList<PartitionKey> partitions, Func<TopicImage, PartitionImage, Election?> election) =>
+    public bool Elect(IReadOnlyList<TopicIdPartition> partitions, Func<TopicImage, PartitionImage, Election?> election) =>
         Change(cluster, partitions, (view, topic, index, partition) =>
             election(topic, partition) is { } kind ? new PartitionChangeBuilder(view, topic, index, partition) { Election = kind } : null
         );
@@ -86,7 +86,7 @@ internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> 
 
     private bool Change(
         ClusterView view,
-        IReadOnlyList<PartitionKey> partitions,
+        IReadOnlyList<TopicIdPartition> partitions,
         Func<ClusterView, TopicImage, int, PartitionImage, PartitionChangeBuilder?> change
     )
     {

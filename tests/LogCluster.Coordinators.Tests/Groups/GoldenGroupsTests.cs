@@ -32,7 +32,7 @@ public sealed class GoldenGroupsTests
         var reported = opened.Expected("groups").ToList();
         Assert.Equal(
             reported.Select(line => line.Text("group")).Order(StringComparer.Ordinal),
-            entries.Values.Where(entry => entry.Exists).Select(entry => entry.Id).Order(StringComparer.Ordinal)
+            entries.Values.Where(entry => entry.Group is not null).Select(entry => entry.Id).Order(StringComparer.Ordinal)
         );
         Assert.All(reported, line => CompareGroup(line, entries[line.Text("group")]));
 
@@ -68,12 +68,12 @@ public sealed class GoldenGroupsTests
         {
             Assert.Equal(
                 (id, reported.Text("type").ToLowerInvariant(), reported.Text("protocolType"), reported.Text("state")),
-                (id, entry.Modern!.Type, entry.Modern.ProtocolType, entry.Modern.State)
+                (id, entry.Group!.Type, entry.Group.ListedProtocolType, entry.Group.StateName)
             );
             return;
         }
 
-        var group = entry.Classic!;
+        var group = (ClassicGroup)entry.Group!;
         Assert.Equal(
             (id, reported.Text("state"), reported.Text("protocolType"), reported.Text("assignor")),
             (id, group.State.ToString(), group.ProtocolType ?? "", group.Protocol ?? "")

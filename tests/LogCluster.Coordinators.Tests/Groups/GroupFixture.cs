@@ -2,6 +2,8 @@ using System.Text;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using static LogCluster.Coordinators.Tests.Replies;
 
@@ -22,6 +24,10 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
         _settings = settings ?? new GroupSettings();
         Begin();
     }
+
+    public MetadataImage Image { get; set; } = MetadataImage.Empty;
+
+    public NodeConfig Config { get; set; } = NodeConfig.Defaults;
 
     protected override GroupCoordinator Create() => new(_settings, this, Node.Time, Node.Random);
 

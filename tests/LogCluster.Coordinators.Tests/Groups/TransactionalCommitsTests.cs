@@ -38,7 +38,7 @@ public sealed class TransactionalCommitsTests
             Topics = [new() { Name = topic, Partitions = [new() { PartitionIndex = 0, CommittedOffset = offset }] }],
         };
         return _groups
-            .Call(coordinator => coordinator.CommitOffsetsAsync(request, verified: null, _ => topicId))
+            .Call(coordinator => coordinator.CommitOffsetsAsync(request, version: 5, verified: null, _ => topicId))
             .Topics.Single()
             .Partitions.Single()
             .ErrorCode;

@@ -1,4 +1,6 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 
 namespace LogCluster.Simulation.Groups;
@@ -63,12 +65,12 @@ internal static class MistakenGroupRules
 
     private sealed class AcceptsNonMembers : GroupRules
     {
-        public override bool MayCommitAsNonMember(ClassicGroupState state) => true;
+        public override bool MayCommitAsNonMember(bool isEmpty) => true;
     }
 
     private sealed class DeletesAnyGroup : GroupRules
     {
-        public override bool MayDeleteGroup(ClassicGroupState state) => true;
+        public override bool MayDeleteGroup(bool isEmpty) => true;
     }
 
     private sealed class DeletesAnyOffset : GroupRules

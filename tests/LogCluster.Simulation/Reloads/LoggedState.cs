@@ -1,4 +1,7 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Consumer;
+using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Storage;
 using LogCluster.Storage.Producers;
@@ -22,6 +25,8 @@ internal static class LoggedState
         nameof(ClassicMember.PendingSync),
         nameof(ClassicMember.Session),
         "PendingMembers",
+nameof(ModernGroup.Activity),
+nameof(ConsumerGroup.Resolver),
     ];
 
     /// <param name="live">Says which groups are in a rebalance, which the log gets only when it ends.</param>
@@ -31,9 +36,9 @@ internal static class LoggedState
         foreach (var entry in table.All)
         {
             fields.Add($"offsets of {entry.Id}", entry.Offsets).Add($"pending offsets of {entry.Id}", table.Pending.Of(entry.Id));
-            var liveState = live.Find(entry.Id)?.Classic?.State;
+            var liveState = (live.Find(entry.Id)?.Group as ClassicGroup)?.State;
             var isRebalancing = liveState is ClassicGroupState.PreparingRebalance or ClassicGroupState.CompletingRebalance;
-            if (!isRebalancing && entry.Classic is { GroupEndOffset: > 0 } recorded)
+            if (!isRebalancing && entry.Group is { GroupEndOffset: > 0 } recorded)
                 fields.Add($"group {entry.Id}", recorded);
         }
 

@@ -1,5 +1,7 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 
 namespace LogCluster.Simulation.Reloads;
 
@@ -7,6 +9,10 @@ namespace LogCluster.Simulation.Reloads;
 public sealed class ReplayContext(Action<Exception> onUnreadable) : IGroupContext, ITransactionContext
 {
     public short TransactionVersion => 2;
+
+    public MetadataImage Image => MetadataImage.Empty;
+
+    public NodeConfig Config => NodeConfig.Defaults;
 
     public bool IsAssigned(int partition) => false;
 

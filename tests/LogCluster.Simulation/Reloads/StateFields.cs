@@ -25,6 +25,11 @@ internal sealed class StateFields(params string[] ignored)
             case ReadOnlyMemory<byte> bytes:
                 _values.Add(path, Convert.ToHexString(bytes.Span));
                 break;
+            case IDictionary entries when value.GetType().Name == typeof(Dictionary<,>).Name:
+                // Its order depends on its history.
+                foreach (DictionaryEntry entry in entries)
+                    Add($"{path}[{entry.Key}]", entry.Value);
+                break;
             case IEnumerable items:
                 foreach (var (index, item) in items.Cast<object?>().Index())
                     Add($"{path}[{index}]", item);
@@ -44,7 +49,7 @@ internal sealed class StateFields(params string[] ignored)
     {
         if (path.Length > PathLengthMax)
             throw new InvalidOperationException($"The state refers to itself: {path}");
-        foreach (var field in value.GetType().GetFields(BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic))
+        foreach (var field in FieldsOf(value.GetType()))
         {
             // The compiler names the field of a property <Name>k__BackingField.
             var name = field.Name.TrimStart('_', '<').Split('>')[0];
@@ -60,6 +65,9 @@ internal sealed class StateFields(params string[] ignored)
             .Where(path => ValueAt(path) != loaded.ValueAt(path))
             .Select(path => $"{path} is {ValueAt(path)} in memory, and {loaded.ValueAt(path)} when it is loaded")
             .FirstOrDefault();
+
+    private static IEnumerable<FieldInfo> FieldsOf(Type? type) =>
+        type is null ? [] : type.GetFields(BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly).Concat(FieldsOf(type.BaseType));
 
     private string ValueAt(string path) => _values.GetValueOrDefault(path, "missing");
 }

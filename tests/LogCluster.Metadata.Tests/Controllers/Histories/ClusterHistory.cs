@@ -19,7 +19,7 @@ internal sealed class ClusterHistory
         ("leader.imbalance.check.interval.seconds", "7"),
         ("unclean.leader.election.interval.ms", "5000")
     );
-    private readonly SortedDictionary<PartitionKey, PartitionReference> _references = [];
+    private readonly SortedDictionary<TopicIdPartition, PartitionReference> _references = [];
     private readonly int[] _incarnations = new int[BrokerCount + 1];
     private readonly int[] _disks = new int[BrokerCount + 1];
     private readonly Random _random;
@@ -305,7 +305,7 @@ internal sealed class ClusterHistory
 
     private void Follow(TopicImage? before, TopicImage topic, int index, PartitionImage now)
     {
-        var key = new PartitionKey(topic.Id, index);
+        var key = new TopicIdPartition(topic.Id, index);
         if (before is null || !before.Partitions.TryGetValue(index, out var old))
         {
             _references[key] = new PartitionReference(now);

@@ -20,11 +20,11 @@ internal static class ImageRules
     {
         var all = image
             .Topics.Values.SelectMany(topic =>
-                topic.Partitions.Select(partition => (Key: new PartitionKey(topic.Id, partition.Key), partition.Value))
+                topic.Partitions.Select(partition => (Key: new TopicIdPartition(topic.Id, partition.Key), partition.Value))
             )
             .OrderBy(partition => partition.Key)
             .ToList();
-        IEnumerable<PartitionKey> Where(Func<PartitionImage, bool> belongs) =>
+        IEnumerable<TopicIdPartition> Where(Func<PartitionImage, bool> belongs) =>
             all.Where(partition => belongs(partition.Value)).Select(partition => partition.Key);
 
         Assert.Equal(Where(partition => partition.Leader == NodeId.None), index.Leaderless);

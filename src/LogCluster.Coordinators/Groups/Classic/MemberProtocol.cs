@@ -2,7 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>An assignment strategy that a member supports, with the metadata that it sends to the leader.</summary>
 internal readonly record struct MemberProtocol(string Name, ReadOnlyMemory<byte> Metadata)
@@ -52,12 +52,7 @@ internal static class GroupSubscriptions
             return null;
         foreach (var member in group.Members)
         {
-            var reader = new WireReader(member.MetadataOf(group.Protocol));
-            // The topics come first in every version. Some clients name a version whose other fields they do not send. Like Kafka, this
-            // reads version 0 only.
-            var version = reader.ReadInt16();
-            var subscription = ConsumerProtocolSubscription.Read(ref reader, version: 0);
-            if (reader.Failed || version < 0)
+            if (ConsumerProtocol.ReadSubscription(member.MetadataOf(group.Protocol)) is not { } subscription)
                 return null;
             topics.UnionWith(subscription.Topics);
         }
@@ -65,7 +60,5 @@ internal static class GroupSubscriptions
         return topics;
     }
 
-    /// <summary>Also true when the subscriptions of a consumer group are unknown: keeping an offset too long does no harm.</summary>
-    public static bool IsSubscribed(this ClassicGroup group, string topic) =>
-        group.SubscribedTopics?.Contains(topic) ?? group.IsConsumerGroup;
+    
 }

@@ -1,6 +1,6 @@
 using LogCluster.Core;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>Decides Heartbeat, and removes members whose session expires.</summary>
 internal static class Sessions
@@ -47,4 +47,23 @@ internal static class Sessions
         else if (group.State == ClassicGroupState.PreparingRebalance && group.HaveAllJoined)
             Rebalances.CompleteJoin(group, decision);
     }
+
+    /// <summary>Gives every member a full session to send a heartbeat. A group above the current size limit has to rebalance.</summary>
+    public static void Resume(ClassicGroup group, GroupDecisionBuilder decision)
+    {
+        foreach (var member in group.Members)
+            Sessions.Restart(group, member, decision.Settings.Rules.SessionAfterLoadingMs(member), decision);
+        if (group.Members.Count <= decision.Settings.SizeMax)
+            return;
+        decision.Schedule(
+            0,
+            () => group.GroupEndOffset,
+            later =>
+            {
+                if (group.State == ClassicGroupState.Stable)
+                    Rebalances.Prepare(group, new(RebalanceCause.GroupTooLarge, "the group has more members than group.max.size"), later);
+            }
+        );
+    }
+
 }

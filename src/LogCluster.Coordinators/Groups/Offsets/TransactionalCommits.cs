@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
 /// Decides TxnOffsetCommit (KIP-98): the offsets stay pending until their transaction ends. From version 3 on a member commits in its
@@ -9,18 +9,22 @@ namespace LogCluster.Coordinators.Groups;
 /// </summary>
 internal static class TransactionalCommits
 {
+    /// <summary>The first version with the error codes of KIP-848.</summary>
+    private const short MemberEpochVersion = 6;
+
     /// <param name="refusal">What the log says to a part of this transaction.</param>
     /// <param name="topicIdOf">The request has only names.</param>
     public static TxnOffsetCommitResponse Decide(
         GroupEntry? entry,
-        TxnOffsetCommitRequest request,
-        ErrorCode refusal,
+        TxnOffsetCommitRequest request, short version, ErrorCode refusal,
         Func<string, Uuid> topicIdOf,
         GroupDecisionBuilder decision
     )
     {
+        var commit = new CommitAttempt(request.MemberId, request.GroupInstanceId, request.GenerationIdOrMemberEpoch, IsTransactional: true, version >= MemberEpochVersion,
+request.Topics.SelectMany(topic => topic.Partitions, (topic, partition) => (topic.Name, new TopicIdPartition(topicIdOf(topic.Name), partition.PartitionIndex))));
         if (refusal == ErrorCode.None)
-            refusal = Check(entry, request, decision.Rules);
+            refusal = commit.Validate(entry?.Group, decision.Settings);
         return refusal == ErrorCode.None
             ? Respond(request, partition => Commit(request, partition.Topic, partition.Offset, topicIdOf, decision))
             : Rejected(request, refusal);
@@ -28,20 +32,6 @@ internal static class TransactionalCommits
 
     public static TxnOffsetCommitResponse Rejected(TxnOffsetCommitRequest request, ErrorCode error) => Respond(request, _ => error);
 
-    private static ErrorCode Check(GroupEntry? entry, TxnOffsetCommitRequest request, GroupRules rules)
-    {
-        if (entry?.Modern is not null)
-            return ErrorCode.UnknownMemberId;
-        if (entry?.Classic is not { } group)
-            return request.GenerationIdOrMemberEpoch < 0 ? ErrorCode.None : ErrorCode.IllegalGeneration;
-        if (request.GenerationIdOrMemberEpoch < 0 && request.MemberId.Length == 0 && request.GroupInstanceId is null)
-            return ErrorCode.None;
-        if (request.GenerationIdOrMemberEpoch < 0 && group.State == ClassicGroupState.Empty)
-            return ErrorCode.None;
-        if (group.Validate(request.MemberId, request.GroupInstanceId) is var error and not ErrorCode.None)
-            return error;
-        return rules.IsCurrent(request.GenerationIdOrMemberEpoch, group.Generation) ? ErrorCode.None : ErrorCode.IllegalGeneration;
-    }
 
     private static ErrorCode Commit(
         TxnOffsetCommitRequest request,

@@ -2,7 +2,7 @@ using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.StateMachines;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>Decides SyncGroup: members wait for the leader's assignment, which makes the generation durable and the group stable.</summary>
 internal static class Syncs

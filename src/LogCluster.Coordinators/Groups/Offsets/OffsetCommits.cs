@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
 /// Decides OffsetCommit. A member commits in its generation. A non-member may commit offsets only while the group is empty, and creates the
@@ -9,16 +9,18 @@ namespace LogCluster.Coordinators.Groups;
 /// </summary>
 internal static class OffsetCommits
 {
-    /// <summary>The first version with an error code of its own for an unknown group.</summary>
-    private const short GroupNotFoundVersion = 9;
+    /// <summary>The first version with the error codes of KIP-848.</summary>
+    private const short MemberEpochVersion = 9;
 
     private const long NoRetention = -1;
 
     public static OffsetCommitResponse Decide(GroupEntry? entry, OffsetCommitRequest request, short version, GroupDecisionBuilder decision)
     {
-        if (Check(entry, request, version, decision.Rules) is var error and not ErrorCode.None)
+        var commit = new CommitAttempt(request.MemberId, request.GroupInstanceId, request.GenerationIdOrMemberEpoch, IsTransactional: false, version >= MemberEpochVersion,
+request.Topics.SelectMany(topic => topic.Partitions, (topic, partition) => (topic.Name, new TopicIdPartition(topic.TopicId, partition.PartitionIndex))));
+        if (commit.Validate(entry?.Group, decision.Settings) is var error and not ErrorCode.None)
             return Rejected(request, error);
-        RestartSession(entry?.Classic, request.MemberId, decision);
+        entry?.Group?.OnCommitted( request.MemberId, decision);
         return new OffsetCommitResponse { Topics = [.. request.Topics.Select(topic => Commit(request, topic, decision))] };
     }
 
@@ -33,32 +35,7 @@ internal static class OffsetCommits
             ],
         };
 
-    private static ErrorCode Check(GroupEntry? entry, OffsetCommitRequest request, short version, GroupRules rules)
-    {
-        if (entry?.Modern is not null)
-            return ErrorCode.UnknownMemberId;
-        var isMember = request.GenerationIdOrMemberEpoch >= 0;
-        if (entry?.Classic is not { } group)
-            return !isMember ? ErrorCode.None
-                : version >= GroupNotFoundVersion ? ErrorCode.GroupIdNotFound
-                : ErrorCode.IllegalGeneration;
-        if (!isMember && rules.MayCommitAsNonMember(group.State))
-            return ErrorCode.None;
-        if (!isMember && request.MemberId.Length == 0 && request.GroupInstanceId is null)
-            return ErrorCode.UnknownMemberId;
-        if (group.Validate(request.MemberId, request.GroupInstanceId) is var error and not ErrorCode.None)
-            return error;
-        if (!rules.IsCurrent(request.GenerationIdOrMemberEpoch, group.Generation))
-            return ErrorCode.IllegalGeneration;
-        // The member knows its generation but has no assignment yet, so it may not own these partitions any more.
-        return group.State == ClassicGroupState.CompletingRebalance ? ErrorCode.RebalanceInProgress : ErrorCode.None;
-    }
 
-    private static void RestartSession(ClassicGroup? group, string memberId, GroupDecisionBuilder decision)
-    {
-        if (group?.State is ClassicGroupState.Stable or ClassicGroupState.PreparingRebalance && group.Find(memberId) is { } member)
-            Sessions.Restart(group, member, member.SessionTimeoutMs, decision);
-    }
 
     private static OffsetCommitResponse.OffsetCommitResponseTopic Commit(
         OffsetCommitRequest request,

@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>Decides LeaveGroup: every member gets its own result, and one rebalance follows for all of them (KIP-345).</summary>
 internal static class Leaves

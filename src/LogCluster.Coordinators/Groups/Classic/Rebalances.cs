@@ -1,6 +1,6 @@
 using LogCluster.Core;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>
 /// The steps from one generation to the next. All members join, or the longest rebalance timeout passes. The leader then learns all
@@ -153,18 +153,7 @@ internal static class Rebalances
     }
 
     /// <summary>The rebalance has ended.</summary>
-    public static void Report(ClassicGroup group, GroupDecisionBuilder decision)
-    {
-        if (group.RebalanceStart is { } start)
-        {
-            var duration = TimeSpan.FromMilliseconds(decision.Timers.ElapsedMs - start.AtMs);
-            decision.Context.OnRebalanced(
-                new GroupRebalance(group.Id, group.Generation, group.Members.Count, start.Reason, duration, start.Missing)
-            );
-        }
-
-        group.RebalanceStart = null;
-    }
+    public static void Report(ClassicGroup group, GroupDecisionBuilder decision) => group.EndRebalance(group.Generation, group.Members.Count, decision);
 
     private static void BeginGeneration(ClassicGroup group, GroupDecisionBuilder decision)
     {

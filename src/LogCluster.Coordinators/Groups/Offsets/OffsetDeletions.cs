@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>Decides OffsetDelete (KIP-496): deletes offsets of topics that no member subscribes to.</summary>
 internal static class OffsetDeletions
@@ -13,11 +13,10 @@ internal static class OffsetDeletions
         GroupDecisionBuilder decision
     )
     {
-        if (entry?.Classic is not { } group)
+        if (entry?.Group is not { } group)
             return new OffsetDeleteResponse { ErrorCode = ErrorCode.GroupIdNotFound };
-        // Only members of consumer groups reveal what they read.
-        if (group.State != ClassicGroupState.Empty && !group.IsConsumerGroup)
-            return new OffsetDeleteResponse { ErrorCode = ErrorCode.NonEmptyGroup };
+        if (group.ValidateOffsetDeletion() is var error and not ErrorCode.None)
+            return new OffsetDeleteResponse { ErrorCode = error };
         var response = new OffsetDeleteResponse();
         foreach (var topic in request.Topics)
         {
@@ -105,16 +104,16 @@ internal static class GroupDeletions
         GroupDecisionBuilder decision
     )
     {
-        var error = entry?.Classic?.State switch
+        var error = entry?.Group switch
         {
-            null or ClassicGroupState.Dead => ErrorCode.GroupIdNotFound,
-            { } state => decision.Rules.MayDeleteGroup(state) ? ErrorCode.None : ErrorCode.NonEmptyGroup,
+            null => ErrorCode.GroupIdNotFound,
+            { } group => decision.Rules.MayDeleteGroup(group.IsEmpty) ? ErrorCode.None : ErrorCode.NonEmptyGroup,
         };
         if (error == ErrorCode.None)
         {
             // Some of the offsets are deleted; the client retries for the rest.
             if (OffsetDeletions.DeleteAll(entry!, pending, decision))
-                decision.Write(GroupRecords.GroupTombstone(groupId));
+                decision.Apply(entry!.Group!.Tombstones());
             else
                 error = ErrorCode.CoordinatorNotAvailable;
         }

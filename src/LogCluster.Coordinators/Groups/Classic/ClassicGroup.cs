@@ -1,14 +1,16 @@
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>
 /// A group of the classic protocol: the state that its record in the log holds (<see cref="Apply"/>), and the progress of a rebalance. The
 /// log records a generation only together with its assignment, or when the last member has left.
 /// </summary>
-internal sealed class ClassicGroup(string id)
+internal sealed class ClassicGroup(string id) : Group(id)
 {
     /// <summary>
     /// The states from which a group may enter each state. Only records move it between Stable and Empty directly, because a follower sees
@@ -30,7 +32,16 @@ internal sealed class ClassicGroup(string id)
     private readonly SortedDictionary<string, string> _staticMembers = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, HostTimer> _pendingMembers = new(StringComparer.Ordinal);
 
-    public string Id { get; } = id;
+
+    public override string Type => "classic";
+
+    public override string ListedProtocolType => ProtocolType ?? "";
+
+    public override string StateName => State.ToString();
+
+    public override bool IsEmpty => State == ClassicGroupState.Empty;
+
+    public override bool MayExpire => IsEmpty && PendingMemberCount == 0;
 
     public ClassicGroupState State { get; private set; }
 
@@ -52,14 +63,10 @@ internal sealed class ClassicGroup(string id)
     /// <summary>The topics that the members of a consumer group subscribe to; null when they are unknown.</summary>
     public IReadOnlySet<string>? SubscribedTopics { get; set; }
 
-    /// <summary>The offset after the last record of the group. Every reply about the group depends on it.</summary>
-    public long GroupEndOffset { get; set; }
 
     /// <summary>True when a member joined since the delay of the initial rebalance was last extended.</summary>
     public bool MemberJoinedInitially { get; set; }
 
-    /// <summary>Null between rebalances.</summary>
-    public RebalanceStart? RebalanceStart { get; set; }
 
     public HostTimer? JoinTimer { get; set; }
 
@@ -230,8 +237,51 @@ internal sealed class ClassicGroup(string id)
             Assignment = recorded.Assignment,
         };
 
+    public override bool IsSubscribed(string topic) => SubscribedTopics?.Contains(topic) ?? IsConsumerGroup;
+
+    public override ErrorCode ValidateCommit(CommitAttempt commit, GroupSettings settings)
+    {
+        if (commit.Epoch < 0 && settings.Rules.MayCommitAsNonMember(IsEmpty))
+            return ErrorCode.None;
+        if (commit.IsAnonymous)
+            return commit.IsTransactional ? ErrorCode.None : ErrorCode.UnknownMemberId;
+        if (Validate(commit.MemberId, commit.InstanceId) is var error and not ErrorCode.None)
+            return error;
+        if (!settings.Rules.IsCurrent(commit.Epoch, Generation))
+            return ErrorCode.IllegalGeneration;
+        // The member knows its generation but has no assignment yet, so it may not own these partitions any more.
+        return !commit.IsTransactional && State == ClassicGroupState.CompletingRebalance ? ErrorCode.RebalanceInProgress : ErrorCode.None;
+    }
+
+    public override void OnCommitted(string memberId, GroupDecisionBuilder decision)
+    {
+        if (State is ClassicGroupState.Stable or ClassicGroupState.PreparingRebalance && Find(memberId) is { } member)
+            Sessions.Restart(this, member, member.SessionTimeoutMs, decision);
+    }
+
+    /// <summary>Only consumers reveal which topics they read.</summary>
+    public override ErrorCode ValidateOffsetDeletion() => IsEmpty || IsConsumerGroup ? ErrorCode.None : ErrorCode.NonEmptyGroup;
+
+    public override long? RetentionStartMs(CommittedOffset offset)
+    {
+        if (ProtocolType is null)
+            return offset.CommitTimestampMs;
+        if (IsEmpty)
+            return StateTimestampMs ?? offset.CommitTimestampMs;
+        return State == ClassicGroupState.Stable && IsConsumerGroup && SubscribedTopics is not null ? offset.CommitTimestampMs : null;
+    }
+
+    public override IEnumerable<MemberSummary> Summarize(MetadataImage image) =>
+        from member in Members
+        let assignment = IsConsumerGroup ? ConsumerProtocol.ReadAssignment(member.Assignment) : null
+        select new MemberSummary(member.Id, member.InstanceId, new(member.ClientId, member.ClientHost), [.. assignment?.Partitions() ?? []]);
+
+    public override IEnumerable<StateRecord> Tombstones() => [GroupRecords.GroupTombstone(Id)];
+
+    public override void Resume(GroupDecisionBuilder decision) => Sessions.Resume(this, decision);
+
     /// <summary>Deletes the group. No member may have a pending request.</summary>
-    public void Delete(long nowMs)
+    public override void Delete(long nowMs)
     {
         foreach (var pending in _pendingMembers.Keys.ToList())
             RemovePendingMember(pending);

@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>Completes the pending requests of a member, if there are any.</summary>
 internal static class PendingRequests

@@ -1,7 +1,7 @@
 using LogCluster.Protocol;
 using LogCluster.StateMachines;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>
 /// One member of a classic group: what its record holds, and what only the coordinator knows, such as its session and pending requests.

@@ -2,7 +2,7 @@ using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.StateMachines;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>
 /// Decides JoinGroup for a restarted static member. It comes without a member id and takes the place of its predecessor. In a stable group

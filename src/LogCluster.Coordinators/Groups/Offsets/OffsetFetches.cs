@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
 /// Decides OffsetFetch. A group or partition without a committed offset returns -1 and no error. A client that requires stable offsets gets

@@ -2,7 +2,7 @@ using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.StateMachines;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>Decides JoinGroup: whether the member may join, and whether that starts a rebalance.</summary>
 internal static class Joins

@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol.GroupRecords;
 
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>The committed offset of a group for one partition. Immutable.</summary>
 /// <param name="Offset">The next offset to read.</param>

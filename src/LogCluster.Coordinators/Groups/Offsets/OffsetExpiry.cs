@@ -1,4 +1,4 @@
-namespace LogCluster.Coordinators.Groups;
+namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
 /// Finds committed offsets that have expired (KIP-211). For an empty group the retention time starts when the last member leaves. It starts
@@ -9,7 +9,7 @@ internal static class OffsetExpiry
     /// <summary>Writes tombstones for expired offsets, and for the group if it is empty and has none left.</summary>
     public static void Sweep(GroupEntry entry, PendingOffsets pending, GroupDecisionBuilder decision)
     {
-        if (entry.Classic is not { } group)
+        if (entry.Group is not { } group)
             return;
         var allExpired = !pending.HasAny(entry.Id);
         foreach (var (topic, partition, offset) in entry.Offsets.All)
@@ -25,27 +25,16 @@ internal static class OffsetExpiry
                 allExpired = false;
         }
 
-        if (allExpired && group.State == ClassicGroupState.Empty && group.PendingMemberCount == 0)
-            decision.Write(GroupRecords.GroupTombstone(entry.Id));
+        if (allExpired && group.MayExpire)
+            decision.Apply(group.Tombstones());
     }
 
-    private static bool IsExpired(ClassicGroup group, string topic, CommittedOffset offset, GroupDecisionBuilder decision)
+    private static bool IsExpired(Group group, string topic, CommittedOffset offset, GroupDecisionBuilder decision)
     {
-        if (!decision.Rules.MayExpire(group.ProtocolType is not null && group.IsSubscribed(topic)))
+        if (!decision.Rules.MayExpire( group.IsSubscribed(topic)))
             return false;
-        return RetentionStartMs(group, offset) is { } sinceMs
+        return group.RetentionStartMs( offset) is { } sinceMs
             && offset.IsExpired(decision.NowMs, sinceMs, decision.Rules.RetentionMs(decision.Settings.OffsetsRetentionMs));
     }
 
-    /// <summary>Null while no offset of the group may expire.</summary>
-    private static long? RetentionStartMs(ClassicGroup group, CommittedOffset offset)
-    {
-        if (group.ProtocolType is null)
-            return offset.CommitTimestampMs;
-        if (group.State == ClassicGroupState.Empty)
-            return group.StateTimestampMs ?? offset.CommitTimestampMs;
-        return group.State == ClassicGroupState.Stable && group.IsConsumerGroup && group.SubscribedTopics is not null
-            ? offset.CommitTimestampMs
-            : null;
-    }
 }

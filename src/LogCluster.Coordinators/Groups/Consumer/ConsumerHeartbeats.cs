@@ -1,0 +1,146 @@
+using System.Collections.Immutable;
+using LogCluster.Coordinators.Groups.Assignors;
+using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Modern;
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.Coordinators.Groups.Consumer;
+
+/// <summary>Decides ConsumerGroupHeartbeat (KIP-848), with which a member joins, subscribes, reconciles and leaves.</summary>
+internal static class ConsumerHeartbeats
+{
+    public static ConsumerGroupHeartbeatResponse Decide(Group? found, ConsumerHeartbeat heartbeat, GroupDecisionBuilder decision)
+    {
+        var request = heartbeat.Request;
+        var fault = request.MemberEpoch == ModernMember.JoinEpoch ? Admit(found, request, decision) : Check(found, heartbeat);
+        if (fault is not null)
+            return Rejected(fault);
+        var group = (ConsumerGroup)decision.Table.Find(request.GroupId)!.Group!;
+        if (request.MemberEpoch < 0)
+            return Leave(group, request, decision);
+
+        var before = group.Find(request.MemberId) ?? new ConsumerMember { Id = request.MemberId };
+        var member = heartbeat.Update(before);
+        if (group.Resolver.FaultOf(member.Regex) is { } unresolvable)
+            return Rejected(unresolvable);
+        Subscribe(group, before, member, decision);
+        group.Resolver.Refresh(group, member.Regex, heartbeat.MayDescribe, decision);
+        member = Reconcile(group, before, member, heartbeat.Owned, decision);
+
+        var response = new ConsumerGroupHeartbeatResponse { MemberId = member.Id, MemberEpoch = member.Epoch, HeartbeatIntervalMs = decision.ConfigOf(group.Id).Int("consumer.heartbeat.interval.ms") };
+        var isNews = before.Assigned != member.Assigned && !before.Assigned.Keys.SequenceEqual(member.Assigned.Keys);
+        if (isNews || decision.Settings.MemberRules.RepeatsAssignment(heartbeat.IsFull || request.MemberEpoch != before.Epoch))
+            response.Assignment = new() { TopicPartitions = member.Assigned.Keys.ByTopic(TopicOf) };
+        return response;
+
+        static ConsumerGroupHeartbeatResponse.TopicPartitions TopicOf(Uuid id, List<int> indexes) => new() { TopicId = id, Partitions = indexes };
+    }
+
+    public static ConsumerGroupHeartbeatResponse Rejected(Fault fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message };
+
+    /// <summary>Restarts the session, writes the member if it has changed, and raises the group epoch if the assignor has to know.</summary>
+    public static void Subscribe(ConsumerGroup group, ConsumerMember before, ConsumerMember member, GroupDecisionBuilder decision)
+    {
+        var isNew = group.Find(member.Id) is null;
+        if (!isNew)
+            group.RestartSession(member, decision);
+        if (!isNew && member == before)
+            return;
+        var assignor = group.AssignorOf(decision.Context.Config);
+        decision.Apply(group.Records.Member(member.Id, member));
+        group.RestartSession(member, decision);
+        group.Resolver.DropUnused(group, decision);
+        // A new regular expression raises the epoch when it is resolved.
+        var hasOtherMatches = member.Regex != before.Regex && (member.Regex.Length == 0 || group.MatchesOf(member.Regex) is not null);
+        if (hasOtherMatches || !member.Topics.Equals(before.Topics) || assignor != group.AssignorOf(decision.Context.Config))
+            group.BumpEpoch(Membership.Subscribed(member.Id, isNew), decision);
+    }
+
+    /// <summary>Updates the target assignment, and moves the member as far towards it as it can go now.</summary>
+    public static ConsumerMember Reconcile(ConsumerGroup group, ConsumerMember before, ConsumerMember member, ValueSet<TopicIdPartition>? owned, GroupDecisionBuilder decision)
+    {
+        group.FollowMetadata(decision);
+        group.UpdateTarget(decision);
+        if (member.IsReconciledTo(group.AssignmentEpoch) && member.HasSubscriptionOf(before))
+            return member;
+        var next = Reconciliation.Next(group, member, owned, decision);
+        if (!ReferenceEquals(next, member))
+            group.Advance(next, decision);
+        return next;
+    }
+
+    /// <summary>Creates or converts the group if necessary, and makes room for a member that joins.</summary>
+    private static Fault? Admit(Group? found, ConsumerGroupHeartbeatRequest request, GroupDecisionBuilder decision)
+    {
+        if (found is ClassicGroup { IsEmpty: false } classic)
+        {
+            if (Migrations.CheckUpgrade(classic, decision.Context.Config) is { } obstacle)
+                return obstacle;
+            Migrations.Upgrade(classic, decision);
+        }
+        else if (found is null or ClassicGroup)
+        {
+            decision.Apply([.. found?.Tombstones() ?? [], new ConsumerRecords(request.GroupId).Epoch(ModernGroup.InitialEpoch, 0)]);
+        }
+        if (decision.Table.Find(request.GroupId)?.Group is not ConsumerGroup group)
+            return GroupDescriptions.NotOfType(request.GroupId, found, ConsumerGroup.TypeName);
+        var fault = group.CheckJoin(request.MemberId, request.InstanceId, decision, mayEvict: group.FindStatic(request.InstanceId)?.Classic is not null);
+        if (fault is null)
+            group.TakeOverInstance(request.MemberId, request.InstanceId, decision);
+        return fault;
+    }
+
+    private static Fault? Check(Group? found, ConsumerHeartbeat heartbeat)
+    {
+        var request = heartbeat.Request;
+        // The group may have expired, or gone back to the classic protocol, while this member was away. Clients join again after UNKNOWN_MEMBER_ID, but stop for good after GROUP_ID_NOT_FOUND.
+        if (found is null or ClassicGroup && request.MemberEpoch > 0)
+            return Membership.Unknown(request.MemberId, request.GroupId);
+        if (found is not ConsumerGroup group)
+            return GroupDescriptions.NotOfType(request.GroupId, found, ConsumerGroup.TypeName);
+        if (group.CheckIdentity(request.MemberId, request.InstanceId) is { } fault)
+            return fault;
+        var member = group.Find(request.MemberId)!;
+        return request.MemberEpoch < 0 ? null : member.CheckEpoch(request.MemberEpoch, heartbeat.Owned?.All(member.Assigned.ContainsKey) == true);
+    }
+
+    private static ConsumerGroupHeartbeatResponse Leave(ConsumerGroup group, ConsumerGroupHeartbeatRequest request, GroupDecisionBuilder decision)
+    {
+        var member = group.Find(request.MemberId)!;
+        if (request.MemberEpoch == ModernMember.StaticLeaveEpoch)
+        {
+            // Its successor begins with epoch 0, and owns these partitions from the start.
+            var kept = member.Assigned.ToImmutableSortedDictionary(partition => partition.Key, _ => ModernMember.JoinEpoch);
+            group.Advance(member with { Epoch = request.MemberEpoch, Assigned = kept, Revoking = ConsumerMember.NoPartitions }, decision);
+        }
+        else
+        {
+            group.Remove([member.Id], Membership.Left(member.Id), decision);
+        }
+        return new() { MemberId = member.Id, MemberEpoch = request.MemberEpoch };
+    }
+}
+
+/// <summary>A valid ConsumerGroupHeartbeat, whose lists are sorted before it reaches the loop. A missing field has not changed.</summary>
+/// <param name="MayDescribe">Whether the caller may see a topic. Thread-safe.</param>
+internal sealed record ConsumerHeartbeat(ConsumerGroupHeartbeatRequest Request, ClientIdentity Client, Func<string, bool> MayDescribe)
+{
+    private readonly ValueSet<string>? _topics = Request.SubscribedTopicNames is { } names ? new(names) : null;
+
+    public ValueSet<TopicIdPartition>? Owned { get; } = Request.TopicPartitions is { } topics ? new(topics.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions))) : null;
+
+    /// <summary>Clients send all fields when they join, and after an error.</summary>
+    public bool IsFull => Request.RebalanceTimeoutMs != -1 && (_topics is not null || Request.SubscribedTopicRegex is not null) && Owned is not null;
+
+    public ConsumerMember Update(ConsumerMember member) =>
+        member with
+        {
+            InstanceId = Request.InstanceId ?? member.InstanceId, RackId = Request.RackId ?? member.RackId, Client = Client,
+            RebalanceTimeoutMs = Request.RebalanceTimeoutMs == -1 ? member.RebalanceTimeoutMs : Request.RebalanceTimeoutMs,
+            Topics = _topics ?? (IsJoin ? ValueSet<string>.Empty : member.Topics), Regex = Request.SubscribedTopicRegex ?? (IsJoin ? "" : member.Regex), Assignor = Request.ServerAssignor ?? member.Assignor, Classic = null,
+        };
+
+    /// <summary>A static member does not inherit the subscription of its predecessor.</summary>
+    private bool IsJoin => Request.MemberEpoch == ModernMember.JoinEpoch;
+}

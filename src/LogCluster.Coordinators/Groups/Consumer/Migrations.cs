@@ -1,0 +1,131 @@
+using System.Collections.Immutable;
+using LogCluster.Coordinators.Groups.Classic;
+using LogCluster.Coordinators.Groups.Modern;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.Coordinators.Groups.Consumer;
+
+/// <summary>
+/// Converts a running group (KIP-848): to a consumer group for the first member of the new protocol, and back after the last one. Members keep their ids, their generation and their partitions.
+/// </summary>
+internal static class Migrations
+{
+    public static MigrationPolicy PolicyOf(NodeConfig config) => Enum.Parse<MigrationPolicy>(config.Text("group.consumer.migration.policy")!, ignoreCase: true);
+
+    /// <summary>Null if the group can become a consumer group.</summary>
+    public static Fault? CheckUpgrade(ClassicGroup group, NodeConfig config) =>
+        ObstacleOf(group, config) is { } obstacle
+            ? new(ErrorCode.GroupIdNotFound, $"Cannot upgrade classic group {Excerpt.Of(group.Id)}: {obstacle}. Stop its members first, or use group.protocol=classic.")
+            : null;
+
+    private static string? ObstacleOf(ClassicGroup group, NodeConfig config)
+    {
+        if (!PolicyOf(config).HasFlag(MigrationPolicy.Upgrade))
+            return "group.consumer.migration.policy forbids it";
+        if (!group.IsConsumerGroup)
+            return "its members are not consumers";
+        if (group.Members.Count > config.Int("group.consumer.max.size"))
+            return "it has more members than group.consumer.max.size";
+        foreach (var member in group.Members)
+        {
+            if (SubscriptionOf(member) is null || ConsumerProtocol.ReadAssignment(member.Assignment) is not { } assignment)
+                return "a subscription or an assignment is malformed";
+            // The sticky assignor of librdkafka only echoes the member's own data.
+            if (assignment.UserData is { IsEmpty: false } && group.Protocol != "cooperative-sticky")
+                return "its assignor sends data of its own, which would be lost";
+        }
+        return null;
+    }
+
+    public static void Upgrade(ClassicGroup classic, GroupDecisionBuilder decision)
+    {
+        var (records, epoch) = (new ConsumerRecords(classic.Id), Math.Max(classic.Generation, ModernGroup.InitialEpoch));
+        // A new member owns nothing and may not know its id. It simply joins again.
+        var members = classic.Members.Where(member => !member.IsNew).ToList();
+        var owned = OwnedBy(members, decision.Image);
+        decision.Write(GroupRecords.GroupTombstone(classic.Id));
+        decision.Write(records.Epoch(epoch, metadataHash: 0));
+        foreach (var member in members.Select(member => Upgraded(member, epoch, owned[member])))
+        {
+            decision.Write(records.Member(member.Id, member));
+            decision.Write(records.Target(member.Id, new(member.Owned)));
+            decision.Write(records.CurrentAssignment(member.Id, member));
+        }
+        foreach (var member in classic.Members)
+        {
+            PendingRequests.ReplyToJoin(member, JoinReplies.Rejected(member.Id, ErrorCode.RebalanceInProgress), decision);
+            PendingRequests.ReplyToSync(member, new() { ErrorCode = ErrorCode.RebalanceInProgress }, decision);
+        }
+        decision.Apply(records.TargetEpoch(epoch, assignedAtMs: 0));
+        decision.Table.Find(classic.Id)!.Group!.Resume(decision);
+    }
+
+    /// <summary>During a rebalance a cooperative member still reads the partitions that it named when it joined.</summary>
+    private static ILookup<ClassicMember, TopicIdPartition> OwnedBy(List<ClassicMember> members, MetadataImage image)
+    {
+        return Claims(member => ConsumerProtocol.ReadAssignment(member.Assignment)!.Partitions()).Concat(Claims(member => SubscriptionOf(member)!.Owned()))
+            .DistinctBy(claim => claim.Partition).ToLookup(claim => claim.Member, claim => claim.Partition);
+
+        IEnumerable<(ClassicMember Member, TopicIdPartition Partition)> Claims(Func<ClassicMember, IEnumerable<TopicPartition>> of) =>
+            members.SelectMany(member => of(member).WithIds(image), (member, partition) => (member, partition));
+    }
+
+    private static ConsumerMember Upgraded(ClassicMember member, int epoch, IEnumerable<TopicIdPartition> owned)
+    {
+        var subscription = SubscriptionOf(member)!;
+        return new()
+        {
+            Id = member.Id, InstanceId = member.InstanceId, RackId = subscription.RackId, Client = new(member.ClientId, member.ClientHost), RebalanceTimeoutMs = member.RebalanceTimeoutMs,
+            Epoch = epoch, PreviousEpoch = epoch, Topics = new(subscription.Topics), Classic = new(member.SessionTimeoutMs, member.Protocols),
+            Assigned = owned.ToImmutableSortedDictionary(partition => partition, _ => epoch),
+        };
+    }
+
+    private static ConsumerProtocolSubscription? SubscriptionOf(ClassicMember member) => ConsumerProtocol.ReadSubscription(member.Protocols[0].Metadata);
+
+    /// <summary>
+    /// Converts a group that has only classic members, once all have the same generation. Earlier, some would get ILLEGAL_GENERATION and lose their partitions without a commit.
+    /// </summary>
+    public static bool TryDowngrade(ConsumerGroup group, GroupDecisionBuilder decision)
+    {
+        if (group.IsEmpty || group.ClassicMemberCount < group.Members.Count || group.Members.Count > decision.Settings.SizeMax)
+            return false;
+        var generation = group.Members.First().Epoch;
+        if (!PolicyOf(decision.Context.Config).HasFlag(MigrationPolicy.Downgrade) || !group.Members.All(IsSettled))
+            return false;
+        var draft = new ClassicGroup(group.Id) { Generation = generation };
+        foreach (var member in group.Members)
+            draft.Add(Downgraded(member, decision.Image));
+        draft.Protocol = ProtocolSelection.Select(draft.Members);
+        decision.Apply([.. group.Tombstones(), GroupRecords.Group(draft, decision.NowMs, member => member.Assignment)]);
+
+        var classic = (ClassicGroup)decision.Table.Find(group.Id)!.Group!;
+        classic.Resume(decision);
+        // One member has to learn that it leads, because the leader watches the topics from now on.
+        Rebalances.Prepare(classic, new(RebalanceCause.Downgraded, "only members of the classic protocol are left"), decision);
+        return true;
+
+        bool IsSettled(ConsumerMember member) => member.Epoch == generation && member.Revoking.IsEmpty && group.Activity.Find(member.Id, MemberTimeout.Sync) is null;
+    }
+
+    private static ClassicMember Downgraded(ConsumerMember member, MetadataImage image) =>
+        new()
+        {
+            Id = member.Id, InstanceId = member.InstanceId, ClientId = member.Client.ClientId, ClientHost = member.Client.Host, SessionTimeoutMs = member.Classic!.TimeoutMs,
+            RebalanceTimeoutMs = member.RebalanceTimeoutMs, ProtocolType = ConsumerProtocol.Type, Protocols = member.Classic.Protocols, Assignment = ClassicMembers.AssignmentOf(member, image),
+        };
+}
+
+/// <summary>The values of <c>group.consumer.migration.policy</c>.</summary>
+[Flags]
+internal enum MigrationPolicy
+{
+    Disabled = 0,
+    Upgrade = 1,
+    Downgrade = 2,
+    Bidirectional = Upgrade | Downgrade,
+}

@@ -1,0 +1,89 @@
+using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Coordinators.Groups;
+
+/// <summary>A group of any kind, as offsets, listings and deletions see it. It belongs to the loop of its shard.</summary>
+internal abstract class Group(string id)
+{
+    public string Id { get; } = id;
+
+    /// <summary>The type in ListGroups: classic, consumer, streams or share.</summary>
+    public abstract string Type { get; }
+
+    /// <summary>The protocol type in ListGroups.</summary>
+    public virtual string ListedProtocolType => Type;
+
+    public abstract string StateName { get; }
+
+    public abstract bool IsEmpty { get; }
+
+    /// <summary>The group may be deleted once its last offset has expired.</summary>
+    public virtual bool MayExpire => IsEmpty;
+
+    /// <summary>The offset after the last record of the group. Every reply about the group depends on it.</summary>
+    public long GroupEndOffset { get; set; }
+
+    /// <summary>Null between rebalances.</summary>
+    public RebalanceStart? RebalanceStart { get; set; }
+
+    /// <summary>Offsets of such a topic neither expire nor can be deleted. True in case of doubt.</summary>
+    public abstract bool IsSubscribed(string topic);
+
+    public abstract ErrorCode ValidateCommit(CommitAttempt commit, GroupSettings settings);
+
+    /// <summary>A member has committed offsets outside of a transaction.</summary>
+    public virtual void OnCommitted(string memberId, GroupDecisionBuilder decision) { }
+
+    /// <param name="memberId">Null, with a negative epoch, for a client that is no member.</param>
+    public virtual ErrorCode ValidateFetch(string? memberId, int epoch) => ErrorCode.None;
+
+    public virtual ErrorCode ValidateOffsetDeletion() => ErrorCode.None;
+
+    /// <summary>When the retention time of an offset began (KIP-211); null while no offset of the group may expire.</summary>
+    public abstract long? RetentionStartMs(CommittedOffset offset);
+
+    public abstract IEnumerable<MemberSummary> Summarize(MetadataImage image);
+
+    /// <summary>The records that delete the group but not its offsets, in the order in which Kafka accepts them.</summary>
+    public abstract IEnumerable<StateRecord> Tombstones();
+
+    /// <summary>This node has become the coordinator. Starts timers, and writes nothing.</summary>
+    public abstract void Resume(GroupDecisionBuilder decision);
+
+    /// <summary>The group has left the table. Ends its timers.</summary>
+    public abstract void Delete(long nowMs);
+
+    /// <summary>Ends the current rebalance, if there is one, and reports it to the log and the metrics.</summary>
+    public void EndRebalance(int epoch, int memberCount, GroupDecisionBuilder decision)
+    {
+        if (RebalanceStart is not { } start)
+            return;
+        RebalanceStart = null;
+        var duration = TimeSpan.FromMilliseconds(decision.Timers.ElapsedMs - start.AtMs);
+        decision.Context.OnRebalanced(new GroupRebalance(Id, epoch, memberCount, start.Reason, duration, start.Missing));
+    }
+}
+
+/// <summary>The sender and the partitions of an OffsetCommit or a TxnOffsetCommit.</summary>
+/// <param name="Epoch">The generation or member epoch; negative for a client that is no member.</param>
+/// <param name="KnowsMemberEpochs">The version of the request has the error codes of KIP-848.</param>
+internal sealed record CommitAttempt(string MemberId, string? InstanceId, int Epoch, bool IsTransactional, bool KnowsMemberEpochs, IEnumerable<(string Topic, TopicIdPartition Id)> Partitions)
+{
+    public bool IsAnonymous => Epoch < 0 && MemberId.Length == 0 && InstanceId is null;
+
+    /// <summary>A client that is no member may commit for a group that does not exist, which creates it.</summary>
+    public ErrorCode Validate(Group? group, GroupSettings settings)
+    {
+        var error = group?.ValidateCommit(this, settings) ?? (Epoch < 0 ? ErrorCode.None : ErrorCode.GroupIdNotFound);
+        return !KnowsMemberEpochs && error is ErrorCode.GroupIdNotFound or ErrorCode.StaleMemberEpoch ? ErrorCode.IllegalGeneration : error;
+    }
+}
+
+/// <summary>A group of any kind, for metrics and reports. Immutable. Type and state have the names that ListGroups returns.</summary>
+public sealed record GroupSummary(string Type, string State, IReadOnlyList<MemberSummary> Members);
+
+/// <summary>A member and the partitions that it reads now. Immutable.</summary>
+public sealed record MemberSummary(string Id, string? InstanceId, ClientIdentity Client, IReadOnlyList<TopicPartition> Partitions);

@@ -1,0 +1,58 @@
+using LogCluster.StateMachines;
+
+namespace LogCluster.Coordinators.Groups.Modern;
+
+/// <summary>The derived state of a <see cref="ModernGroup"/>: its timers and its work in progress. It ends with the leadership.</summary>
+internal sealed class GroupActivity
+{
+    private readonly Dictionary<(string MemberId, MemberTimeout Kind), HostTimer> _timers = [];
+
+    /// <summary>The group was deleted or has changed its type. Late results must not bring it back.</summary>
+    public bool HasEnded { get; private set; }
+
+    /// <summary>A target assignment waits for its interval, or is being computed beside the loop.</summary>
+    public bool IsAssignmentUnderWay { get; set; }
+
+    /// <summary>The offset of the last image in which the topics of the group were checked.</summary>
+    public long CheckedImageOffset { get; set; } = -1;
+
+    public HostTimer? Find(string memberId, MemberTimeout kind) => _timers.GetValueOrDefault((memberId, kind));
+
+    public void Set(string memberId, MemberTimeout kind, HostTimer timer)
+    {
+        Cancel(memberId, kind);
+        _timers.Add((memberId, kind), timer);
+    }
+
+    public void Cancel(string memberId, MemberTimeout kind)
+    {
+        if (_timers.Remove((memberId, kind), out var timer))
+            timer.Cancel();
+    }
+
+    public void CancelAll(string memberId)
+    {
+        foreach (var kind in Enum.GetValues<MemberTimeout>())
+            Cancel(memberId, kind);
+    }
+
+    public void End()
+    {
+        HasEnded = true;
+        foreach (var timer in _timers.Values)
+            timer.Cancel();
+    }
+}
+
+/// <summary>The timeouts after which a member is fenced.</summary>
+internal enum MemberTimeout
+{
+    Session,
+    Revocation,
+
+    /// <summary>A classic member was asked to join again.</summary>
+    Join,
+
+    /// <summary>A classic member has joined and must ask for its assignment.</summary>
+    Sync,
+}

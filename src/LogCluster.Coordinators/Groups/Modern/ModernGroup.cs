@@ -1,0 +1,198 @@
+using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol.GroupRecords;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Coordinators.Groups.Modern;
+
+/// <summary>
+/// A group whose coordinator computes the assignment (KIP-848). Each change of members or topics raises the group epoch. A target assignment follows for that epoch, and each member moves to its target with its own heartbeats.
+/// </summary>
+internal abstract class ModernGroup(string id) : Group(id)
+{
+    /// <summary>A new group has an empty target assignment in this epoch, so a member always gets an epoch above 0.</summary>
+    public const int InitialEpoch = 1;
+
+    public int Epoch { get; protected set; } = InitialEpoch;
+
+    /// <summary>Of the topics as they were in <see cref="Epoch"/>.</summary>
+    public long MetadataHash { get; protected set; }
+
+    /// <summary>The group epoch for which the target assignment was computed.</summary>
+    public int AssignmentEpoch { get; protected set; } = InitialEpoch;
+
+    /// <summary>When that happened; 0 if the next assignment need not wait (KIP-1263).</summary>
+    public long AssignedAtMs { get; protected set; }
+
+    /// <summary>The timestamp of the last record of the group.</summary>
+    public long ChangedAtMs { get; set; }
+
+    public GroupActivity Activity { get; } = new();
+
+    /// <summary>The names of all topics that the group reads, each once. They need not exist.</summary>
+    public abstract IEnumerable<string> Topics { get; }
+
+    /// <summary>A member of another protocol may take over the id and the offsets.</summary>
+    public virtual bool MayChangeType => IsEmpty;
+
+    /// <summary>Applies a record of this kind of group; the value is null for a tombstone.</summary>
+    public abstract void Apply(IGroupRecordKey key, IGroupRecordValue? value);
+
+    /// <summary>As in a classic group, the offset of an idle partition survives a restart of all members.</summary>
+    public override long? RetentionStartMs(CommittedOffset offset) => IsEmpty ? Math.Max(ChangedAtMs, offset.CommitTimestampMs) : offset.CommitTimestampMs;
+
+    public override void Delete(long nowMs) => Activity.End();
+
+    /// <summary>
+    /// Changes when one of the topics is created, deleted or given more partitions. Kafka has another function, so a group that moves between the two gets one more epoch.
+    /// </summary>
+    public long HashOfTopics(MetadataImage image)
+    {
+        var hash = 0UL;
+        foreach (var topic in Topics.Select(image.FindTopic).OfType<TopicImage>())
+            hash = unchecked(hash + topic.Id.High + (((topic.Id.Low * 2) + 1) * (ulong)topic.Partitions.Count));
+        return unchecked((long)hash);
+    }
+}
+
+/// <summary>The members and the target assignment of a <see cref="ModernGroup"/>.</summary>
+/// <typeparam name="TTarget">The target assignment of one member. Immutable, and equal by value.</typeparam>
+internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(id)
+    where TMember : ModernMember, new()
+    where TTarget : class
+{
+    private readonly SortedDictionary<string, TMember> _members = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, string> _staticMembers = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, TTarget> _targets = new(StringComparer.Ordinal);
+
+    /// <summary>In the order of their ids.</summary>
+    public IReadOnlyCollection<TMember> Members => _members.Values;
+
+    public abstract IModernRecords<TMember, TTarget> Records { get; }
+
+    public override bool IsEmpty => _members.Count == 0;
+
+    public bool IsAssigning => Epoch > AssignmentEpoch;
+
+    public bool IsReconciled => !IsAssigning && Members.All(member => member.IsReconciledTo(AssignmentEpoch));
+
+    public override string StateName =>
+        this switch
+        {
+            { IsEmpty: true } => "Empty",
+            { IsAssigning: true } => "Assigning",
+            { IsReconciled: false } => "Reconciling",
+            _ => "Stable",
+        };
+
+    public TMember? Find(string memberId) => _members.GetValueOrDefault(memberId);
+
+    public TMember? FindStatic(string? instanceId) => instanceId is not null && _staticMembers.TryGetValue(instanceId, out var memberId) ? Find(memberId) : null;
+
+    /// <summary>Null until a target assignment includes the member.</summary>
+    public TTarget? TargetOf(string memberId) => _targets.GetValueOrDefault(memberId);
+
+    /// <summary>Copies the input of the assignor. The returned function may run on any thread, and gives a target for each member id.</summary>
+    public abstract Func<IReadOnlyDictionary<string, TTarget>> PlanAssignment(GroupDecisionBuilder decision);
+
+    public virtual int SessionTimeoutMs(TMember member, GroupConfig config) => config.Int($"{Type}.session.timeout.ms");
+
+    /// <summary>Members have left or were fenced, and the group has its next epoch.</summary>
+    public virtual void OnMembersRemoved(GroupDecisionBuilder decision) { }
+
+    /// <summary>The epoch in which the member got the partition; null if it does not own it.</summary>
+    protected virtual int? AssignmentEpochOf(TMember member, string topic, TopicIdPartition partition) => null;
+
+    protected virtual bool UsesClassicProtocol(TMember member) => false;
+
+    /// <summary>Keeps the indexes of a kind of group up to date. One of the two is null when a member comes or goes.</summary>
+    protected abstract void OnMemberChanged(TMember? before, TMember? after);
+
+    /// <summary>The tombstones of the records that only this kind of group has.</summary>
+    protected abstract IEnumerable<StateRecord> OwnTombstones();
+
+    protected TMember FindOrNew(string memberId) => Find(memberId) ?? new TMember { Id = memberId };
+
+    /// <summary>Null removes the member.</summary>
+    protected void SetMember(string memberId, TMember? member)
+    {
+        var before = Find(memberId);
+        if (before?.InstanceId is { } former && _staticMembers.GetValueOrDefault(former) == memberId)
+            _staticMembers.Remove(former);
+        if (member is null)
+        {
+            _members.Remove(memberId);
+            Activity.CancelAll(memberId);
+        }
+        else
+        {
+            _members[memberId] = member;
+            if (member.InstanceId is { } instanceId)
+                _staticMembers[instanceId] = memberId;
+        }
+        OnMemberChanged(before, member);
+    }
+
+    protected void SetTarget(string memberId, TTarget? target)
+    {
+        if (target is null)
+            _targets.Remove(memberId);
+        else
+            _targets[memberId] = target;
+    }
+
+    /// <summary>An older epoch is good for partitions that the member has owned since then (KIP-1251).</summary>
+    public override ErrorCode ValidateCommit(CommitAttempt commit, GroupSettings settings)
+    {
+        if ((commit.Epoch < 0 && settings.Rules.MayCommitAsNonMember(IsEmpty)) || (commit.IsTransactional && commit.IsAnonymous))
+            return ErrorCode.None;
+        if (Find(commit.MemberId) is not { } member)
+            return settings.MemberRules.CommitOfStranger;
+        if (!commit.IsTransactional && !commit.KnowsMemberEpochs && !UsesClassicProtocol(member))
+            return ErrorCode.UnsupportedVersion;
+        if (commit.Epoch == member.Epoch)
+            return ErrorCode.None;
+        var ownsAll = commit.Partitions.All(partition => settings.MemberRules.HasOwnedSince(commit.Epoch, AssignmentEpochOf(member, partition.Topic, partition.Id)));
+        return commit.Epoch < member.Epoch && ownsAll ? ErrorCode.None : WrongEpochOf(member);
+    }
+
+    public override ErrorCode ValidateFetch(string? memberId, int epoch)
+    {
+        if (string.IsNullOrEmpty(memberId) && epoch < 0)
+            return ErrorCode.None;
+        if (Find(memberId ?? "") is not { } member)
+            return ErrorCode.UnknownMemberId;
+        return epoch == member.Epoch ? ErrorCode.None : WrongEpochOf(member);
+    }
+
+    private ErrorCode WrongEpochOf(TMember member) => UsesClassicProtocol(member) ? ErrorCode.IllegalGeneration : ErrorCode.StaleMemberEpoch;
+
+    public IEnumerable<StateRecord> TombstonesOf(string memberId) => [Records.CurrentAssignment(memberId, null), Records.Target(memberId, null), Records.Member(memberId, null)];
+
+    public override IEnumerable<StateRecord> Tombstones() =>
+        [.. _members.Keys.Union(_targets.Keys, StringComparer.Ordinal).SelectMany(TombstonesOf), Records.TargetEpoch(null, 0), .. OwnTombstones(), Records.Epoch(null, 0)];
+
+    public override void Resume(GroupDecisionBuilder decision)
+    {
+        foreach (var member in Members.Where(_ => decision.Settings.MemberRules.WatchesLoadedMembers))
+        {
+            this.RestartSession(member, decision);
+            this.WatchRevocation(member, decision);
+        }
+    }
+}
+
+/// <summary>Creates the five records that every kind of <see cref="ModernGroup"/> has, for one group. Null gives the tombstone.</summary>
+internal interface IModernRecords<in TMember, in TTarget>
+{
+    StateRecord Epoch(int? epoch, long metadataHash);
+
+    StateRecord Member(string memberId, TMember? member);
+
+    StateRecord TargetEpoch(int? epoch, long assignedAtMs);
+
+    StateRecord Target(string memberId, TTarget? target);
+
+    StateRecord CurrentAssignment(string memberId, TMember? member);
+}

@@ -1,0 +1,83 @@
+using LogCluster.Core;
+
+namespace LogCluster.Coordinators.Groups.Modern;
+
+/// <summary>
+/// Raises the epoch of a <see cref="ModernGroup"/> and computes its target assignment, at most once in each assignment interval (KIP-1263). A small group gets it within a heartbeat. A large one gets it beside the loop, so that other groups do not wait.
+/// </summary>
+internal static class TargetAssignments
+{
+    /// <summary>Members times partitions. An assignor takes a few milliseconds for this much.</summary>
+    private static int InlineAssignmentSizeMax => Knob.Of(10_000);
+
+    extension<TMember, TTarget>(ModernGroup<TMember, TTarget> group)
+        where TMember : ModernMember, new()
+        where TTarget : class
+    {
+        public void BumpEpoch(RebalanceReason reason, GroupDecisionBuilder decision)
+        {
+            decision.Apply(group.Records.Epoch(decision.Settings.MemberRules.NextEpoch(group.Epoch, reason.Cause), group.HashOfTopics(decision.Image)));
+            group.RebalanceStart ??= new RebalanceStart(reason, decision.Timers.ElapsedMs);
+        }
+
+        /// <summary>Raises the epoch if the topics of the group have changed in the metadata.</summary>
+        public void FollowMetadata(GroupDecisionBuilder decision)
+        {
+            if (group.Activity.CheckedImageOffset != decision.Image.NextOffset && group.HashOfTopics(decision.Image) != group.MetadataHash)
+                group.BumpEpoch(new(RebalanceCause.TopicsChanged, "its topics changed"), decision);
+            group.Activity.CheckedImageOffset = decision.Image.NextOffset;
+        }
+
+        /// <summary>Brings the target assignment to the group epoch, now or later. Each heartbeat calls it.</summary>
+        public void UpdateTarget(GroupDecisionBuilder decision)
+        {
+            group.OffloadIfLarge(decision);
+            if (group.IsAssigning && !group.Activity.IsAssignmentUnderWay && RemainingIntervalMs(group, decision) == 0)
+                group.Install(group.Epoch, group.Members, group.PlanAssignment(decision)(), decision);
+        }
+
+        public void OffloadIfLarge(GroupDecisionBuilder decision)
+        {
+            if (!group.IsAssigning || group.Activity.IsAssignmentUnderWay)
+                return;
+            var size = group.Members.Count * group.Topics.Sum(topic => decision.Image.FindTopic(topic)?.Partitions.Count ?? 1L);
+            if (size <= InlineAssignmentSizeMax || !decision.ConfigOf(group.Id).Flag($"{group.Type}.assignor.offload.enable"))
+                return;
+            group.Activity.IsAssignmentUnderWay = true;
+            decision.Schedule(RemainingIntervalMs(group, decision), () => 0, later => group.Offload(later));
+        }
+
+        private void Offload(GroupDecisionBuilder decision)
+        {
+            if (group.Activity.HasEnded)
+                return;
+            group.FollowMetadata(decision);
+            var (epoch, members) = (group.Epoch, group.Members.ToList());
+            decision.Offload(group.PlanAssignment(decision), (targets, later) =>
+            {
+                // A result for an older group epoch counts too: otherwise a group that keeps changing would never get one.
+                if (targets is not null && !group.Activity.HasEnded && epoch > group.AssignmentEpoch)
+                    group.Install(epoch, members, targets, later);
+                group.Activity.IsAssignmentUnderWay = false;
+                if (targets is not null)
+                    group.OffloadIfLarge(later);
+            });
+        }
+
+        /// <param name="members">As the assignor saw them. Some may have left since, and static ones may have another id.</param>
+        private void Install(int epoch, IEnumerable<TMember> members, IReadOnlyDictionary<string, TTarget> targets, GroupDecisionBuilder decision)
+        {
+            foreach (var planned in members)
+            {
+                var target = targets[planned.Id];
+                if ((group.Find(planned.Id) ?? group.FindStatic(planned.InstanceId)) is { } member && !target.Equals(group.TargetOf(member.Id)))
+                    decision.Write(group.Records.Target(member.Id, target));
+            }
+            decision.Apply(group.Records.TargetEpoch(epoch, decision.NowMs));
+        }
+    }
+
+    /// <summary>A timestamp in the future comes from another clock, and must not hold up the group.</summary>
+    private static long RemainingIntervalMs(ModernGroup group, GroupDecisionBuilder decision) =>
+        group.AssignedAtMs > decision.NowMs ? 0 : Math.Max(0, group.AssignedAtMs + decision.ConfigOf(group.Id).Int($"{group.Type}.assignment.interval.ms") - decision.NowMs);
+}

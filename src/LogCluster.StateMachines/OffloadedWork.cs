@@ -1,0 +1,29 @@
+namespace LogCluster.StateMachines;
+
+/// <summary>Carries a computation out of the loop of a host, and its result back.</summary>
+internal static class OffloadedWork
+{
+    /// <param name="post">Runs a command that writes nothing on the loop.</param>
+    public static async void Start<T>(Func<T> compute, Func<T?, Decision<NoReply>> onComputed, HostTimers timers, Action<Func<Decision<NoReply>>> post)
+        where T : class
+    {
+        var generation = timers.Generation;
+        T? result = null;
+        await Task.Yield();
+        try
+        {
+            result = compute();
+        }
+        catch (Exception e)
+        {
+            post(() => throw new CommandFailedException(e));
+        }
+        post(() =>
+        {
+            // Unlike a command, a timer waits while the log rejects appends.
+            if (timers.Generation == generation)
+                timers.Schedule(0, () => onComputed(result));
+            return default(NoReply);
+        });
+    }
+}
