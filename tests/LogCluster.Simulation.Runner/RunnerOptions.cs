@@ -29,7 +29,8 @@ internal sealed record RunnerOptions(
         ("groups", 5),
         ("transactions", 5),
         ("durability", 10),
-        ("cluster", 20),
+        ("consumers", 20),
+("cluster", 20),
         ("reassignments", 40),
     ];
 

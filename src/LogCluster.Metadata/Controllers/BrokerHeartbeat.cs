@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;

@@ -44,7 +44,7 @@ public sealed class ConsumerGroupTests
         return _groups.Call(coordinator => coordinator.CommitOffsetsAsync(request, version, null, topic => _groups.Image.Topics[topic].Id)).Topics[0].Partitions[0].ErrorCode;
     }
 
-    private void CommitTransaction() => _groups.Call(coordinator => coordinator.EndTransactionAsync(0, MARKER));
+    private void CommitTransaction() => _groups.Call(coordinator => coordinator.EndTransactionAsync(0, new(5, 1, new(true, 1), HasOwnEpoch: true)));
 
     [Fact]
     public void A_partition_moves_after_the_interval_and_after_its_owner_has_revoked_it()

@@ -8,70 +8,24 @@ namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
 /// A client that reads as a read_committed consumer does: up to the last stable offset, without the records of aborted transactions, and no
-/// offsets of open ones. It also asks the coordinators of groups and transactional ids.
+/// offsets of open ones. 
 /// </summary>
-internal abstract class CommittedClient(ClusterWorkload workload, TransactionLedger ledger, string name) : ClusterClient(workload, name)
+internal abstract class CommittedClient(ClusterWorkload workload, TransactionLedger ledger, string name) : CoordinatorClient(workload, name)
 {
-    protected static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
 
-    protected const sbyte GroupType = 0;
-    protected const sbyte TransactionType = 1;
 
     private const short FetchVersion = 17;
-    private const short FindVersion = 6;
     private const short FetchOffsetsVersion = 9;
     private const sbyte ReadCommitted = 1;
 
-    private readonly SortedDictionary<(sbyte Type, string Key), int> _coordinators = [];
+    
 
     protected TransactionLedger Ledger => ledger;
 
     protected IReadOnlyList<PartitionHistory> Partitions => History.Topics[0].Partitions;
 
-    /// <summary>Called when a request is on its way.</summary>
-    protected virtual void OnRequestSent() { }
 
-    protected void ForgetCoordinators() => _coordinators.Clear();
 
-    /// <summary>
-    /// Asks the coordinator of a group or a transactional id. Null without a response: it is then unknown whether the request had an
-    /// effect.
-    /// </summary>
-    protected async Task<TResponse?> AskAsync<TRequest, TResponse>(
-        sbyte type,
-        string key,
-        IRequest<TRequest, TResponse> request,
-        short version
-    )
-        where TRequest : IRequest<TRequest, TResponse>
-        where TResponse : class, IMessage<TResponse>
-    {
-        try
-        {
-            if (!_coordinators.TryGetValue((type, key), out var node))
-            {
-                using var found = await CallAsync(
-                    AnyNode(),
-                    new FindCoordinatorRequest { KeyType = type, CoordinatorKeys = [key] },
-                    FindVersion,
-                    RequestTimeout
-                );
-                if (found.Body.Coordinators[0].ErrorCode != ErrorCode.None)
-                    return null;
-                _coordinators[(type, key)] = node = found.Body.Coordinators[0].NodeId;
-            }
-
-            var sent = CallAsync(node, request, version, RequestTimeout);
-            OnRequestSent();
-            using var response = await sent;
-            return response.Body;
-        }
-        catch (IOException)
-        {
-            ForgetCoordinators();
-            return null;
-        }
-    }
 
     /// <summary>
     /// The committed offset of a group, as a consumer reads it that must not see open transactions (KIP-447). Null if the coordinator does
@@ -94,7 +48,7 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
 
         // A coordinator that does not know yet that it was replaced may miss later commits.
         var isOutdated =
-            !_coordinators.TryGetValue((GroupType, group), out var node) || Cluster.IsOutdatedCoordinator(SimulatedCluster.AddressOf(node));
+            HasOutdatedCoordinator(group);
         ledger.Offsets.OnRead(group, only.CommittedOffset, isOutdated ? TimeSpan.Zero : sent);
         return only.CommittedOffset;
     }
