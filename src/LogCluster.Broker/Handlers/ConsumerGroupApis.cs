@@ -1,6 +1,7 @@
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -10,7 +11,7 @@ internal static class ConsumerGroupApis
 {
     public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) => [new ConsumerGroupHeartbeatHandler(node), new ConsumerGroupDescribeHandler(node)];
 
-    public static Fault? CheckEnabled(BrokerEnvironment node) => GroupApis.CheckEnabled(node, "consumer", "group.version");
+    public static Fault? CheckEnabled(BrokerEnvironment node) => GroupApis.CheckEnabled(node, "consumer", FeatureLevels.GroupVersionName);
 }
 
 /// <summary>ConsumerGroupHeartbeat 0-1: the whole life of a member. Version 1 adds regular expressions and member ids of the client.</summary>

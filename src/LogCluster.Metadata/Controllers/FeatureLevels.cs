@@ -22,6 +22,12 @@ public static class FeatureLevels
 
     public const short TransactionVersionMax = 2;
 
+    /// <summary>Level 1 has the consumer groups of KIP-848.</summary>
+    public const string GroupVersionName = "group.version";
+
+    /// <summary>Level 1 has the streams groups of KIP-1071.</summary>
+    public const string StreamsVersionName = "streams.version";
+
     /// <summary>The metadata.version of Kafka 4.3, and the only format that this node writes.</summary>
     public const short MetadataVersion = 30;
 
@@ -34,9 +40,11 @@ public static class FeatureLevels
     public static IReadOnlyList<(string Name, short Min, short Max)> Supported { get; } =
     [
         (ClusterView.EligibleLeaderReplicas, 0, 1),
-        (KRaftVersionName, 0, KRaftVersionMax),
+        (GroupVersionName, 0, 1),
+(KRaftVersionName, 0, KRaftVersionMax),
         (MetadataVersionName, MetadataVersion, MetadataVersion),
-        (TransactionVersionName, 0, TransactionVersionMax),
+        (StreamsVersionName, 0, 1),
+(TransactionVersionName, 0, TransactionVersionMax),
     ];
 
     public static bool Supports(string feature, short level) =>
@@ -45,7 +53,7 @@ public static class FeatureLevels
     /// <summary>
     /// Kafka 4.3's features for groups. They have level 1 there; a controller only keeps that, but a broker would have to serve it.
     /// </summary>
-    public static IReadOnlyList<string> OfOtherGroups { get; } = ["group.version", "share.version", "streams.version"];
+    public static IReadOnlyList<string> OfOtherGroups { get; } = ["share.version"];
 
     /// <summary>Null if a node can work in a cluster with these levels; otherwise the failure that ends the node.</summary>
     public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels, bool isBroker)
@@ -84,7 +92,7 @@ public static class FeatureLevels
 
     /// <summary>The levels of a new cluster whose directory specifies none.</summary>
     public static IReadOnlyList<(string Name, short Level)> Finalized { get; } =
-    [(MetadataVersionName, MetadataVersion), (ClusterView.EligibleLeaderReplicas, 1), (TransactionVersionName, TransactionVersionMax)];
+    [(MetadataVersionName, MetadataVersion), (ClusterView.EligibleLeaderReplicas, 1), (GroupVersionName, 1), (StreamsVersionName, 1), (TransactionVersionName, TransactionVersionMax)];
 }
 
 /// <summary>This node must not take part in a cluster with such feature levels. The message names them, and the way out.</summary>

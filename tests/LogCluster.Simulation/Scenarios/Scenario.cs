@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Consumers;
 using LogCluster.Simulation.Durability;
 using LogCluster.Simulation.Groups;
 using LogCluster.Simulation.Mistakes;

@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups.Assignors;
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Core;

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Coordinators.Groups.Assignors;
+using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Coordinators.Patterns;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
