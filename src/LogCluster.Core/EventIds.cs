@@ -98,6 +98,7 @@ public static class EventIds
     public const int GroupRebalanced = 5003;
     public const int OffsetsTopicMissing = 5004;
     public const int GroupWaiting = 5005;
+    public const int RequestNotServed = 5006;
 
     // 6000: network
     public const int ConnectionClosed = 6001;

@@ -8,8 +8,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// ApiVersions 0-4: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on
-/// the client must name its software in a form that suits metrics (KIP-511).
+/// ApiVersions 0-5: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on
+/// the client must name its software in a form that suits metrics (KIP-511). From 5 on it may name the node that it expects (KIP-1242).
 /// </summary>
 internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<ApiVersionsRequest, ApiVersionsResponse>
 {
@@ -19,6 +19,14 @@ internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<Ap
     {
         if (context.Version >= 3 && !(IsSoftwareName(request.ClientSoftwareName) && IsSoftwareName(request.ClientSoftwareVersion)))
             return new(new ApiVersionsResponse { ErrorCode = ErrorCode.InvalidRequest });
+        if (request.ClusterId is null != (request.NodeId == NodeId.None.Value))
+            return new(new ApiVersionsResponse { ErrorCode = ErrorCode.InvalidRequest });
+        if (
+            request.ClusterId is not null
+            && !node.AnswersAsController
+            && (request.ClusterId, request.NodeId) != (node.ClusterId, node.Self.Value)
+        )
+            return new(new ApiVersionsResponse { ErrorCode = ErrorCode.RebootstrapRequired });
         var image = node.Metadata.Current;
         return new(
             new ApiVersionsResponse

@@ -23,12 +23,15 @@ internal static class GroupApis
 
     /// <summary>A member needs READ on its group, and DESCRIBE on each topic that it subscribes to.</summary>
     public static Fault? CheckMember(Access access, string groupId, IEnumerable<string>? topics) =>
-        access.Check(AclOperation.Read, Resource.Group(groupId)) ?? topics?.Select(topic => access.Check(AclOperation.Describe, Resource.Topic(topic))).FirstOrDefault(fault => fault is not null);
+        access.Check(AclOperation.Read, Resource.Group(groupId))
+        ?? topics?.Select(topic => access.Check(AclOperation.Describe, Resource.Topic(topic))).FirstOrDefault(fault => fault is not null);
 
     /// <summary>A description of a group must not reveal topics that the caller may not see.</summary>
     public static Fault? CheckVisible(Access access, IEnumerable<string> topics) =>
-        access.IsUnlimited || topics.Distinct(StringComparer.Ordinal).All(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)))
-            ? null : new(ErrorCode.TopicAuthorizationFailed, "The group has described topic(s) that the client is not authorized to describe.");
+        access.IsUnlimited
+        || topics.Distinct(StringComparer.Ordinal).All(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)))
+            ? null
+            : new(ErrorCode.TopicAuthorizationFailed, "The group has described topic(s) that the client is not authorized to describe.");
 
     /// <summary>Null if the cluster serves groups of this type; otherwise UNSUPPORTED_VERSION with the way out.</summary>
     public static Fault? CheckEnabled(BrokerEnvironment node, string type, string feature)
@@ -36,7 +39,11 @@ internal static class GroupApis
         if (node.Metadata.Current.Features.GetValueOrDefault(feature) == 0)
             return new(ErrorCode.UnsupportedVersion, $"This cluster has {feature} 0, so it serves no {type} groups. Raise it to 1.");
         return node.Config.List("group.coordinator.rebalance.protocols").Contains(type, StringComparer.OrdinalIgnoreCase)
-            ? null : new(ErrorCode.UnsupportedVersion, $"This broker serves no {type} groups. Add {type} to group.coordinator.rebalance.protocols.");
+            ? null
+            : new(
+                ErrorCode.UnsupportedVersion,
+                $"This broker serves no {type} groups. Add {type} to group.coordinator.rebalance.protocols."
+            );
     }
 
     public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, MemoryBudget waiting) =>
@@ -89,7 +96,6 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
 
     private async ValueTask<JoinGroupResponse> JoinAsync(JoinGroupRequest request, RequestContext context)
     {
-        
         var joining = groups.JoinAsync(request, context.Version, GroupApis.ClientOf(context));
         context.ReleaseRequest();
         var response = await joining;
@@ -201,7 +207,7 @@ internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandle
     }
 }
 
-/// <summary>DeleteGroups 0-2: deletes groups without members, together with their committed offsets.</summary>
+/// <summary>DeleteGroups 0-3: deletes groups without members, together with their committed offsets.</summary>
 internal sealed class DeleteGroupsHandler(GroupCoordinator groups) : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
 {
     protected override Verdict Authorize(DeleteGroupsRequest request, RequestContext context) =>

@@ -8,8 +8,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Handlers;
 
 /// <summary>
-/// TxnOffsetCommit 0-5: commits offsets of a group as part of a transaction. The coordinator of the transaction first verifies that the
-/// group's partition belongs to it; with version 5 it adds the partition (KIP-890).
+/// TxnOffsetCommit 0-6: commits offsets of a group as part of a transaction. The coordinator of the transaction first verifies that the
+/// group's partition belongs to it; with version 5 it adds the partition (KIP-890). Version 6 has topic ids (KIP-1319).
 /// </summary>
 internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
 {
@@ -18,6 +18,8 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
 
     /// <summary>The first version with TRANSACTION_ABORTABLE.</summary>
     private const short AbortableVersion = 4;
+
+    private const short TopicIdVersion = 6;
 
     protected override Verdict Authorize(TxnOffsetCommitRequest request, RequestContext context) =>
         Require(
@@ -28,7 +30,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
             .Then(() =>
                 Split(
                     request.Topics,
-                    topic => context.Access.Check(AclOperation.Read, Resource.Topic(topic.Name)),
+                    topic => context.Access.CheckTopic(AclOperation.Read, context.Version >= TopicIdVersion, topic.TopicId, topic.Name),
                     (response, topic, fault) => response.Topics.AddRange(Respond([topic], _ => fault.Code).Topics)
                 )
             );
@@ -39,6 +41,8 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
             return Respond(request.Topics, _ => ErrorCode.InvalidGroupId);
         var image = broker.Metadata.Current;
         var asked = request.Topics;
+        foreach (var topic in asked.Where(_ => context.Version >= TopicIdVersion))
+            topic.Name = image.TopicNamesById.GetValueOrDefault(topic.TopicId, "");
         request.Topics =
         [
             .. asked
@@ -50,13 +54,13 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
                 .Where(topic => topic.Partitions.Count > 0),
         ];
         if (request.Topics.Count == 0)
-            return Respond(asked, _ => ErrorCode.UnknownTopicOrPartition);
+            return Respond(asked, Missing);
         var guard = broker.Groups.StartVerification(request);
         if (guard is not null)
         {
             var refusal = await VerifyAsync(request, context.Version, RenewGuard);
             if (refusal != ErrorCode.None)
-                return Respond(asked, id => Exists(id) ? refusal : ErrorCode.UnknownTopicOrPartition);
+                return Respond(asked, id => Exists(id) ? refusal : Missing(id));
         }
 
         var committed = await broker.Groups.CommitOffsetsAsync(request, context.Version, guard, topic => image.FindTopic(topic)!.Id);
@@ -66,7 +70,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
             )
             .DistinctBy(result => result.Id)
             .ToDictionary(result => result.Id, result => result.ErrorCode);
-        return Respond(asked, id => errors.GetValueOrDefault(id, ErrorCode.UnknownTopicOrPartition));
+        return Respond(asked, id => errors.GetValueOrDefault(id, Missing(id)));
 
         bool RenewGuard()
         {
@@ -74,6 +78,9 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
             guard = broker.Groups.StartVerification(request);
             return guard is not null && guard != former;
         }
+
+        ErrorCode Missing(TopicPartition id) =>
+            context.Version >= TopicIdVersion && id.Topic.Length == 0 ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition;
 
         bool Exists(TopicPartition id) => image.FindTopic(id.Topic)?.Partitions.ContainsKey(id.Partition) == true;
     }
@@ -108,6 +115,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
             Topics = topics.ConvertAll(topic => new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
             {
                 Name = topic.Name,
+                TopicId = topic.TopicId,
                 Partitions = topic.Partitions.ConvertAll(partition => new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
                 {
                     PartitionIndex = partition.PartitionIndex,

@@ -66,7 +66,7 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer aut
         if (reader.Failed)
             throw new InvalidFrameException($"The request header is malformed: {reader.Error}.");
         if (!_handlers.TryGetValue(header.RequestApiKey, out var handler))
-            throw new InvalidFrameException($"The API key {header.RequestApiKey} is not offered.");
+            throw new InvalidFrameException($"The API key {header.RequestApiKey} is not offered. {Advice(header.ClientId)}");
         var context = new RequestContext(this, handler.Key, header, connection, caller, frame);
         if (!ApiVersions.Get(handler.Key).Supports(context.Version))
             return RejectVersion(context);
@@ -95,10 +95,14 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer aut
         return usage;
     }
 
+    private static string Advice(string? clientId) =>
+        $"Client {Excerpt.Of(clientId ?? "")} must use the versions that ApiVersions lists for this listener; "
+        + "an old client needs an upgrade.";
+
     private static RequestRun RejectVersion(RequestContext context)
     {
         if (context.Api != ApiKey.ApiVersions)
-            throw new InvalidFrameException($"Version {context.Version} of {context.Api} is not supported.");
+            throw new InvalidFrameException($"Version {context.Version} of {context.Api} is not supported. {Advice(context.ClientId)}");
         var own = ApiVersions.Get(ApiKey.ApiVersions);
         var response = new ApiVersionsResponse
         {

@@ -2,6 +2,7 @@ using System.Globalization;
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Coordinators.Groups.Streams;
 using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
 using LogCluster.Protocol;
@@ -29,6 +30,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <summary>The requests of consumer groups (KIP-848).</summary>
     public ConsumerGroupService Consumers => new(this, context);
+
+    /// <summary>The requests of streams groups (KIP-1071).</summary>
+    public StreamsGroupService Streams => new(this);
 
     /// <summary>For the simulator.</summary>
     internal IEnumerable<Shard<GroupStateMachine>> Shards => _shards.All;
@@ -111,8 +115,10 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         if (request.GroupId.Length == 0)
             return new HeartbeatResponse { ErrorCode = ErrorCode.InvalidGroupId };
         // While the group is being loaded, its members count as alive. An error would only make them join again.
-        return await RunAsync(request.GroupId, (group, decision) => new HeartbeatResponse { ErrorCode = ClassicRequests.Heartbeat(group, request, decision) },
-error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.None : error }
+        return await RunAsync(
+            request.GroupId,
+            (group, decision) => new HeartbeatResponse { ErrorCode = ClassicRequests.Heartbeat(group, request, decision) },
+            error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadInProgress ? ErrorCode.None : error }
         );
     }
 
@@ -122,7 +128,8 @@ error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadI
             return new LeaveGroupResponse { ErrorCode = ErrorCode.InvalidGroupId };
         return await _shards.RunAsync(
             request.GroupId,
-            machine => machine.Decide(request.GroupId, (group, decision) => decision.Reply(ClassicRequests.Leave(group, request, decision))),
+            machine =>
+                machine.Decide(request.GroupId, (group, decision) => decision.Reply(ClassicRequests.Leave(group, request, decision))),
             error => new LeaveGroupResponse { ErrorCode = error },
             settings.CommitTimeout
         );
@@ -147,7 +154,9 @@ error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadI
     /// <summary>Commits offsets as part of a transaction: they count once the transaction has committed (KIP-98).</summary>
     /// <param name="topicIdOf">The current id of a topic. A later topic of the same name does not get its offsets.</param>
     public Task<TxnOffsetCommitResponse> CommitOffsetsAsync(
-        TxnOffsetCommitRequest request, short version, VerificationGuard? verified,
+        TxnOffsetCommitRequest request,
+        short version,
+        VerificationGuard? verified,
         Func<string, Uuid> topicIdOf
     )
     {
@@ -155,7 +164,9 @@ error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadI
             _shards.PartitionOf(request.GroupId),
             (machine, log) =>
                 machine.CommitOffsets(
-                    request, version, log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None,
+                    request,
+                    version,
+                    log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None,
                     topicIdOf
                 ),
             error =>
@@ -184,7 +195,10 @@ error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadI
     public Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchOffsetsAsync(
         string groupId,
         IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
-        bool requireStable, string? memberId = null, int memberEpoch = -1)
+        bool requireStable,
+        string? memberId = null,
+        int memberEpoch = -1
+    )
     {
         return requireStable && _shards.Find(groupId)?.Log.HasFollowerContact == false
             ? Task.FromResult(Rejected(ErrorCode.CoordinatorLoadInProgress))
@@ -236,30 +250,74 @@ error => new HeartbeatResponse { ErrorCode = error == ErrorCode.CoordinatorLoadI
         );
 
     public async Task<DescribeGroupsResponse> DescribeGroupsAsync(DescribeGroupsRequest request, short version) =>
-        new() { Groups = await DescribeAsync(request.Groups, (id, group, _) => GroupDescriptions.Described(id, group, version), (id, error) => new() { GroupId = id, ErrorCode = error }) };
+        new()
+        {
+            Groups = await DescribeAsync(
+                request.Groups,
+                (id, group, _) => GroupDescriptions.Described(id, group, version),
+                (id, error) => new() { GroupId = id, ErrorCode = error }
+            ),
+        };
 
     /// <summary>Null if the group does not exist, or this node cannot serve it now.</summary>
     public Task<GroupSummary?> SummarizeAsync(string groupId) =>
-        RunAsync(groupId, (group, decision) => group is null ? null : new GroupSummary(group.Type, group.StateName, [.. group.Summarize(decision.Image)]), _ => null);
+        RunAsync(
+            groupId,
+            (group, decision) => group is null ? null : new GroupSummary(group.Type, group.StateName, [.. group.Summarize(decision.Image)]),
+            _ => null
+        );
 
     /// <summary>
     /// Describes each group, in the order of the request. A repeated group is described once: its name takes a few bytes of the request,
     /// but its members may take megabytes of the response.
     /// </summary>
-    internal async Task<List<T>> DescribeAsync<T>(IEnumerable<string> groupIds, Func<string, Group?, GroupDecisionBuilder, T> describe, Func<string, ErrorCode, T> reject)
+    private async Task<List<T>> DescribeAsync<T>(
+        IEnumerable<string> groupIds,
+        Func<string, Group?, GroupDecisionBuilder, T> describe,
+        Func<string, ErrorCode, T> reject
+    )
     {
-        var running = groupIds.Distinct(StringComparer.Ordinal).Select(id => RunAsync(id, (group, decision) => describe(id, group, decision), error => reject(id, error))).ToList();
+        var running = groupIds
+            .Distinct(StringComparer.Ordinal)
+            .Select(id => RunAsync(id, (group, decision) => describe(id, group, decision), error => reject(id, error)))
+            .ToList();
         var described = new List<T>();
         foreach (var group in running)
             described.Add(await group);
         return described;
     }
 
+    /// <summary>The same for the groups of one type; others get GROUP_ID_NOT_FOUND.</summary>
+    internal Task<List<T>> DescribeAsync<TGroup, T>(
+        IEnumerable<string> groupIds,
+        string type,
+        Func<TGroup, GroupDecisionBuilder, T> describe,
+        Func<string, Fault, T> reject
+    )
+        where TGroup : Group
+    {
+        return DescribeAsync(
+            groupIds,
+            (id, found, decision) =>
+                found is TGroup group ? describe(group, decision) : Reject(id, GroupDescriptions.NotOfType(id, found, type)),
+            (id, error) => Reject(id, new(error, null))
+        );
+
+        T Reject(string id, Fault fault) => reject(id, id.Length == 0 ? new(ErrorCode.InvalidGroupId, null) : fault);
+    }
+
     /// <summary>
-    /// Runs a command that writes through <see cref="GroupDecisionBuilder.Apply"/> only. It also runs while the log rejects appends, so heartbeats keep their sessions then.
+    /// Runs a command that writes through <see cref="GroupDecisionBuilder.Apply"/> only. It also runs while the log rejects appends, so
+    /// heartbeats keep their sessions then.
     /// </summary>
     internal Task<T> RunAsync<T>(string groupId, Func<Group?, GroupDecisionBuilder, T> command, Func<ErrorCode, T> reject) =>
-        _shards.RunAsync(groupId, machine => machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision))), reject, settings.CommitTimeout, mayWrite: false);
+        _shards.RunAsync(
+            groupId,
+            machine => machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision))),
+            reject,
+            settings.CommitTimeout,
+            mayWrite: false
+        );
 
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>
     public async Task<ListGroupsResponse> ListGroupsAsync(ListGroupsRequest request)

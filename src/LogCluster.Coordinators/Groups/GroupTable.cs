@@ -3,6 +3,7 @@ using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.Share;
+using LogCluster.Coordinators.Groups.Streams;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
@@ -32,10 +33,7 @@ internal sealed class GroupTable
     /// <summary>Undoes <see cref="AddClassic"/> if no member joined.</summary>
     public void RemoveIfUnused(string groupId)
     {
-        if (
-            Find(groupId) is
-            { Offsets.IsEmpty: true, Group: { MayExpire: true, GroupEndOffset: 0 } } && !Pending.HasAny(groupId)
-        )
+        if (Find(groupId) is { Offsets.IsEmpty: true, Group: { MayExpire: true, GroupEndOffset: 0 } } && !Pending.HasAny(groupId))
             _groups.Remove(groupId);
     }
 
@@ -76,6 +74,9 @@ internal sealed class GroupTable
                 break;
             case var _ when ConsumerRecords.GroupIdOf(key) is { } groupId:
                 ApplyModern(groupId, static id => new ConsumerGroup(id), key, value, record);
+                break;
+            case var _ when StreamsRecords.GroupIdOf(key) is { } groupId:
+                ApplyModern(groupId, static id => new StreamsGroup(id), key, value, record);
                 break;
             case var _ when ShareRecords.GroupIdOf(key) is { } groupId:
                 ApplyModern(groupId, static id => new ShareGroup(id), key, value, record);
@@ -146,7 +147,13 @@ internal sealed class GroupTable
     }
 
     /// <summary>After a compaction any record of a group may be its first, and a tombstone may find nothing to remove.</summary>
-    private void ApplyModern<TGroup>(string groupId, Func<string, TGroup> create, IGroupRecordKey key, IGroupRecordValue? value, AppliedRecord record)
+    private void ApplyModern<TGroup>(
+        string groupId,
+        Func<string, TGroup> create,
+        IGroupRecordKey key,
+        IGroupRecordValue? value,
+        AppliedRecord record
+    )
         where TGroup : ModernGroup
     {
         var group = Find(groupId)?.Group as TGroup;
@@ -202,11 +209,6 @@ internal sealed class GroupEntry(string id)
 
     public OffsetTable Offsets { get; } = new();
 
-    
-
     /// <summary>The offset after the last record of its committed offsets.</summary>
     public long CommitsEndOffset { get; set; }
-
-    
 }
-

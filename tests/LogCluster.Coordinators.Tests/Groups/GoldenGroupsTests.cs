@@ -1,5 +1,6 @@
 using System.Text.Json;
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Golden;

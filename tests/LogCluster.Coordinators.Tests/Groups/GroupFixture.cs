@@ -12,7 +12,7 @@ namespace LogCluster.Coordinators.Tests.Groups;
 /// <summary>A group coordinator over an in-memory log.</summary>
 internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGroupContext
 {
-    public const string Group = "g";
+    public const string GroupName = "g";
     public const int SessionMs = 10_000;
     public const int RebalanceMs = 30_000;
 
@@ -41,7 +41,7 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
     public static JoinGroupRequest JoinRequest(string memberId = "", string? instanceId = null, params string[] protocols) =>
         new()
         {
-            GroupId = Group,
+            GroupId = GroupName,
             MemberId = memberId,
             GroupInstanceId = instanceId,
             SessionTimeoutMs = SessionMs,
@@ -73,7 +73,7 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
             coordinator.SyncAsync(
                 new SyncGroupRequest
                 {
-                    GroupId = Group,
+                    GroupId = GroupName,
                     MemberId = joined.MemberId,
                     GenerationId = joined.GenerationId,
                     ProtocolType = joined.ProtocolType,
@@ -124,7 +124,7 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
             coordinator.HeartbeatAsync(
                 new HeartbeatRequest
                 {
-                    GroupId = Group,
+                    GroupId = GroupName,
                     MemberId = member.MemberId,
                     GenerationId = member.GenerationId,
                     GroupInstanceId = instanceId,
@@ -136,7 +136,7 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
         long offset,
         JoinGroupResponse? member = null,
         string topic = "t",
-        string group = Group,
+        string group = GroupName,
         long retentionMs = -1,
         Uuid topicId = default
     ) => ErrorOf(Result(BeginCommit(offset, member, topic, group, retentionMs, topicId)));
@@ -145,7 +145,7 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
         long offset,
         JoinGroupResponse? member = null,
         string topic = "t",
-        string group = Group,
+        string group = GroupName,
         long retentionMs = -1,
         Uuid topicId = default
     ) =>
@@ -174,7 +174,7 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
     public static ErrorCode ErrorOf(OffsetCommitResponse response) => response.Topics.Single().Partitions.Single().ErrorCode;
 
     /// <summary>Returns -1 when there is no committed offset.</summary>
-    public long Committed(string topic = "t", string group = Group, Uuid topicId = default) =>
+    public long Committed(string topic = "t", string group = GroupName, Uuid topicId = default) =>
         Call(coordinator =>
             coordinator.FetchOffsetsAsync(
                 group,
@@ -193,7 +193,7 @@ internal sealed class GroupFixture : CoordinatorFixture<GroupCoordinator>, IGrou
             .Partitions.Single()
             .CommittedOffset;
 
-    public DescribeGroupsResponse.DescribedGroup Describe(string group = Group) =>
+    public DescribeGroupsResponse.DescribedGroup Describe(string group = GroupName) =>
         Call(coordinator => coordinator.DescribeGroupsAsync(new DescribeGroupsRequest { Groups = [group] }, version: 6)).Groups.Single();
 
     public IEnumerable<string> List() =>

@@ -86,7 +86,7 @@ public sealed class MembershipTests
         var rejoin = _groups.BeginJoin(JoinRequest(leader.MemberId));
         Assert.False(rejoin.IsCompleted);
         var left = _groups.Call(coordinator =>
-            coordinator.LeaveAsync(new LeaveGroupRequest { GroupId = Group, Members = [new() { MemberId = follower.MemberId }] })
+            coordinator.LeaveAsync(new LeaveGroupRequest { GroupId = GroupName, Members = [new() { MemberId = follower.MemberId }] })
         );
         Assert.Equal(ErrorCode.None, left.Members.Single().ErrorCode);
         Assert.Equal((3, 1), (Result(rejoin).GenerationId, Result(rejoin).Members.Count));
@@ -98,7 +98,9 @@ public sealed class MembershipTests
         var member = _groups.JoinAlone();
         var id = Result(_groups.BeginJoin(JoinRequest())).MemberId;
         var joining = _groups.BeginJoin(JoinRequest(id));
-        _groups.Call(coordinator => coordinator.LeaveAsync(new LeaveGroupRequest { GroupId = Group, Members = [new() { MemberId = id }] }));
+        _groups.Call(coordinator =>
+            coordinator.LeaveAsync(new LeaveGroupRequest { GroupId = GroupName, Members = [new() { MemberId = id }] })
+        );
         Assert.Equal(ErrorCode.UnknownMemberId, Result(joining).ErrorCode);
         var leader = Result(_groups.BeginJoin(JoinRequest(member.MemberId)));
         Assert.Equal(2, leader.GenerationId);
@@ -169,7 +171,7 @@ public sealed class MembershipTests
             coordinator.LeaveAsync(
                 new LeaveGroupRequest
                 {
-                    GroupId = Group,
+                    GroupId = GroupName,
                     Members = [new() { MemberId = "", GroupInstanceId = "instance" }, new() { MemberId = "", GroupInstanceId = null }],
                 }
             )

@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol;
@@ -132,7 +133,7 @@ public sealed class OffsetsTests
         _groups.IsNamedLeader = true;
         _groups.Coordinator.Resign(0);
         _groups.Pass(0);
-        var synced = _groups.Call(coordinator => coordinator.SyncAsync(new SyncGroupRequest { GroupId = Group }));
+        var synced = _groups.Call(coordinator => coordinator.SyncAsync(new SyncGroupRequest { GroupId = GroupName }));
         Assert.Equal(ErrorCode.RebalanceInProgress, synced.ErrorCode);
     }
 
@@ -141,7 +142,7 @@ public sealed class OffsetsTests
     {
         _groups.Log.CommitsAtOnce = false;
         _ = _groups.BeginCommit(5);
-        var fetched = _groups.Begin(coordinator => coordinator.FetchOffsetsAsync(Group, topics: null, requireStable: true));
+        var fetched = _groups.Begin(coordinator => coordinator.FetchOffsetsAsync(GroupName, topics: null, requireStable: true));
         _groups.Pass((int)new GroupSettings().CommitTimeout.TotalMilliseconds);
         Assert.Equal(ErrorCode.CoordinatorLoadInProgress, Result(fetched).ErrorCode);
     }
@@ -196,7 +197,7 @@ public sealed class OffsetsTests
             coordinator.DeleteOffsetsAsync(
                 new OffsetDeleteRequest
                 {
-                    GroupId = Group,
+                    GroupId = GroupName,
                     Topics =
                     [
                         new() { Name = "t", Partitions = [new() { PartitionIndex = 0 }] },
@@ -245,7 +246,7 @@ public sealed class OffsetsTests
         var member = _groups.JoinAlone();
         _groups.Commit(5, member);
         DeleteGroupsResponse Delete() =>
-            _groups.Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [Group] }));
+            _groups.Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [GroupName] }));
         Assert.Equal(ErrorCode.NonEmptyGroup, Delete().Results.Single().ErrorCode);
         _groups.Pass(SessionMs);
         Assert.Equal(ErrorCode.None, Delete().Results.Single().ErrorCode);
@@ -262,9 +263,9 @@ public sealed class OffsetsTests
     {
         _groups.JoinAlone();
         var described = _groups.Call(coordinator =>
-            coordinator.DescribeGroupsAsync(new DescribeGroupsRequest { Groups = [Group, "other", Group, Group] }, version: 6)
+            coordinator.DescribeGroupsAsync(new DescribeGroupsRequest { Groups = [GroupName, "other", GroupName, GroupName] }, version: 6)
         );
-        Assert.Equal([Group, "other"], described.Groups.Select(group => group.GroupId));
+        Assert.Equal([GroupName, "other"], described.Groups.Select(group => group.GroupId));
     }
 
     [Fact]

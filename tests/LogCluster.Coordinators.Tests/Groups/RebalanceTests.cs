@@ -43,7 +43,7 @@ public sealed class RebalanceTests
             coordinator.HeartbeatAsync(
                 new HeartbeatRequest
                 {
-                    GroupId = Group,
+                    GroupId = GroupName,
                     MemberId = joined.MemberId,
                     GenerationId = 1,
                 }

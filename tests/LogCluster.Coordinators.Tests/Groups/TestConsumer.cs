@@ -21,23 +21,39 @@ internal sealed class TestConsumer(GroupFixture groups, string id, params string
 
     public List<TopicIdPartition> Owned { get; set; } = [];
 
-    public IEnumerable<string> Partitions => Owned.WithNames(groups.Image).Select(partition => $"{partition}").Order(StringComparer.Ordinal);
+    public IEnumerable<string> Partitions =>
+        Owned.WithNames(groups.Image).Select(partition => $"{partition}").Order(StringComparer.Ordinal);
 
     public ErrorCode Heartbeat(int? epoch = null)
     {
         var request = new ConsumerGroupHeartbeatRequest
         {
-            GroupId = GroupFixture.Group, MemberId = id, InstanceId = InstanceId, MemberEpoch = epoch ?? Epoch, RebalanceTimeoutMs = GroupFixture.RebalanceMs, SubscribedTopicNames = [.. topics], SubscribedTopicRegex = Regex, ServerAssignor = Assignor,
-            TopicPartitions = Owned.ByTopic((topic, indexes) => new ConsumerGroupHeartbeatRequest.OwnedPartitions { TopicId = topic, Partitions = indexes }),
+            GroupId = GroupFixture.GroupName,
+            MemberId = id,
+            InstanceId = InstanceId,
+            MemberEpoch = epoch ?? Epoch,
+            RebalanceTimeoutMs = GroupFixture.RebalanceMs,
+            SubscribedTopicNames = [.. topics],
+            SubscribedTopicRegex = Regex,
+            ServerAssignor = Assignor,
+            TopicPartitions = Owned.ByTopic(
+                (topic, indexes) => new ConsumerGroupHeartbeatRequest.OwnedPartitions { TopicId = topic, Partitions = indexes }
+            ),
         };
-        var response = groups.Call(coordinator => coordinator.Consumers.HeartbeatAsync(request, version: 1, new("c", "/host"), MayDescribe));
+        var response = groups.Call(coordinator =>
+            coordinator.Consumers.HeartbeatAsync(request, version: 1, new("c", "/host"), MayDescribe)
+        );
         if (response.Assignment is { } assigned)
-            (Epoch, Owned) = (response.MemberEpoch, [.. assigned.TopicPartitions.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions))]);
+            (Epoch, Owned) = (
+                response.MemberEpoch,
+                [.. assigned.TopicPartitions.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions))]
+            );
         return response.ErrorCode;
     }
 
     /// <summary>Commits for partition 0 of topic t.</summary>
-    public ErrorCode Commit(long offset, int epoch) => groups.Commit(offset, new() { MemberId = id, GenerationId = epoch }, topicId: groups.Image.Topics["t"].Id);
+    public ErrorCode Commit(long offset, int epoch) =>
+        groups.Commit(offset, new() { MemberId = id, GenerationId = epoch }, topicId: groups.Image.Topics["t"].Id);
 }
 
 internal static class TestTopics
@@ -45,8 +61,24 @@ internal static class TestTopics
     public static MetadataImage WithTopic(this MetadataImage image, string name, int partitionCount)
     {
         var id = image.FindTopic(name)?.Id ?? new Uuid(7, (ulong)image.NextOffset);
-        var partition = new PartitionImage { Replicas = [], InSyncReplicas = [], Leader = NodeId.None, LeaderEpoch = default, PartitionEpoch = 0 };
-        var topic = new TopicImage(name, id, Enumerable.Range(0, partitionCount).ToImmutableSortedDictionary(index => index, _ => partition));
-        return image with { NextOffset = image.NextOffset + 1, Topics = image.Topics.SetItem(name, topic), TopicNamesById = image.TopicNamesById.SetItem(id, name) };
+        var partition = new PartitionImage
+        {
+            Replicas = [],
+            InSyncReplicas = [],
+            Leader = NodeId.None,
+            LeaderEpoch = default,
+            PartitionEpoch = 0,
+        };
+        var topic = new TopicImage(
+            name,
+            id,
+            Enumerable.Range(0, partitionCount).ToImmutableSortedDictionary(index => index, _ => partition)
+        );
+        return image with
+        {
+            NextOffset = image.NextOffset + 1,
+            Topics = image.Topics.SetItem(name, topic),
+            TopicNamesById = image.TopicNamesById.SetItem(id, name),
+        };
     }
 }

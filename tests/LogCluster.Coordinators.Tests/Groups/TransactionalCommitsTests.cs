@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Records;
@@ -29,7 +30,7 @@ public sealed class TransactionalCommitsTests
         var request = new TxnOffsetCommitRequest
         {
             TransactionalId = "tx",
-            GroupId = Group,
+            GroupId = GroupName,
             ProducerId = producer,
             ProducerEpoch = 0,
             GenerationIdOrMemberEpoch = generation ?? member?.GenerationId ?? -1,
@@ -58,7 +59,7 @@ public sealed class TransactionalCommitsTests
     private ErrorCode StableError(string topic = "t") =>
         _groups
             .Call(coordinator =>
-                coordinator.FetchOffsetsAsync(Group, [new() { Name = topic, PartitionIndexes = [0] }], requireStable: true)
+                coordinator.FetchOffsetsAsync(GroupName, [new() { Name = topic, PartitionIndexes = [0] }], requireStable: true)
             )
             .Topics.Single()
             .Partitions.Single()
@@ -146,7 +147,7 @@ public sealed class TransactionalCommitsTests
                 Assert.Equal(
                     ErrorCode.None,
                     _groups
-                        .Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [Group] }))
+                        .Call(coordinator => coordinator.DeleteGroupsAsync(new DeleteGroupsRequest { GroupsNames = [GroupName] }))
                         .Results.Single()
                         .ErrorCode
                 );
@@ -154,7 +155,7 @@ public sealed class TransactionalCommitsTests
             case "offset":
                 var request = new OffsetDeleteRequest
                 {
-                    GroupId = Group,
+                    GroupId = GroupName,
                     Topics = [new() { Name = "t", Partitions = [new() { PartitionIndex = 0 }] }],
                 };
                 Assert.Equal(

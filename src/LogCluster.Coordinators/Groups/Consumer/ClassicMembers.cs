@@ -9,16 +9,23 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.Groups.Consumer;
 
 /// <summary>
-/// Serves the classic protocol in a consumer group (KIP-848). JoinGroup is a heartbeat with all fields, SyncGroup fetches its result, and Heartbeat says when another one is due. The generation is the member epoch, and no member is the leader.
+/// Serves the classic protocol in a consumer group (KIP-848). JoinGroup is a heartbeat with all fields, SyncGroup fetches its result, and
+/// Heartbeat says when another one is due. The generation is the member epoch, and no member is the leader.
 /// </summary>
 internal static class ClassicMembers
 {
     public static JoinGroupResponse Join(ConsumerGroup group, JoinCommand join, GroupDecisionBuilder decision)
     {
         var memberId = join.IsNewMember ? join.NewMemberId : join.MemberId;
-        if (!Fits(group, join, decision.Context.Config) || ConsumerProtocol.ReadSubscription(join.Protocols[0].Metadata) is not { } subscription)
+        if (
+            !Fits(group, join, decision.Context.Config)
+            || ConsumerProtocol.ReadSubscription(join.Protocols[0].Metadata) is not { } subscription
+        )
             return JoinReplies.Rejected(join.MemberId, ErrorCode.InconsistentGroupProtocol);
-        var fault = join.IsNewMember || join.InstanceId is null ? group.CheckJoin(memberId, join.InstanceId, decision, mayEvict: true) : group.CheckIdentity(memberId, join.InstanceId);
+        var fault =
+            join.IsNewMember || join.InstanceId is null
+                ? group.CheckJoin(memberId, join.InstanceId, decision, mayEvict: true)
+                : group.CheckIdentity(memberId, join.InstanceId);
         if (fault is not null)
             return JoinReplies.Rejected(join.MemberId, fault.Code);
         if (join is { IsNewMember: true, InstanceId: null, RequiresKnownMemberId: true })
@@ -26,12 +33,27 @@ internal static class ClassicMembers
 
         group.TakeOverInstance(memberId, join.InstanceId, decision);
         var before = group.Find(memberId) ?? new ConsumerMember { Id = memberId, InstanceId = join.InstanceId };
-        var member = before with { RackId = subscription.RackId, Client = join.Client, RebalanceTimeoutMs = join.RebalanceTimeoutMs, Topics = new(subscription.Topics), Regex = "", Assignor = null, Classic = new(join.SessionTimeoutMs, join.Protocols) };
+        var member = before with
+        {
+            RackId = subscription.RackId,
+            Client = join.Client,
+            RebalanceTimeoutMs = join.RebalanceTimeoutMs,
+            Topics = new(subscription.Topics),
+            Regex = "",
+            Assignor = null,
+            Classic = new(join.SessionTimeoutMs, join.Protocols),
+        };
         ConsumerHeartbeats.Subscribe(group, before, member, decision);
         member = ConsumerHeartbeats.Reconcile(group, before, member, new(subscription.Owned().WithIds(decision.Image)), decision);
         group.Activity.Cancel(memberId, MemberTimeout.Join);
         group.FenceAfter(member.RebalanceTimeoutMs, memberId, MemberTimeout.Sync, decision);
-        return new() { MemberId = memberId, GenerationId = member.Epoch, ProtocolType = ConsumerProtocol.Type, ProtocolName = join.Protocols[0].Name };
+        return new()
+        {
+            MemberId = memberId,
+            GenerationId = member.Epoch,
+            ProtocolType = ConsumerProtocol.Type,
+            ProtocolName = join.Protocols[0].Name,
+        };
     }
 
     public static SyncGroupResponse Sync(ConsumerGroup group, SyncCommand sync, GroupDecisionBuilder decision)
@@ -45,7 +67,12 @@ internal static class ClassicMembers
         group.RestartSession(member, decision);
         if (member.Epoch < group.AssignmentEpoch && member.State != MemberState.Unrevoked)
             return new() { ErrorCode = AskToJoin(group, member, decision) };
-        return new() { ProtocolType = sync.ProtocolType, ProtocolName = sync.ProtocolName, Assignment = AssignmentOf(member, decision.Image) };
+        return new()
+        {
+            ProtocolType = sync.ProtocolType,
+            ProtocolName = sync.ProtocolName,
+            Assignment = AssignmentOf(member, decision.Image),
+        };
     }
 
     public static ErrorCode Heartbeat(ConsumerGroup group, HeartbeatRequest request, GroupDecisionBuilder decision)
@@ -59,9 +86,10 @@ internal static class ClassicMembers
         group.FollowMetadata(decision);
         group.UpdateTarget(decision);
         // A join stops an eager member, so it waits until all of its new partitions are free.
-        var isDue = member.State == MemberState.Unreleased && member.Epoch == group.AssignmentEpoch
-            ? Reconciliation.Next(group, member, reported: null, decision).State != MemberState.Unreleased
-            : !member.IsReconciledTo(group.AssignmentEpoch);
+        var isDue =
+            member.State == MemberState.Unreleased && member.Epoch == group.AssignmentEpoch
+                ? group.NextStep(member, reported: null, decision).State != MemberState.Unreleased
+                : !member.IsReconciledTo(group.AssignmentEpoch);
         return isDue ? AskToJoin(group, member, decision) : ErrorCode.None;
     }
 
@@ -74,7 +102,14 @@ internal static class ClassicMembers
         {
             var memberId = named.MemberId.Length > 0 ? named.MemberId : group.FindStatic(named.GroupInstanceId)?.Id ?? "";
             var error = group.CheckIdentity(memberId, named.GroupInstanceId)?.Code ?? ErrorCode.None;
-            response.Members.Add(new() { MemberId = named.MemberId, GroupInstanceId = named.GroupInstanceId, ErrorCode = error });
+            response.Members.Add(
+                new()
+                {
+                    MemberId = named.MemberId,
+                    GroupInstanceId = named.GroupInstanceId,
+                    ErrorCode = error,
+                }
+            );
             if (error == ErrorCode.None)
                 leaving.Add(memberId);
         }
@@ -83,11 +118,13 @@ internal static class ClassicMembers
         return response;
     }
 
-    public static byte[] AssignmentOf(ConsumerMember member, MetadataImage image) => ConsumerProtocol.WriteAssignment(member.Assigned.Keys.WithNames(image));
+    public static byte[] AssignmentOf(ConsumerMember member, MetadataImage image) =>
+        ConsumerProtocol.WriteAssignment(member.Assigned.Keys.WithNames(image));
 
     /// <summary>The classic members need a common protocol for the day on which the group is downgraded.</summary>
     private static bool Fits(ConsumerGroup group, JoinCommand join, NodeConfig config) =>
-        Migrations.PolicyOf(config) != MigrationPolicy.Disabled && join.ProtocolType == ConsumerProtocol.Type
+        Migrations.PolicyOf(config) != MigrationPolicy.Disabled
+        && join.ProtocolType == ConsumerProtocol.Type
         && join.Protocols.Any(protocol => group.Members.All(member => member.Classic?.Supports(protocol.Name) != false));
 
     private static ErrorCode Check(ConsumerGroup group, string memberId, string? instanceId, int generation)

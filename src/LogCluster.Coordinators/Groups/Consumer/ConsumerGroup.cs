@@ -9,7 +9,7 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Groups.Consumer;
 
 /// <summary>A consumer group (KIP-848), as its records describe it.</summary>
-internal sealed class ConsumerGroup(string id) : ModernGroup<ConsumerMember, ValueSet<TopicIdPartition>>(id)
+internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, TopicIdPartition>(id)
 {
     public const string TypeName = "consumer";
 
@@ -37,7 +37,19 @@ internal sealed class ConsumerGroup(string id) : ModernGroup<ConsumerMember, Val
     /// <summary>Null until the regular expression is resolved.</summary>
     public ValueSet<string>? MatchesOf(string regex) => _resolved.GetValueOrDefault(regex);
 
-    public bool HasOwner(TopicIdPartition partition) => _owned.Contains(partition);
+    public override bool HasOtherOwner(ConsumerMember member, TopicIdPartition item) =>
+        _owned.Contains(item) && member.OwnedSince(item) is null;
+
+    /// <summary>The target assignment may be older than the subscription.</summary>
+    public override IEnumerable<TopicIdPartition> WantedBy(ConsumerMember member, MetadataImage image)
+    {
+        var matches = MatchesOf(member.Regex) ?? ValueSet<string>.Empty;
+        return base.WantedBy(member, image)
+            .Where(partition =>
+                image.TopicNamesById.TryGetValue(partition.TopicId, out var topic)
+                && (member.Topics.Contains(topic) || matches.Contains(topic))
+            );
+    }
 
     public override bool IsSubscribed(string topic) => _topics.Contains(topic) || !_regexes.Items.All(_resolved.ContainsKey);
 
@@ -48,11 +60,17 @@ internal sealed class ConsumerGroup(string id) : ModernGroup<ConsumerMember, Val
     {
         var (image, assignor) = (decision.Image, AssignorOf(decision.Context.Config));
         var inputs = Members.Select(member => (Member: member, Matches: MatchesOf(member.Regex), Previous: TargetOf(member.Id))).ToList();
-        var subscribers = inputs.Select(input => new Subscriber(input.Member.Id, input.Member.InstanceId, input.Member.Topics.Union(input.Matches), input.Previous ?? ValueSet<TopicIdPartition>.Empty));
+        var subscribers = inputs.Select(input => new Subscriber(
+            input.Member.Id,
+            input.Member.InstanceId,
+            input.Member.Topics.Union(input.Matches),
+            input.Previous ?? ValueSet<TopicIdPartition>.Empty
+        ));
         return () => ConsumerAssignors.Run(assignor, new AssignmentDraft(subscribers, image));
     }
 
-    public override int SessionTimeoutMs(ConsumerMember member, GroupConfig config) => member.Classic?.TimeoutMs ?? base.SessionTimeoutMs(member, config);
+    public override int SessionTimeoutMs(ConsumerMember member, GroupConfig config) =>
+        member.Classic?.TimeoutMs ?? base.SessionTimeoutMs(member, config);
 
     public override void OnMembersRemoved(GroupDecisionBuilder decision)
     {
@@ -74,9 +92,13 @@ internal sealed class ConsumerGroup(string id) : ModernGroup<ConsumerMember, Val
                 (AssignmentEpoch, AssignedAtMs) = (target.AssignmentEpoch, target.AssignmentTimestamp);
                 break;
             case (ConsumerGroupMemberMetadataKey { MemberId: var memberId }, _):
-                SetMember(memberId, value is ConsumerGroupMemberMetadataValue member ? ConsumerRecords.Read(FindOrNew(memberId), member) : null);
+                SetMember(
+                    memberId,
+                    value is ConsumerGroupMemberMetadataValue member ? ConsumerRecords.Read(FindOrNew(memberId), member) : null
+                );
                 break;
-            case (ConsumerGroupCurrentMemberAssignmentKey { MemberId: var memberId }, _) when value is not null || Find(memberId) is not null:
+            case (ConsumerGroupCurrentMemberAssignmentKey { MemberId: var memberId }, _)
+                when value is not null || Find(memberId) is not null:
                 SetMember(memberId, ConsumerRecords.Read(FindOrNew(memberId), value as ConsumerGroupCurrentMemberAssignmentValue ?? new()));
                 break;
             case (ConsumerGroupTargetAssignmentMemberKey { MemberId: var memberId }, _):
@@ -92,7 +114,7 @@ internal sealed class ConsumerGroup(string id) : ModernGroup<ConsumerMember, Val
     }
 
     protected override int? AssignmentEpochOf(ConsumerMember member, string topic, TopicIdPartition partition) =>
-        member.Assigned.TryGetValue(partition, out var epoch) || member.Revoking.TryGetValue(partition, out epoch) ? epoch : null;
+        member.OwnedSince(partition);
 
     protected override bool UsesClassicProtocol(ConsumerMember member) => member.Classic is not null;
 
@@ -109,7 +131,10 @@ internal sealed class ConsumerGroup(string id) : ModernGroup<ConsumerMember, Val
 
     /// <summary>Kafka 4.0 also wrote the partitions of the subscribed topics.</summary>
     protected override IEnumerable<StateRecord> OwnTombstones() =>
-        [.. _resolved.Keys.Select(regex => Records.Regex(regex, null)), GroupRecords.Of(new ConsumerGroupPartitionMetadataKey { GroupId = Id }, null)];
+        [
+            .. _resolved.Keys.Select(regex => Records.Regex(regex, null)),
+            GroupRecords.Of(new ConsumerGroupPartitionMetadataKey { GroupId = Id }, null),
+        ];
 }
 
 /// <summary>The assignors of consumer groups, by name.</summary>
@@ -117,7 +142,12 @@ internal static class ConsumerAssignors
 {
     /// <summary>The names in <c>group.consumer.assignors</c>, which may also list Kafka's classes. Never empty.</summary>
     public static IEnumerable<string> EnabledBy(NodeConfig config) =>
-        config.List("group.consumer.assignors").Select(name => name.Contains(RangeAssignor.Name, StringComparison.OrdinalIgnoreCase) ? RangeAssignor.Name : UniformAssignor.Name).DefaultIfEmpty(UniformAssignor.Name);
+        config
+            .List("group.consumer.assignors")
+            .Select(name =>
+                name.Contains(RangeAssignor.Name, StringComparison.OrdinalIgnoreCase) ? RangeAssignor.Name : UniformAssignor.Name
+            )
+            .DefaultIfEmpty(UniformAssignor.Name);
 
     public static Dictionary<string, ValueSet<TopicIdPartition>> Run(string name, AssignmentDraft draft)
     {

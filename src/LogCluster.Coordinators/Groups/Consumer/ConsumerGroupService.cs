@@ -6,7 +6,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Coordinators.Groups.Consumer;
 
-/// <summary>The requests of consumer groups (KIP-848) on a <see cref="GroupCoordinator"/>. Thread-safe. Errors are in the responses.</summary>
+/// <summary>
+/// The requests of consumer groups (KIP-848) on a <see cref="GroupCoordinator"/>. Thread-safe. Errors are in the responses.
+/// </summary>
 public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupContext context)
 {
     /// <summary>The first version in which a client chooses its own member id (KIP-1082).</summary>
@@ -16,72 +18,115 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
     private const sbyte ConsumerMemberType = 1;
 
     /// <param name="mayDescribe">Whether the caller may see a topic. Limits its regular expression; called later, on any thread.</param>
-    public Task<ConsumerGroupHeartbeatResponse> HeartbeatAsync(ConsumerGroupHeartbeatRequest request, short version, ClientIdentity client, Func<string, bool> mayDescribe)
+    public Task<ConsumerGroupHeartbeatResponse> HeartbeatAsync(
+        ConsumerGroupHeartbeatRequest request,
+        short version,
+        ClientIdentity client,
+        Func<string, bool> mayDescribe
+    )
     {
         if (version < OwnMemberIdVersion && request is { MemberId: "", MemberEpoch: ModernMember.JoinEpoch })
             request.MemberId = coordinator.UniqueId();
         if (Validate(request) is { } fault)
             return Task.FromResult(ConsumerHeartbeats.Rejected(fault));
         var heartbeat = new ConsumerHeartbeat(request, client, mayDescribe);
-        return coordinator.RunAsync(request.GroupId, (group, decision) => ConsumerHeartbeats.Decide(group, heartbeat, decision), error => new() { ErrorCode = error });
+        return coordinator.RunAsync(
+            request.GroupId,
+            (group, decision) => ConsumerHeartbeats.Decide(group, heartbeat, decision),
+            error => new() { ErrorCode = error }
+        );
     }
 
     /// <summary>A group of another type gets GROUP_ID_NOT_FOUND, after which clients try DescribeGroups.</summary>
     public async Task<ConsumerGroupDescribeResponse> DescribeAsync(ConsumerGroupDescribeRequest request) =>
-        new() { Groups = await coordinator.DescribeAsync(request.GroupIds, Describe, (id, error) => new() { GroupId = id, ErrorCode = error }) };
+        new()
+        {
+            Groups = await coordinator.DescribeAsync(
+                request.GroupIds,
+                ConsumerGroup.TypeName,
+                (ConsumerGroup group, GroupDecisionBuilder decision) => Describe(group, decision),
+                (id, fault) =>
+                    new()
+                    {
+                        GroupId = id,
+                        ErrorCode = fault.Code,
+                        ErrorMessage = fault.Message,
+                    }
+            ),
+        };
 
     private Fault? Validate(ConsumerGroupHeartbeatRequest request)
     {
         if (FlawOf(request) is { } flaw)
             return new(ErrorCode.InvalidRequest, flaw);
-        if (request.ServerAssignor is { } name && ConsumerAssignors.EnabledBy(context.Config).ToList() is var enabled && !enabled.Contains(name))
-            return new(ErrorCode.UnsupportedAssignor, $"ServerAssignor {Excerpt.Of(name)} is not supported. Supported assignors: {string.Join(", ", enabled)}.");
+        if (
+            request.ServerAssignor is { } name
+            && ConsumerAssignors.EnabledBy(context.Config).ToList() is var enabled
+            && !enabled.Contains(name)
+        )
+            return new(
+                ErrorCode.UnsupportedAssignor,
+                $"ServerAssignor {Excerpt.Of(name)} is not supported. Supported assignors: {string.Join(", ", enabled)}."
+            );
         return request.SubscribedTopicRegex is { Length: > 0 } regex ? RegexResolver.Validate(regex) : null;
     }
 
     private static string? FlawOf(ConsumerGroupHeartbeatRequest request) =>
-        request switch
+        Membership.FlawOf(request.GroupId, request.MemberId, request.MemberEpoch, request.InstanceId, request.RackId)
+        ?? request switch
         {
-            _ when request.MemberId.Trim() is "" => "MemberId can't be empty.",
-            _ when request.GroupId.Trim() is "" => "GroupId can't be empty.",
-            _ when request.InstanceId?.Trim() is "" => "InstanceId can't be empty.",
-            _ when request.RackId?.Trim() is "" => "RackId can't be empty.",
             { MemberEpoch: ModernMember.JoinEpoch, RebalanceTimeoutMs: -1 } => "RebalanceTimeoutMs must be provided in first request.",
             { MemberEpoch: ModernMember.JoinEpoch, TopicPartitions: not [] } => "TopicPartitions must be empty when (re-)joining.",
-            { MemberEpoch: ModernMember.JoinEpoch, SubscribedTopicNames: null, SubscribedTopicRegex: null } => "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
-            { MemberEpoch: ModernMember.StaticLeaveEpoch, InstanceId: null } => "InstanceId can't be null.",
-            { MemberEpoch: < ModernMember.StaticLeaveEpoch } => "MemberEpoch is invalid.",
+            { MemberEpoch: ModernMember.JoinEpoch, SubscribedTopicNames: null, SubscribedTopicRegex: null } =>
+                "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
+
             _ => null,
         };
 
-    private static ConsumerGroupDescribeResponse.DescribedGroup Describe(string groupId, Group? found, GroupDecisionBuilder decision)
-    {
-        if (groupId.Length == 0)
-            return new() { ErrorCode = ErrorCode.InvalidGroupId };
-        if (found is not ConsumerGroup group)
-        {
-            var fault = GroupDescriptions.NotOfType(groupId, found, ConsumerGroup.TypeName);
-            return new() { GroupId = groupId, ErrorCode = fault.Code, ErrorMessage = fault.Message };
-        }
-        return new()
-        {
-            GroupId = groupId, GroupState = group.StateName, GroupEpoch = group.Epoch, AssignmentEpoch = group.AssignmentEpoch, AssignorName = group.AssignorOf(decision.Context.Config),
-            Members = [.. group.Members.Select(member => MemberOf(member, group.TargetOf(member.Id), decision.Image))],
-        };
-    }
-
-    private static ConsumerGroupDescribeResponse.Member MemberOf(ConsumerMember member, IEnumerable<TopicIdPartition>? target, MetadataImage image) =>
+    private static ConsumerGroupDescribeResponse.DescribedGroup Describe(ConsumerGroup group, GroupDecisionBuilder decision) =>
         new()
         {
-            MemberId = member.Id, InstanceId = member.InstanceId, RackId = member.RackId, MemberEpoch = member.Epoch, ClientId = member.Client.ClientId, ClientHost = member.Client.Host,
-            SubscribedTopicNames = [.. member.Topics], SubscribedTopicRegex = member.Regex, Assignment = AssignmentOf(member.Owned, image), TargetAssignment = AssignmentOf(target ?? [], image),
+            GroupId = group.Id,
+            GroupState = group.StateName,
+            GroupEpoch = group.Epoch,
+            AssignmentEpoch = group.AssignmentEpoch,
+            AssignorName = group.AssignorOf(decision.Context.Config),
+            Members = [.. group.Members.Select(member => MemberOf(member, group.TargetOf(member.Id), decision.Image))],
+        };
+
+    private static ConsumerGroupDescribeResponse.Member MemberOf(
+        ConsumerMember member,
+        IEnumerable<TopicIdPartition>? target,
+        MetadataImage image
+    ) =>
+        new()
+        {
+            MemberId = member.Id,
+            InstanceId = member.InstanceId,
+            RackId = member.RackId,
+            MemberEpoch = member.Epoch,
+            ClientId = member.Client.ClientId,
+            ClientHost = member.Client.Host,
+            SubscribedTopicNames = [.. member.Topics],
+            SubscribedTopicRegex = member.Regex,
+            Assignment = AssignmentOf(member.Owned, image),
+            TargetAssignment = AssignmentOf(target ?? [], image),
             MemberType = member.Classic is null ? ConsumerMemberType : ClassicMemberType,
         };
 
     private static ConsumerGroupDescribeResponse.Assignment AssignmentOf(IEnumerable<TopicIdPartition> partitions, MetadataImage image) =>
         new()
         {
-            TopicPartitions = partitions.Where(partition => image.TopicNamesById.ContainsKey(partition.TopicId))
-                .ByTopic((id, indexes) => new ConsumerGroupDescribeResponse.TopicPartitions { TopicId = id, TopicName = image.TopicNamesById[id], Partitions = indexes }),
+            TopicPartitions = partitions
+                .Where(partition => image.TopicNamesById.ContainsKey(partition.TopicId))
+                .ByTopic(
+                    (id, indexes) =>
+                        new ConsumerGroupDescribeResponse.TopicPartitions
+                        {
+                            TopicId = id,
+                            TopicName = image.TopicNamesById[id],
+                            Partitions = indexes,
+                        }
+                ),
         };
 }

@@ -18,7 +18,10 @@ internal static class ConsumerHeartbeats
             return Rejected(fault);
         var group = (ConsumerGroup)decision.Table.Find(request.GroupId)!.Group!;
         if (request.MemberEpoch < 0)
-            return Leave(group, request, decision);
+        {
+            group.Leave(request.MemberId, request.MemberEpoch, decision);
+            return new() { MemberId = request.MemberId, MemberEpoch = request.MemberEpoch };
+        }
 
         var before = group.Find(request.MemberId) ?? new ConsumerMember { Id = request.MemberId };
         var member = heartbeat.Update(before);
@@ -28,18 +31,28 @@ internal static class ConsumerHeartbeats
         group.Resolver.Refresh(group, member.Regex, heartbeat.MayDescribe, decision);
         member = Reconcile(group, before, member, heartbeat.Owned, decision);
 
-        var response = new ConsumerGroupHeartbeatResponse { MemberId = member.Id, MemberEpoch = member.Epoch, HeartbeatIntervalMs = decision.ConfigOf(group.Id).Int("consumer.heartbeat.interval.ms") };
-        var isNews = before.Assigned != member.Assigned && !before.Assigned.Keys.SequenceEqual(member.Assigned.Keys);
-        if (isNews || decision.Settings.MemberRules.RepeatsAssignment(heartbeat.IsFull || request.MemberEpoch != before.Epoch))
+        var response = new ConsumerGroupHeartbeatResponse
+        {
+            MemberId = member.Id,
+            MemberEpoch = member.Epoch,
+            HeartbeatIntervalMs = decision.ConfigOf(group.Id).Int("consumer.heartbeat.interval.ms"),
+        };
+        if (
+            !member.HasAssignmentOf(before)
+            || decision.Settings.MemberRules.RepeatsAssignment(heartbeat.IsFull || request.MemberEpoch != before.Epoch)
+        )
             response.Assignment = new() { TopicPartitions = member.Assigned.Keys.ByTopic(TopicOf) };
         return response;
 
-        static ConsumerGroupHeartbeatResponse.TopicPartitions TopicOf(Uuid id, List<int> indexes) => new() { TopicId = id, Partitions = indexes };
+        static ConsumerGroupHeartbeatResponse.TopicPartitions TopicOf(Uuid id, List<int> indexes) =>
+            new() { TopicId = id, Partitions = indexes };
     }
 
     public static ConsumerGroupHeartbeatResponse Rejected(Fault fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message };
 
-    /// <summary>Restarts the session, writes the member if it has changed, and raises the group epoch if the assignor has to know.</summary>
+    /// <summary>
+    /// Restarts the session, writes the member if it has changed, and raises the group epoch if the assignor has to know.
+    /// </summary>
     public static void Subscribe(ConsumerGroup group, ConsumerMember before, ConsumerMember member, GroupDecisionBuilder decision)
     {
         var isNew = group.Find(member.Id) is null;
@@ -58,16 +71,19 @@ internal static class ConsumerHeartbeats
     }
 
     /// <summary>Updates the target assignment, and moves the member as far towards it as it can go now.</summary>
-    public static ConsumerMember Reconcile(ConsumerGroup group, ConsumerMember before, ConsumerMember member, ValueSet<TopicIdPartition>? owned, GroupDecisionBuilder decision)
+    public static ConsumerMember Reconcile(
+        ConsumerGroup group,
+        ConsumerMember before,
+        ConsumerMember member,
+        ValueSet<TopicIdPartition>? owned,
+        GroupDecisionBuilder decision
+    )
     {
         group.FollowMetadata(decision);
         group.UpdateTarget(decision);
         if (member.IsReconciledTo(group.AssignmentEpoch) && member.HasSubscriptionOf(before))
             return member;
-        var next = Reconciliation.Next(group, member, owned, decision);
-        if (!ReferenceEquals(next, member))
-            group.Advance(next, decision);
-        return next;
+        return group.Reconcile(member, owned, decision);
     }
 
     /// <summary>Creates or converts the group if necessary, and makes room for a member that joins.</summary>
@@ -85,7 +101,12 @@ internal static class ConsumerHeartbeats
         }
         if (decision.Table.Find(request.GroupId)?.Group is not ConsumerGroup group)
             return GroupDescriptions.NotOfType(request.GroupId, found, ConsumerGroup.TypeName);
-        var fault = group.CheckJoin(request.MemberId, request.InstanceId, decision, mayEvict: group.FindStatic(request.InstanceId)?.Classic is not null);
+        var fault = group.CheckJoin(
+            request.MemberId,
+            request.InstanceId,
+            decision,
+            mayEvict: group.FindStatic(request.InstanceId)?.Classic is not null
+        );
         if (fault is null)
             group.TakeOverInstance(request.MemberId, request.InstanceId, decision);
         return fault;
@@ -94,31 +115,9 @@ internal static class ConsumerHeartbeats
     private static Fault? Check(Group? found, ConsumerHeartbeat heartbeat)
     {
         var request = heartbeat.Request;
-        // The group may have expired, or gone back to the classic protocol, while this member was away. Clients join again after UNKNOWN_MEMBER_ID, but stop for good after GROUP_ID_NOT_FOUND.
-        if (found is null or ClassicGroup && request.MemberEpoch > 0)
-            return Membership.Unknown(request.MemberId, request.GroupId);
-        if (found is not ConsumerGroup group)
-            return GroupDescriptions.NotOfType(request.GroupId, found, ConsumerGroup.TypeName);
-        if (group.CheckIdentity(request.MemberId, request.InstanceId) is { } fault)
-            return fault;
-        var member = group.Find(request.MemberId)!;
-        return request.MemberEpoch < 0 ? null : member.CheckEpoch(request.MemberEpoch, heartbeat.Owned?.All(member.Assigned.ContainsKey) == true);
-    }
-
-    private static ConsumerGroupHeartbeatResponse Leave(ConsumerGroup group, ConsumerGroupHeartbeatRequest request, GroupDecisionBuilder decision)
-    {
-        var member = group.Find(request.MemberId)!;
-        if (request.MemberEpoch == ModernMember.StaticLeaveEpoch)
-        {
-            // Its successor begins with epoch 0, and owns these partitions from the start.
-            var kept = member.Assigned.ToImmutableSortedDictionary(partition => partition.Key, _ => ModernMember.JoinEpoch);
-            group.Advance(member with { Epoch = request.MemberEpoch, Assigned = kept, Revoking = ConsumerMember.NoPartitions }, decision);
-        }
-        else
-        {
-            group.Remove([member.Id], Membership.Left(member.Id), decision);
-        }
-        return new() { MemberId = member.Id, MemberEpoch = request.MemberEpoch };
+        return found is ConsumerGroup group
+            ? group.CheckHeartbeat(request.MemberId, request.InstanceId, request.MemberEpoch, heartbeat.Owned)
+            : Membership.NoGroup(request.GroupId, found, ConsumerGroup.TypeName, request.MemberEpoch);
     }
 }
 
@@ -128,17 +127,24 @@ internal sealed record ConsumerHeartbeat(ConsumerGroupHeartbeatRequest Request, 
 {
     private readonly ValueSet<string>? _topics = Request.SubscribedTopicNames is { } names ? new(names) : null;
 
-    public ValueSet<TopicIdPartition>? Owned { get; } = Request.TopicPartitions is { } topics ? new(topics.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions))) : null;
+    public ValueSet<TopicIdPartition>? Owned { get; } =
+        Request.TopicPartitions is { } topics ? new(topics.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions))) : null;
 
     /// <summary>Clients send all fields when they join, and after an error.</summary>
-    public bool IsFull => Request.RebalanceTimeoutMs != -1 && (_topics is not null || Request.SubscribedTopicRegex is not null) && Owned is not null;
+    public bool IsFull =>
+        Request.RebalanceTimeoutMs != -1 && (_topics is not null || Request.SubscribedTopicRegex is not null) && Owned is not null;
 
     public ConsumerMember Update(ConsumerMember member) =>
         member with
         {
-            InstanceId = Request.InstanceId ?? member.InstanceId, RackId = Request.RackId ?? member.RackId, Client = Client,
+            InstanceId = Request.InstanceId ?? member.InstanceId,
+            RackId = Request.RackId ?? member.RackId,
+            Client = Client,
             RebalanceTimeoutMs = Request.RebalanceTimeoutMs == -1 ? member.RebalanceTimeoutMs : Request.RebalanceTimeoutMs,
-            Topics = _topics ?? (IsJoin ? ValueSet<string>.Empty : member.Topics), Regex = Request.SubscribedTopicRegex ?? (IsJoin ? "" : member.Regex), Assignor = Request.ServerAssignor ?? member.Assignor, Classic = null,
+            Topics = _topics ?? (IsJoin ? ValueSet<string>.Empty : member.Topics),
+            Regex = Request.SubscribedTopicRegex ?? (IsJoin ? "" : member.Regex),
+            Assignor = Request.ServerAssignor ?? member.Assignor,
+            Classic = null,
         };
 
     /// <summary>A static member does not inherit the subscription of its predecessor.</summary>

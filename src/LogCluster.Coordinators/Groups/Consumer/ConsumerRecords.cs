@@ -15,29 +15,46 @@ internal sealed class ConsumerRecords(string groupId) : IModernRecords<ConsumerM
     public static string? GroupIdOf(IGroupRecordKey key) =>
         key switch
         {
-ConsumerGroupMetadataKey known => known.GroupId,
-ConsumerGroupMemberMetadataKey known => known.GroupId,
-ConsumerGroupTargetAssignmentMetadataKey known => known.GroupId,
-ConsumerGroupTargetAssignmentMemberKey known => known.GroupId,
-ConsumerGroupCurrentMemberAssignmentKey known => known.GroupId,
-ConsumerGroupRegularExpressionKey known => known.GroupId,
-_ => null,
+            ConsumerGroupMetadataKey known => known.GroupId,
+            ConsumerGroupMemberMetadataKey known => known.GroupId,
+            ConsumerGroupTargetAssignmentMetadataKey known => known.GroupId,
+            ConsumerGroupTargetAssignmentMemberKey known => known.GroupId,
+            ConsumerGroupCurrentMemberAssignmentKey known => known.GroupId,
+            ConsumerGroupRegularExpressionKey known => known.GroupId,
+            _ => null,
         };
 
     public StateRecord Epoch(int? epoch, long metadataHash) =>
-        GroupRecords.Of(new ConsumerGroupMetadataKey { GroupId = groupId }, epoch is null ? null : new ConsumerGroupMetadataValue { Epoch = epoch.Value, MetadataHash = metadataHash });
+        GroupRecords.Of(
+            new ConsumerGroupMetadataKey { GroupId = groupId },
+            epoch is null ? null : new ConsumerGroupMetadataValue { Epoch = epoch.Value, MetadataHash = metadataHash }
+        );
 
     public StateRecord Member(string memberId, ConsumerMember? member) =>
-        GroupRecords.Of(new ConsumerGroupMemberMetadataKey { GroupId = groupId, MemberId = memberId }, member is null ? null : MetadataOf(member));
+        GroupRecords.Of(
+            new ConsumerGroupMemberMetadataKey { GroupId = groupId, MemberId = memberId },
+            member is null ? null : MetadataOf(member)
+        );
 
     public StateRecord TargetEpoch(int? epoch, long assignedAtMs) =>
-        GroupRecords.Of(new ConsumerGroupTargetAssignmentMetadataKey { GroupId = groupId }, epoch is null ? null : new ConsumerGroupTargetAssignmentMetadataValue { AssignmentEpoch = epoch.Value, AssignmentTimestamp = assignedAtMs });
+        GroupRecords.Of(
+            new ConsumerGroupTargetAssignmentMetadataKey { GroupId = groupId },
+            epoch is null
+                ? null
+                : new ConsumerGroupTargetAssignmentMetadataValue { AssignmentEpoch = epoch.Value, AssignmentTimestamp = assignedAtMs }
+        );
 
     public StateRecord Target(string memberId, ValueSet<TopicIdPartition>? target) =>
-        GroupRecords.Of(new ConsumerGroupTargetAssignmentMemberKey { GroupId = groupId, MemberId = memberId }, target is null ? null : ValueOf(target));
+        GroupRecords.Of(
+            new ConsumerGroupTargetAssignmentMemberKey { GroupId = groupId, MemberId = memberId },
+            target is null ? null : ValueOf(target)
+        );
 
     public StateRecord CurrentAssignment(string memberId, ConsumerMember? member) =>
-        GroupRecords.Of(new ConsumerGroupCurrentMemberAssignmentKey { GroupId = groupId, MemberId = memberId }, member is null ? null : AssignmentOf(member));
+        GroupRecords.Of(
+            new ConsumerGroupCurrentMemberAssignmentKey { GroupId = groupId, MemberId = memberId },
+            member is null ? null : AssignmentOf(member)
+        );
 
     public StateRecord Regex(string regex, ConsumerGroupRegularExpressionValue? resolved) =>
         GroupRecords.Of(new ConsumerGroupRegularExpressionKey { GroupId = groupId, RegularExpression = regex }, resolved);
@@ -45,46 +62,91 @@ _ => null,
     public static ConsumerMember Read(ConsumerMember member, ConsumerGroupMemberMetadataValue value) =>
         member with
         {
-            InstanceId = value.InstanceId, RackId = value.RackId, Client = new(value.ClientId, value.ClientHost), RebalanceTimeoutMs = value.RebalanceTimeoutMs,
-            Topics = new(value.SubscribedTopicNames), Regex = value.SubscribedTopicRegex ?? "", Assignor = value.ServerAssignor,
+            InstanceId = value.InstanceId,
+            RackId = value.RackId,
+            Client = new(value.ClientId, value.ClientHost),
+            RebalanceTimeoutMs = value.RebalanceTimeoutMs,
+            Topics = new(value.SubscribedTopicNames),
+            Regex = value.SubscribedTopicRegex ?? "",
+            Assignor = value.ServerAssignor,
             Classic = value.ClassicMemberMetadata is { SupportedProtocols.Count: > 0 } classic
-                ? new(classic.SessionTimeoutMs, classic.SupportedProtocols.ConvertAll(protocol => new MemberProtocol(protocol.Name, protocol.Metadata.ToArray()))) : null,
+                ? new(
+                    classic.SessionTimeoutMs,
+                    classic.SupportedProtocols.ConvertAll(protocol => new MemberProtocol(protocol.Name, protocol.Metadata.ToArray()))
+                )
+                : null,
         };
 
     public static ConsumerMember Read(ConsumerMember member, ConsumerGroupCurrentMemberAssignmentValue value) =>
         member with
         {
-            Epoch = value.MemberEpoch, PreviousEpoch = value.PreviousMemberEpoch, State = (MemberState)value.State,
-            Assigned = Read(value.AssignedPartitions, value.MemberEpoch), Revoking = Read(value.PartitionsPendingRevocation, value.MemberEpoch),
+            Epoch = value.MemberEpoch,
+            PreviousEpoch = value.PreviousMemberEpoch,
+            State = (MemberState)value.State,
+            Assigned = Read(value.AssignedPartitions, value.MemberEpoch),
+            Revoking = Read(value.PartitionsPendingRevocation, value.MemberEpoch),
         };
 
     public static ValueSet<TopicIdPartition> Read(ConsumerGroupTargetAssignmentMemberValue value) =>
         new(value.TopicPartitions.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions)));
 
-    /// <summary>Records from before KIP-1251 have no assignment epochs.</summary>
-    private static ImmutableSortedDictionary<TopicIdPartition, int> Read(List<ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions> topics, int memberEpoch) =>
-        ConsumerMember.NoPartitions.SetItems(
-            from topic in topics
-            let epochs = topic.AssignmentEpochs?.Count == topic.Partitions.Count ? topic.AssignmentEpochs : null
-            from partition in PartitionLists.Of(topic.TopicId, topic.Partitions).Index()
-            select KeyValuePair.Create(partition.Item, epochs?[partition.Index] ?? Math.Max(memberEpoch, 0)));
+    private static ImmutableSortedDictionary<TopicIdPartition, int> Read(
+        List<ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions> topics,
+        int memberEpoch
+    ) =>
+        ConsumerMember.Nothing.SetItems(
+            topics.SelectMany(topic =>
+                ConsumerMember.WithEpochs(PartitionLists.Of(topic.TopicId, topic.Partitions), topic.AssignmentEpochs, memberEpoch)
+            )
+        );
 
     private static ConsumerGroupMemberMetadataValue MetadataOf(ConsumerMember member) =>
         new()
         {
-            InstanceId = member.InstanceId, RackId = member.RackId, ClientId = member.Client.ClientId, ClientHost = member.Client.Host,
-            SubscribedTopicNames = [.. member.Topics], SubscribedTopicRegex = member.Regex, RebalanceTimeoutMs = member.RebalanceTimeoutMs, ServerAssignor = member.Assignor,
-            ClassicMemberMetadata = member.Classic is { } classic ? new() { SessionTimeoutMs = classic.TimeoutMs, SupportedProtocols = [.. classic.Protocols.Select(ValueOf)] } : null,
+            InstanceId = member.InstanceId,
+            RackId = member.RackId,
+            ClientId = member.Client.ClientId,
+            ClientHost = member.Client.Host,
+            SubscribedTopicNames = [.. member.Topics],
+            SubscribedTopicRegex = member.Regex,
+            RebalanceTimeoutMs = member.RebalanceTimeoutMs,
+            ServerAssignor = member.Assignor,
+            ClassicMemberMetadata = member.Classic is { } classic
+                ? new() { SessionTimeoutMs = classic.TimeoutMs, SupportedProtocols = [.. classic.Protocols.Select(ValueOf)] }
+                : null,
         };
 
     private static ConsumerGroupCurrentMemberAssignmentValue AssignmentOf(ConsumerMember member) =>
-        new() { MemberEpoch = member.Epoch, PreviousMemberEpoch = member.PreviousEpoch, State = (sbyte)member.State, AssignedPartitions = ValueOf(member.Assigned), PartitionsPendingRevocation = ValueOf(member.Revoking) };
+        new()
+        {
+            MemberEpoch = member.Epoch,
+            PreviousMemberEpoch = member.PreviousEpoch,
+            State = (sbyte)member.State,
+            AssignedPartitions = ValueOf(member.Assigned),
+            PartitionsPendingRevocation = ValueOf(member.Revoking),
+        };
 
-    private static ConsumerGroupMemberMetadataValue.ClassicProtocol ValueOf(MemberProtocol protocol) => new() { Name = protocol.Name, Metadata = protocol.Metadata };
+    private static ConsumerGroupMemberMetadataValue.ClassicProtocol ValueOf(MemberProtocol protocol) =>
+        new() { Name = protocol.Name, Metadata = protocol.Metadata };
 
     private static ConsumerGroupTargetAssignmentMemberValue ValueOf(ValueSet<TopicIdPartition> target) =>
-        new() { TopicPartitions = target.ByTopic((id, indexes) => new ConsumerGroupTargetAssignmentMemberValue.TopicPartition { TopicId = id, Partitions = indexes }) };
+        new()
+        {
+            TopicPartitions = target.ByTopic(
+                (id, indexes) => new ConsumerGroupTargetAssignmentMemberValue.TopicPartition { TopicId = id, Partitions = indexes }
+            ),
+        };
 
-    private static List<ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions> ValueOf(ImmutableSortedDictionary<TopicIdPartition, int> epochs) =>
-        epochs.Keys.ByTopic((id, indexes) => new ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions { TopicId = id, Partitions = indexes, AssignmentEpochs = indexes.ConvertAll(index => epochs[new(id, index)]) });
+    private static List<ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions> ValueOf(
+        ImmutableSortedDictionary<TopicIdPartition, int> epochs
+    ) =>
+        epochs.Keys.ByTopic(
+            (id, indexes) =>
+                new ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions
+                {
+                    TopicId = id,
+                    Partitions = indexes,
+                    AssignmentEpochs = indexes.ConvertAll(index => epochs[new(id, index)]),
+                }
+        );
 }

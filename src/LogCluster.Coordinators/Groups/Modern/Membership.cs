@@ -16,7 +16,9 @@ internal static class Membership
                 return group.Find(memberId) is null ? Unknown(memberId, group.Id) : null;
             if (group.FindStatic(instanceId) is not { } owner)
                 return new(ErrorCode.UnknownMemberId, $"Instance id {Excerpt.Of(instanceId!)} is unknown.");
-            return owner.Id == memberId ? null : new(ErrorCode.FencedInstanceId, $"Member {Excerpt.Of(owner.Id)} has taken over instance id {Excerpt.Of(instanceId!)}.");
+            return owner.Id == memberId
+                ? null
+                : new(ErrorCode.FencedInstanceId, $"Member {Excerpt.Of(owner.Id)} has taken over instance id {Excerpt.Of(instanceId!)}.");
         }
 
         /// <summary>Null if the member may join. A member that repeats its join always may.</summary>
@@ -28,10 +30,16 @@ internal static class Membership
             {
                 return !isKnown && (mayEvict || decision.Settings.MemberRules.HasReleasedInstance(owner.Epoch))
                     ? null
-                    : new(ErrorCode.UnreleasedInstanceId, $"Member {Excerpt.Of(owner.Id)} still uses instance id {Excerpt.Of(instanceId!)}. Stop it, or wait until its session ends.");
+                    : new(
+                        ErrorCode.UnreleasedInstanceId,
+                        $"Member {Excerpt.Of(owner.Id)} still uses instance id {Excerpt.Of(instanceId!)}. "
+                            + "Stop it, or wait until its session ends."
+                    );
             }
             var sizeMax = decision.Context.Config.Int($"group.{group.Type}.max.size");
-            return isKnown || group.Members.Count < sizeMax ? null : new(ErrorCode.GroupMaxSizeReached, $"The {group.Type} group has reached its maximum capacity of {sizeMax} members.");
+            return isKnown || group.Members.Count < sizeMax
+                ? null
+                : new(ErrorCode.GroupMaxSizeReached, $"The {group.Type} group has reached its maximum capacity of {sizeMax} members.");
         }
 
         /// <summary>Gives a joining static member the place and the assignment of its predecessor, if it has one.</summary>
@@ -41,7 +49,12 @@ internal static class Membership
                 return;
             var member = old with { Id = memberId, Epoch = ModernMember.JoinEpoch, PreviousEpoch = ModernMember.JoinEpoch };
             var records = group.Records;
-            decision.Apply([.. group.TombstonesOf(old.Id), records.Member(memberId, member), records.Target(memberId, group.TargetOf(old.Id)), records.CurrentAssignment(memberId, member)]);
+            decision.Apply([
+                .. group.TombstonesOf(old.Id),
+                records.Member(memberId, member),
+                records.Target(memberId, group.TargetOf(old.Id)),
+                records.CurrentAssignment(memberId, member),
+            ]);
             group.RestartSession(member, decision);
         }
 
@@ -84,11 +97,15 @@ internal static class Membership
         {
             if (group.Activity.Find(memberId, kind)?.TryPostpone(timeoutMs) == true)
                 return;
-            var timer = decision.Schedule(timeoutMs, () => 0, later =>
-            {
-                if (group.Find(memberId) is not null && later.Settings.MemberRules.IsFencedBy(kind))
-                    group.Remove([memberId], ReasonOf(kind, memberId), later);
-            });
+            var timer = decision.Schedule(
+                timeoutMs,
+                () => 0,
+                later =>
+                {
+                    if (group.Find(memberId) is not null && later.Settings.MemberRules.IsFencedBy(kind))
+                        group.Remove([memberId], ReasonOf(kind, memberId), later);
+                }
+            );
             group.Activity.Set(memberId, kind, timer);
         }
     }
@@ -98,12 +115,41 @@ internal static class Membership
     public static Fault? CheckEpoch(this ModernMember member, int epoch, bool ownsOnlyAssigned) =>
         epoch == member.Epoch || (epoch < member.Epoch && epoch == member.PreviousEpoch && ownsOnlyAssigned)
             ? null
-            : new(ErrorCode.FencedMemberEpoch, $"The member sent epoch {epoch} instead of {member.Epoch}. It must drop its partitions and join again.");
+            : new(
+                ErrorCode.FencedMemberEpoch,
+                $"The member sent epoch {epoch} instead of {member.Epoch}. It must drop its partitions and join again."
+            );
 
-    public static Fault Unknown(string memberId, string groupId) => new(ErrorCode.UnknownMemberId, $"Member {Excerpt.Of(memberId)} is not a member of group {Excerpt.Of(groupId)}.");
+    /// <summary>
+    /// The error for a heartbeat that finds no group of its type. The group may have expired or been downgraded while the member was away.
+    /// Clients join again after UNKNOWN_MEMBER_ID, but stop for good after GROUP_ID_NOT_FOUND.
+    /// </summary>
+    public static Fault NoGroup(string groupId, Group? found, string type, int epoch)
+    {
+        var fault = GroupDescriptions.NotOfType(groupId, found, type);
+        return epoch > 0 && found is not ModernGroup ? fault with { Code = ErrorCode.UnknownMemberId } : fault;
+    }
+
+    /// <summary>Null if the fields that all kinds of heartbeats have are valid.</summary>
+    public static string? FlawOf(string groupId, string memberId, int epoch, string? instanceId, string? rackId) =>
+        epoch switch
+        {
+            _ when memberId.Trim() is "" => "MemberId can't be empty.",
+            _ when groupId.Trim() is "" => "GroupId can't be empty.",
+            _ when instanceId?.Trim() is "" => "InstanceId can't be empty.",
+            _ when rackId?.Trim() is "" => "RackId can't be empty.",
+            ModernMember.StaticLeaveEpoch when instanceId is null => "InstanceId can't be null.",
+            < ModernMember.StaticLeaveEpoch => "MemberEpoch is invalid.",
+            _ => null,
+        };
+
+    private static Fault Unknown(string memberId, string groupId) =>
+        new(ErrorCode.UnknownMemberId, $"Member {Excerpt.Of(memberId)} is not a member of group {Excerpt.Of(groupId)}.");
 
     public static RebalanceReason Subscribed(string memberId, bool isNew) =>
-        isNew ? new(RebalanceCause.MemberJoined, $"member {memberId} joined") : new(RebalanceCause.SubscriptionChanged, $"member {memberId} changed its subscription");
+        isNew
+            ? new(RebalanceCause.MemberJoined, $"member {memberId} joined")
+            : new(RebalanceCause.SubscriptionChanged, $"member {memberId} changed its subscription");
 
     public static RebalanceReason Left(string memberId) => new(RebalanceCause.MemberLeft, $"member {memberId} left");
 

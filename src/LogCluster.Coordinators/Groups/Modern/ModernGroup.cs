@@ -7,7 +7,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Groups.Modern;
 
 /// <summary>
-/// A group whose coordinator computes the assignment (KIP-848). Each change of members or topics raises the group epoch. A target assignment follows for that epoch, and each member moves to its target with its own heartbeats.
+/// A group whose coordinator computes the assignment (KIP-848). Each change of members or topics raises the group epoch. A target
+/// assignment follows for that epoch, and each member moves to its target with its own heartbeats.
 /// </summary>
 internal abstract class ModernGroup(string id) : Group(id)
 {
@@ -40,12 +41,14 @@ internal abstract class ModernGroup(string id) : Group(id)
     public abstract void Apply(IGroupRecordKey key, IGroupRecordValue? value);
 
     /// <summary>As in a classic group, the offset of an idle partition survives a restart of all members.</summary>
-    public override long? RetentionStartMs(CommittedOffset offset) => IsEmpty ? Math.Max(ChangedAtMs, offset.CommitTimestampMs) : offset.CommitTimestampMs;
+    public override long? RetentionStartMs(CommittedOffset offset) =>
+        IsEmpty ? Math.Max(ChangedAtMs, offset.CommitTimestampMs) : offset.CommitTimestampMs;
 
     public override void Delete(long nowMs) => Activity.End();
 
     /// <summary>
-    /// Changes when one of the topics is created, deleted or given more partitions. Kafka has another function, so a group that moves between the two gets one more epoch.
+    /// Changes when one of the topics is created, deleted or given more partitions. Kafka has another function, so a group that moves
+    /// between the two gets one more epoch.
     /// </summary>
     public long HashOfTopics(MetadataImage image)
     {
@@ -88,15 +91,21 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
 
     public TMember? Find(string memberId) => _members.GetValueOrDefault(memberId);
 
-    public TMember? FindStatic(string? instanceId) => instanceId is not null && _staticMembers.TryGetValue(instanceId, out var memberId) ? Find(memberId) : null;
+    public TMember? FindStatic(string? instanceId) =>
+        instanceId is not null && _staticMembers.TryGetValue(instanceId, out var memberId) ? Find(memberId) : null;
 
     /// <summary>Null until a target assignment includes the member.</summary>
     public TTarget? TargetOf(string memberId) => _targets.GetValueOrDefault(memberId);
 
-    /// <summary>Copies the input of the assignor. The returned function may run on any thread, and gives a target for each member id.</summary>
+    /// <summary>
+    /// Copies the input of the assignor. The returned function may run on any thread, and gives a target for each member id.
+    /// </summary>
     public abstract Func<IReadOnlyDictionary<string, TTarget>> PlanAssignment(GroupDecisionBuilder decision);
 
     public virtual int SessionTimeoutMs(TMember member, GroupConfig config) => config.Int($"{Type}.session.timeout.ms");
+
+    /// <summary>The record of the next group epoch.</summary>
+    public virtual StateRecord EpochRecord(int epoch, GroupDecisionBuilder decision) => Records.Epoch(epoch, HashOfTopics(decision.Image));
 
     /// <summary>Members have left or were fenced, and the group has its next epoch.</summary>
     public virtual void OnMembersRemoved(GroupDecisionBuilder decision) { }
@@ -153,7 +162,9 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
             return ErrorCode.UnsupportedVersion;
         if (commit.Epoch == member.Epoch)
             return ErrorCode.None;
-        var ownsAll = commit.Partitions.All(partition => settings.MemberRules.HasOwnedSince(commit.Epoch, AssignmentEpochOf(member, partition.Topic, partition.Id)));
+        var ownsAll = commit.Partitions.All(partition =>
+            settings.MemberRules.HasOwnedSince(commit.Epoch, AssignmentEpochOf(member, partition.Topic, partition.Id))
+        );
         return commit.Epoch < member.Epoch && ownsAll ? ErrorCode.None : WrongEpochOf(member);
     }
 
@@ -166,12 +177,19 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
         return epoch == member.Epoch ? ErrorCode.None : WrongEpochOf(member);
     }
 
-    private ErrorCode WrongEpochOf(TMember member) => UsesClassicProtocol(member) ? ErrorCode.IllegalGeneration : ErrorCode.StaleMemberEpoch;
+    private ErrorCode WrongEpochOf(TMember member) =>
+        UsesClassicProtocol(member) ? ErrorCode.IllegalGeneration : ErrorCode.StaleMemberEpoch;
 
-    public IEnumerable<StateRecord> TombstonesOf(string memberId) => [Records.CurrentAssignment(memberId, null), Records.Target(memberId, null), Records.Member(memberId, null)];
+    public IEnumerable<StateRecord> TombstonesOf(string memberId) =>
+        [Records.CurrentAssignment(memberId, null), Records.Target(memberId, null), Records.Member(memberId, null)];
 
     public override IEnumerable<StateRecord> Tombstones() =>
-        [.. _members.Keys.Union(_targets.Keys, StringComparer.Ordinal).SelectMany(TombstonesOf), Records.TargetEpoch(null, 0), .. OwnTombstones(), Records.Epoch(null, 0)];
+        [
+            .. _members.Keys.Union(_targets.Keys, StringComparer.Ordinal).SelectMany(TombstonesOf),
+            Records.TargetEpoch(null, 0),
+            .. OwnTombstones(),
+            Records.Epoch(null, 0),
+        ];
 
     public override void Resume(GroupDecisionBuilder decision)
     {

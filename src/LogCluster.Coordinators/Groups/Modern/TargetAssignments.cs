@@ -3,7 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups.Modern;
 
 /// <summary>
-/// Raises the epoch of a <see cref="ModernGroup"/> and computes its target assignment, at most once in each assignment interval (KIP-1263). A small group gets it within a heartbeat. A large one gets it beside the loop, so that other groups do not wait.
+/// Raises the epoch of a <see cref="ModernGroup"/> and computes its target assignment, at most once in each assignment interval (KIP-1263).
+/// A small group gets it within a heartbeat. A large one gets it beside the loop, so that other groups do not wait.
 /// </summary>
 internal static class TargetAssignments
 {
@@ -16,7 +17,7 @@ internal static class TargetAssignments
     {
         public void BumpEpoch(RebalanceReason reason, GroupDecisionBuilder decision)
         {
-            decision.Apply(group.Records.Epoch(decision.Settings.MemberRules.NextEpoch(group.Epoch, reason.Cause), group.HashOfTopics(decision.Image)));
+            decision.Apply(group.EpochRecord(decision.Settings.MemberRules.NextEpoch(group.Epoch, reason.Cause), decision));
             group.RebalanceStart ??= new RebalanceStart(reason, decision.Timers.ElapsedMs);
         }
 
@@ -36,6 +37,15 @@ internal static class TargetAssignments
                 group.Install(group.Epoch, group.Members, group.PlanAssignment(decision)(), decision);
         }
 
+        /// <summary>Holds back the next target assignment, so that members that start together get one assignment.</summary>
+        public void DelayTarget(int delayMs, GroupDecisionBuilder decision)
+        {
+            if (delayMs == 0 || group.Activity.IsAssignmentUnderWay)
+                return;
+            group.Activity.IsAssignmentUnderWay = true;
+            decision.Schedule(delayMs, () => 0, later => group.Offload(later));
+        }
+
         public void OffloadIfLarge(GroupDecisionBuilder decision)
         {
             if (!group.IsAssigning || group.Activity.IsAssignmentUnderWay)
@@ -49,7 +59,8 @@ internal static class TargetAssignments
 
         private void Offload(GroupDecisionBuilder decision)
         {
-            if (group.Activity.HasEnded)
+            group.Activity.IsAssignmentUnderWay = !group.IsEmpty;
+            if (group.Activity.HasEnded || group.IsEmpty)
                 return;
             group.FollowMetadata(decision);
             var (epoch, members) = (group.Epoch, group.Members.ToList());
@@ -65,12 +76,20 @@ internal static class TargetAssignments
         }
 
         /// <param name="members">As the assignor saw them. Some may have left since, and static ones may have another id.</param>
-        private void Install(int epoch, IEnumerable<TMember> members, IReadOnlyDictionary<string, TTarget> targets, GroupDecisionBuilder decision)
+        private void Install(
+            int epoch,
+            IEnumerable<TMember> members,
+            IReadOnlyDictionary<string, TTarget> targets,
+            GroupDecisionBuilder decision
+        )
         {
             foreach (var planned in members)
             {
                 var target = targets[planned.Id];
-                if ((group.Find(planned.Id) ?? group.FindStatic(planned.InstanceId)) is { } member && !target.Equals(group.TargetOf(member.Id)))
+                if (
+                    (group.Find(planned.Id) ?? group.FindStatic(planned.InstanceId)) is { } member
+                    && !target.Equals(group.TargetOf(member.Id))
+                )
                     decision.Write(group.Records.Target(member.Id, target));
             }
             decision.Apply(group.Records.TargetEpoch(epoch, decision.NowMs));
@@ -79,5 +98,7 @@ internal static class TargetAssignments
 
     /// <summary>A timestamp in the future comes from another clock, and must not hold up the group.</summary>
     private static long RemainingIntervalMs(ModernGroup group, GroupDecisionBuilder decision) =>
-        group.AssignedAtMs > decision.NowMs ? 0 : Math.Max(0, group.AssignedAtMs + decision.ConfigOf(group.Id).Int($"{group.Type}.assignment.interval.ms") - decision.NowMs);
+        group.AssignedAtMs > decision.NowMs
+            ? 0
+            : Math.Max(0, group.AssignedAtMs + decision.ConfigOf(group.Id).Int($"{group.Type}.assignment.interval.ms") - decision.NowMs);
 }

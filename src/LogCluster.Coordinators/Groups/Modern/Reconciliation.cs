@@ -1,0 +1,116 @@
+using System.Collections.Immutable;
+using LogCluster.Coordinators.Groups.Assignors;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Coordinators.Groups.Modern;
+
+/// <summary>
+/// Moves one member towards its target assignment (KIP-848). The member first revokes the partitions or tasks that it loses, in its old
+/// epoch. Then it gets the epoch of the target, and each new one as soon as its owner has revoked it.
+/// </summary>
+internal static class Reconciliation
+{
+    extension<TMember, T>(OwningGroup<TMember, T> group)
+        where TMember : OwningMember<T>, new()
+        where T : IComparable<T>
+    {
+        /// <summary>Moves the member as far as it can go now, and returns it.</summary>
+        /// <param name="reported">The items that the member says it owns; null if it does not say.</param>
+        public TMember Reconcile(TMember member, ValueSet<T>? reported, GroupDecisionBuilder decision)
+        {
+            var next = group.NextStep(member, reported, decision);
+            if (!ReferenceEquals(next, member))
+                group.Advance(next, decision);
+            return next;
+        }
+
+        /// <summary>Changes nothing. Returns the same object if the member cannot move now.</summary>
+        public TMember NextStep(TMember member, ValueSet<T>? reported, GroupDecisionBuilder decision)
+        {
+            var rules = decision.Settings.MemberRules;
+            if (!HasRevoked(member.Revoking))
+                return member;
+            var target = group.WantedBy(member, decision.Image).ToList();
+            var lost = member.Assigned.RemoveRange(target);
+            var kept = member.Assigned.RemoveRange(lost.Keys);
+            if (!HasRevoked(lost))
+                return member with { State = MemberState.Unrevoked, PreviousEpoch = member.Epoch, Assigned = kept, Revoking = lost };
+
+            var missing = target.FindAll(item => !kept.ContainsKey(item));
+            var free = missing.FindAll(item => rules.MayAssign(group.HasOtherOwner(member, item)));
+            var state = free.Count == missing.Count ? MemberState.Stable : MemberState.Unreleased;
+            if (state == member.State && member.Epoch == group.AssignmentEpoch && free.Count == 0 && lost.IsEmpty)
+                return member;
+            return member with
+            {
+                State = state,
+                Epoch = group.AssignmentEpoch,
+                PreviousEpoch = member.Epoch,
+                Assigned = kept.AddRange(free.Select(item => KeyValuePair.Create(item, group.AssignmentEpoch))),
+                Revoking = member.Revoking.Clear(),
+            };
+
+            bool HasRevoked(ImmutableSortedDictionary<T, int> items) => items.IsEmpty || rules.HasRevoked(reported?.Any(items.ContainsKey));
+        }
+
+        /// <summary>Null if a known member may send this heartbeat, which is no join.</summary>
+        public Fault? CheckHeartbeat(string memberId, string? instanceId, int epoch, ValueSet<T>? reported)
+        {
+            if (group.CheckIdentity(memberId, instanceId) is { } fault)
+                return fault;
+            var member = group.Find(memberId)!;
+            return epoch < 0 ? null : member.CheckEpoch(epoch, reported?.All(member.Assigned.ContainsKey) == true);
+        }
+
+        /// <param name="epoch">One of the two epochs with which a member leaves.</param>
+        public void Leave(string memberId, int epoch, GroupDecisionBuilder decision)
+        {
+            if (epoch == ModernMember.LeaveEpoch)
+            {
+                group.Remove([memberId], Membership.Left(memberId), decision);
+                return;
+            }
+            // The successor of a static member begins with epoch 0, and owns the assignment from the start.
+            var member = group.Find(memberId)!;
+            var kept = member.Assigned.ToImmutableSortedDictionary(item => item.Key, _ => ModernMember.JoinEpoch);
+            group.Advance(member with { Epoch = epoch, Assigned = kept, Revoking = member.Revoking.Clear() }, decision);
+        }
+    }
+}
+
+/// <summary>A group whose partitions or tasks each have one owner: a consumer group or a streams group.</summary>
+internal abstract class OwningGroup<TMember, T>(string id) : ModernGroup<TMember, ValueSet<T>>(id)
+    where TMember : OwningMember<T>, new()
+    where T : IComparable<T>
+{
+    /// <summary>The part of its target assignment that the member still wants.</summary>
+    public virtual IEnumerable<T> WantedBy(TMember member, MetadataImage image) => TargetOf(member.Id) ?? ValueSet<T>.Empty;
+
+    /// <summary>The member has to wait for the item until another member has revoked it.</summary>
+    public abstract bool HasOtherOwner(TMember member, T item);
+}
+
+/// <summary>A member that owns partitions or tasks. Immutable.</summary>
+internal abstract record OwningMember<T> : ModernMember
+    where T : IComparable<T>
+{
+    public static readonly ImmutableSortedDictionary<T, int> Nothing = ImmutableSortedDictionary<T, int>.Empty;
+
+    /// <summary>Each item with the epoch in which the member got it (KIP-1251).</summary>
+    public ImmutableSortedDictionary<T, int> Assigned { get; init; } = Nothing;
+
+    /// <summary>The items that the member has to revoke. It owns them until it has.</summary>
+    public ImmutableSortedDictionary<T, int> Revoking { get; init; } = Nothing;
+
+    public IEnumerable<T> Owned => Assigned.Keys.Concat(Revoking.Keys);
+
+    /// <summary>Null if the member does not own the item.</summary>
+    public int? OwnedSince(T item) => Assigned.TryGetValue(item, out var epoch) || Revoking.TryGetValue(item, out epoch) ? epoch : null;
+
+    public bool HasAssignmentOf(OwningMember<T> other) => Assigned == other.Assigned || Assigned.Keys.SequenceEqual(other.Assigned.Keys);
+
+    /// <summary>Pairs the lists of a record. Records from before KIP-1251 have no assignment epochs.</summary>
+    public static IEnumerable<KeyValuePair<T, int>> WithEpochs(IEnumerable<T> items, List<int>? epochs, int memberEpoch) =>
+        items.Select((item, index) => KeyValuePair.Create(item, index < epochs?.Count ? epochs[index] : Math.Max(memberEpoch, 0)));
+}

@@ -1,0 +1,126 @@
+using System.Globalization;
+using LogCluster.Coordinators.Groups.Assignors;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Protocol.GroupRecords;
+
+namespace LogCluster.Coordinators.Groups.Streams;
+
+/// <summary>
+/// The assignor <c>sticky</c> (KIP-1071). Members get equal numbers of active tasks, and a task goes where its state is, if there is room.
+/// The copies of a task are in different processes, and in different zones where tags name them.
+/// </summary>
+internal static class StickyTaskAssignor
+{
+    public const string Name = "sticky";
+
+    /// <param name="members">Each with its last target assignment.</param>
+    public static Dictionary<string, ValueSet<StreamsTask>> Assign(
+        IEnumerable<(StreamsMember Member, ValueSet<StreamsTask> Previous)> members,
+        TopologyLayout layout,
+        StandbyPolicy standbys
+    )
+    {
+        var workers = members.Select(member => new Worker(member.Member, member.Previous)).ToList();
+        if (workers.Count > 0)
+        {
+            var owners = AssignActive(workers, layout.Tasks(onlyStateful: false));
+            AssignStandbys(workers, owners, layout.Tasks(onlyStateful: true), standbys);
+        }
+        return workers.ToDictionary(worker => worker.Member.Id, worker => new ValueSet<StreamsTask>(worker.Tasks), StringComparer.Ordinal);
+    }
+
+    private static Dictionary<StreamsTask, Worker> AssignActive(List<Worker> workers, ValueSet<StreamsTask> tasks)
+    {
+        var owners = new Dictionary<StreamsTask, Worker>();
+        var (quota, extras) = Math.DivRem(tasks.Count, workers.Count);
+        var processes = workers.ToLookup(worker => worker.Member.ProcessId, StringComparer.Ordinal);
+        var holders = workers
+            .SelectMany(worker => worker.Previous, (worker, task) => (worker, task))
+            .ToLookup(held => held.task.Active, held => held.worker);
+        // Takes one thread of each process in turn, so that few tasks spread over all processes.
+        var interleaved = processes
+            .SelectMany(process => process.Index())
+            .OrderBy(thread => thread.Index)
+            .Select(thread => thread.Item)
+            .ToList();
+
+        Offer(task => holders[task].Where(worker => worker.Previous.Contains(task)));
+        Offer(task => holders[task]);
+        Offer(task => holders[task].SelectMany(worker => processes[worker.Member.ProcessId]));
+        Offer(_ => interleaved);
+        return owners;
+
+        void Offer(Func<StreamsTask, IEnumerable<Worker>> candidatesOf)
+        {
+            foreach (
+                var task in tasks
+                    .OrderBy(task => task.Partition / workers.Count)
+                    .ThenBy(task => task.Subtopology, StringComparer.Ordinal)
+                    .Where(task => !owners.ContainsKey(task))
+            )
+            {
+                if (
+                    candidatesOf(task).MinBy(worker => worker.Tasks.Count) is not { } chosen
+                    || chosen.Tasks.Count >= quota + Math.Sign(extras)
+                )
+                    continue;
+                extras -= chosen.Tasks.Count == quota ? 1 : 0;
+                chosen.Tasks.Add(task);
+                owners.Add(task, chosen);
+            }
+        }
+    }
+
+    private static void AssignStandbys(
+        List<Worker> workers,
+        Dictionary<StreamsTask, Worker> owners,
+        ValueSet<StreamsTask> stateful,
+        StandbyPolicy policy
+    )
+    {
+        var quota = (owners.Count + (stateful.Count * (double)policy.Count)) / workers.Count;
+        foreach (var task in stateful)
+        {
+            var standby = task with { Role = TaskRole.Standby };
+            List<StreamsMember> copies = [owners[task].Member];
+            var candidates = workers.Where(worker => copies.TrueForAll(copy => copy.ProcessId != worker.Member.ProcessId));
+            while (copies.Count <= policy.Count && candidates.MinBy(CostOf) is { } chosen)
+            {
+                chosen.Tasks.Add(standby);
+                copies.Add(chosen.Member);
+            }
+
+            (int SharedZones, bool IsCold, int Load) CostOf(Worker worker) =>
+                (
+                    worker.Member.Tags.Count(tag => policy.Tags.Contains(tag.Key) && copies.Exists(copy => copy.Tags.Contains(tag))),
+                    worker.Tasks.Count >= quota || !(worker.Previous.Contains(standby) || worker.Previous.Contains(task)),
+                    worker.Tasks.Count
+                );
+        }
+    }
+
+    private sealed record Worker(StreamsMember Member, ValueSet<StreamsTask> Previous)
+    {
+        public List<StreamsTask> Tasks { get; } = [];
+    }
+}
+
+/// <summary>How many standbys a stateful task gets, and the client tags in which its copies should differ.</summary>
+internal sealed record StandbyPolicy(int Count, ValueSet<string> Tags)
+{
+    private const string CountKey = "num.standby.replicas";
+    private const string TagsKey = "rack.aware.assignment.tags";
+
+    /// <param name="valueOf">Gets a key without the prefix <c>streams.</c>.</param>
+    public static StandbyPolicy From(Func<string, string?> valueOf) =>
+        new(int.Parse(valueOf(CountKey) ?? "0", CultureInfo.InvariantCulture), new(ConfigDefinition.SplitList(valueOf(TagsKey) ?? "")));
+
+    public static StandbyPolicy From(GroupConfig config) => From(key => config.Text($"streams.{key}"));
+
+    public IEnumerable<StreamsGroupMetadataValue.LastAssignmentConfig> ToConfigs()
+    {
+        yield return new() { Key = CountKey, Value = Count.ToString(CultureInfo.InvariantCulture) };
+        if (Tags.Count > 0)
+            yield return new() { Key = TagsKey, Value = string.Join(',', Tags) };
+    }
+}

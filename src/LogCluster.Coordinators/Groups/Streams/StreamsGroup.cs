@@ -1,0 +1,150 @@
+using LogCluster.Coordinators.Groups.Assignors;
+using LogCluster.Coordinators.Groups.Modern;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol.GroupRecords;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Coordinators.Groups.Streams;
+
+/// <summary>A streams group (KIP-1071), as its records describe it. Its members are the threads of an application, and own tasks.</summary>
+internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, StreamsTask>(id)
+{
+    public const string TypeName = "streams";
+
+    private readonly Multiset<StreamsTask> _owned = new();
+    private readonly Multiset<(string ProcessId, StreamsTask Task)> _copies = new();
+    private bool _isValidated;
+
+    /// <summary>Derived state.</summary>
+    private (TopologyLayout? Layout, long ImageOffset) _cached;
+
+    public override string Type => TypeName;
+
+    public override string StateName => IsEmpty || _isValidated ? base.StateName : "NotReady";
+
+    public override StreamsRecords Records => new(Id);
+
+    public StreamsTopology Topology { get; private set; } = StreamsTopology.None;
+
+    /// <summary>As it was configured in the current epoch.</summary>
+    public StandbyPolicy? Standbys { get; private set; }
+
+    /// <summary>The member that asked all others to stop. Derived state, which ends with the last member.</summary>
+    public string? ShutdownRequester { get; set; }
+
+    /// <summary>Changes with the tasks of each endpoint. It is an offset of the log, so a new coordinator repeats no old value.</summary>
+    public int EndpointEpoch { get; private set; }
+
+    public override IEnumerable<string> Topics => Topology.Topics;
+
+    public override bool IsSubscribed(string topic) => !IsEmpty && Topology.ReaderOf(topic) is not null;
+
+    public TopologyLayout LayoutIn(MetadataImage image)
+    {
+        if (_cached.Layout?.Topology != Topology || _cached.ImageOffset != image.NextOffset)
+            _cached = (new TopologyLayout(Topology, image), image.NextOffset);
+        return _cached.Layout!;
+    }
+
+    /// <summary>The threads of a process share a state directory, so a process has one copy of a task.</summary>
+    public override bool HasOtherOwner(StreamsMember member, StreamsTask item)
+    {
+        var ownCopies = Enum.GetValues<TaskRole>().Count(role => member.OwnedSince(item with { Role = role }) is not null);
+        return _copies.CountOf((member.ProcessId, item.Active)) > ownCopies
+            || (item.Role == TaskRole.Active && _owned.Contains(item) && member.OwnedSince(item) is null);
+    }
+
+    public override Func<IReadOnlyDictionary<string, ValueSet<StreamsTask>>> PlanAssignment(GroupDecisionBuilder decision)
+    {
+        var members = Members.Select(member => (member, TargetOf(member.Id) ?? ValueSet<StreamsTask>.Empty)).ToList();
+        var (layout, standbys) = (LayoutIn(decision.Image), StandbyPolicy.From(decision.ConfigOf(Id)));
+        return () => StickyTaskAssignor.Assign(members, layout, standbys);
+    }
+
+    public override StateRecord EpochRecord(int epoch, GroupDecisionBuilder decision) =>
+        Records.Epoch(
+            new()
+            {
+                Epoch = epoch,
+                MetadataHash = HashOfTopics(decision.Image),
+                ValidatedTopologyEpoch = LayoutIn(decision.Image).Problem is null ? Topology.Value.Epoch : -1,
+                LastAssignmentConfigs = [.. StandbyPolicy.From(decision.ConfigOf(Id)).ToConfigs()],
+            }
+        );
+
+    public override void OnMembersRemoved(GroupDecisionBuilder decision)
+    {
+        if (IsEmpty)
+            ShutdownRequester = null;
+    }
+
+    public IEnumerable<TopicPartition> PartitionsOf(StreamsMember member, TaskRole role, MetadataImage image) =>
+        Topology.PartitionsOf(member.Assigned.Keys.Where(task => task.Role == role), image);
+
+    public override IEnumerable<MemberSummary> Summarize(MetadataImage image) =>
+        Members.Select(member => new MemberSummary(
+            member.Id,
+            member.InstanceId,
+            member.Client,
+            [.. PartitionsOf(member, TaskRole.Active, image)]
+        ));
+
+    public override void Apply(IGroupRecordKey key, IGroupRecordValue? value)
+    {
+        switch (key, value)
+        {
+            case (_, StreamsGroupMetadataValue group):
+                Standbys = StandbyPolicy.From(name => group.LastAssignmentConfigs?.Find(config => config.Key == name)?.Value);
+                (Epoch, MetadataHash, _isValidated) = (group.Epoch, group.MetadataHash, group.ValidatedTopologyEpoch >= 0);
+                break;
+            case (_, StreamsGroupTargetAssignmentMetadataValue target):
+                (AssignmentEpoch, AssignedAtMs) = (target.AssignmentEpoch, target.AssignmentTimestamp);
+                break;
+            case (StreamsGroupMemberMetadataKey { MemberId: var memberId }, _):
+                SetMember(
+                    memberId,
+                    value is StreamsGroupMemberMetadataValue member ? StreamsRecords.Read(FindOrNew(memberId), member) : null
+                );
+                break;
+            case (StreamsGroupCurrentMemberAssignmentKey { MemberId: var memberId }, StreamsGroupCurrentMemberAssignmentValue current):
+                SetMember(memberId, StreamsRecords.Read(FindOrNew(memberId), current));
+                break;
+            case (StreamsGroupTargetAssignmentMemberKey { MemberId: var memberId }, _):
+                SetTarget(memberId, value is StreamsGroupTargetAssignmentMemberValue tasks ? StreamsRecords.Read(tasks) : null);
+                break;
+            case (StreamsGroupTopologyKey, _):
+                Topology = value is StreamsGroupTopologyValue topology ? new(topology) : StreamsTopology.None;
+                break;
+        }
+    }
+
+    protected override int? AssignmentEpochOf(StreamsMember member, string topic, TopicIdPartition partition) =>
+        Topology.ReaderOf(topic) is { } subtopology ? member.OwnedSince(new(subtopology, partition.Partition)) : null;
+
+    protected override void OnMemberChanged(StreamsMember? before, StreamsMember? after)
+    {
+        _owned.Replace(before?.Owned, after?.Owned);
+        _copies.Replace(
+            before?.Owned.Select(task => (before.ProcessId, task.Active)),
+            after?.Owned.Select(task => (after.ProcessId, task.Active))
+        );
+        if ((before?.Endpoint ?? after?.Endpoint) is not null)
+            EndpointEpoch = (int)(GroupEndOffset % int.MaxValue);
+    }
+
+    protected override IEnumerable<StateRecord> OwnTombstones() => [Records.Topology(null)];
+}
+
+/// <summary>One thread of a Streams application. Immutable.</summary>
+internal sealed record StreamsMember : OwningMember<StreamsTask>
+{
+    public int TopologyEpoch { get; init; } = -1;
+
+    public string ProcessId { get; init; } = "";
+
+    /// <summary>Where the process answers interactive queries.</summary>
+    public (string Host, ushort Port)? Endpoint { get; init; }
+
+    public ValueSet<(string Key, string Value)> Tags { get; init; } = ValueSet<(string, string)>.Empty;
+}

@@ -1,0 +1,139 @@
+using LogCluster.Coordinators.Groups.Assignors;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
+
+namespace LogCluster.Coordinators.Groups.Streams;
+
+/// <summary>
+/// A topology on the topics of a cluster: its partition counts and its tasks, or the reason why it cannot run yet. Immutable.
+/// </summary>
+internal sealed class TopologyLayout
+{
+    private readonly Dictionary<string, int> _counts;
+
+    public TopologyLayout(StreamsTopology topology, MetadataImage image)
+    {
+        Topology = topology;
+        _counts = DeriveCounts(topology, topic => image.FindTopic(topic)?.Partitions.Count ?? 0);
+        if (topology.SourceTopics.Where(topic => image.FindTopic(topic) is null).ToList() is { Count: > 0 } absent)
+        {
+            Problem = new(StreamsStatusCode.MissingSourceTopics, $"Source topics {Excerpt.OfNames(absent)} are missing.");
+            return;
+        }
+        Problem = Copartition();
+        foreach (var part in topology.Value.Subtopologies)
+        {
+            var taskCount = TaskCountOf(part.SubtopologyId);
+            part.StateChangelogTopics.ForEach(topic => _counts.TryAdd(topic.Name, taskCount));
+        }
+        foreach (var topic in topology.InternalTopics)
+        {
+            if (image.FindTopic(topic.Name)?.Partitions.Count is { } count && count != PartitionCountOf(topic.Name))
+                Problem ??= new(
+                    StreamsStatusCode.IncorrectlyPartitionedTopics,
+                    $"Topic {topic.Name} has {count} partitions instead of {PartitionCountOf(topic.Name)}. Reset the application."
+                );
+        }
+        if (Problem is null)
+            Missing = [.. topology.InternalTopics.Where(topic => image.FindTopic(topic.Name) is null)];
+        if (Missing.Count > 0)
+            Problem = new(
+                StreamsStatusCode.MissingInternalTopics,
+                $"Internal topics are missing: {Excerpt.OfNames([.. Missing.Select(topic => topic.Name)])}"
+            );
+    }
+
+    public StreamsTopology Topology { get; }
+
+    /// <summary>Null when the topology can run.</summary>
+    public StreamsStatus? Problem { get; }
+
+    private List<StreamsGroupTopologyValue.TopicInfo> Missing { get; } = [];
+
+    public int PartitionCountOf(string topic) => _counts.GetValueOrDefault(topic);
+
+    /// <summary>0 for an unknown subtopology.</summary>
+    public int TaskCountOf(string subtopology) => Topology.InputsOf(subtopology).Select(PartitionCountOf).DefaultIfEmpty().Max();
+
+    /// <summary>The active tasks; none while there is a problem.</summary>
+    public ValueSet<StreamsTask> Tasks(bool onlyStateful) =>
+        new(
+            from part in Topology.Value.Subtopologies
+            where Problem is null && (!onlyStateful || part.StateChangelogTopics.Count > 0)
+            from partition in Enumerable.Range(0, TaskCountOf(part.SubtopologyId))
+            select new StreamsTask(part.SubtopologyId, partition)
+        );
+
+    public List<CreateTopicsRequest.CreatableTopic> TopicsToCreate() =>
+        Missing.ConvertAll(topic => new CreateTopicsRequest.CreatableTopic
+        {
+            Name = topic.Name,
+            NumPartitions = PartitionCountOf(topic.Name),
+            ReplicationFactor = topic.ReplicationFactor == 0 ? (short)-1 : topic.ReplicationFactor,
+            Configs = topic.TopicConfigs.ConvertAll(config => new CreateTopicsRequest.CreatableTopicConfig
+            {
+                Name = config.Key,
+                Value = config.Value,
+            }),
+        });
+
+    /// <summary>A repartition topic without a number of its own gets that of the widest input of the subtopologies that write it.</summary>
+    public static Dictionary<string, int> DeriveCounts(StreamsTopology topology, Func<string, int> ofSource)
+    {
+        var counts = topology.SourceTopics.Distinct(StringComparer.Ordinal).ToDictionary(topic => topic, ofSource, StringComparer.Ordinal);
+        foreach (var topic in topology.InternalTopics.Where(topic => topic.Partitions > 0))
+            counts.TryAdd(topic.Name, topic.Partitions);
+        var given = counts.Keys.ToHashSet(StringComparer.Ordinal);
+        for (var hasGrown = true; hasGrown; )
+        {
+            hasGrown = false;
+            foreach (var part in topology.Value.Subtopologies)
+            {
+                var widest = topology.InputsOf(part.SubtopologyId).Select(topic => counts.GetValueOrDefault(topic)).DefaultIfEmpty().Max();
+                foreach (
+                    var sink in part.RepartitionSinkTopics.Where(sink => !given.Contains(sink) && counts.GetValueOrDefault(sink) < widest)
+                )
+                    (counts[sink], hasGrown) = (widest, true);
+            }
+        }
+        return counts;
+    }
+
+    /// <summary>Joined topics need equal partition counts. Only repartition topics without a number of their own can adapt.</summary>
+    private StreamsStatus? Copartition()
+    {
+        foreach (var (part, set) in Topology.Value.Subtopologies.SelectMany(part => part.CopartitionGroups, (part, set) => (part, set)))
+        {
+            var byRigidity = set
+                .RepartitionSourceTopics.Select(index => part.RepartitionSourceTopics[index])
+                .ToLookup(topic => topic.Partitions > 0, topic => topic.Name);
+            var rigid = set.SourceTopics.Select(index => part.SourceTopics[index]).Concat(byRigidity[true]).ToList();
+            var count = (rigid.Count > 0 ? rigid : byRigidity[false]).Select(PartitionCountOf).DefaultIfEmpty().Max();
+            if (rigid.Exists(topic => PartitionCountOf(topic) != count))
+                return new(
+                    StreamsStatusCode.IncorrectlyPartitionedTopics,
+                    $"Topics {Excerpt.OfNames(rigid)} are joined, so they need the same number of partitions."
+                );
+            foreach (var topic in byRigidity[false])
+                _counts[topic] = count;
+        }
+        return null;
+    }
+}
+
+/// <summary>A condition of a streams group that its members learn with each heartbeat.</summary>
+internal sealed record StreamsStatus(StreamsStatusCode Code, string Detail);
+
+/// <summary>With the numbers of KIP-1071.</summary>
+internal enum StreamsStatusCode : sbyte
+{
+    StaleTopology,
+    MissingSourceTopics,
+    IncorrectlyPartitionedTopics,
+    MissingInternalTopics,
+    ShutdownApplication,
+    AssignmentDelayed,
+    MissingClientTags,
+}
