@@ -17,6 +17,9 @@ public interface IStateMachine
     /// <summary>The host calls this once, before anything else.</summary>
     void Attach(ICommandHost host) { }
 
+    /// <summary>Converts a decided record to the format that the log has now, before the host writes it.</summary>
+    StateRecord InCurrentFormat(StateRecord record) => record;
+
     void Apply(AppliedRecord record);
 
     /// <summary>A transaction ended in this log: its pending records become valid now, or never do.</summary>

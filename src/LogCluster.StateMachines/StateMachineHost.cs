@@ -170,7 +170,8 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         _isApplying = false;
     }
 
-    void ICommandHost.Offload<T>(Func<T> compute, Func<T?, Decision<NoReply>> onComputed) where T : class =>
+    void ICommandHost.Offload<T>(Func<T> compute, Func<T?, Decision<NoReply>> onComputed)
+        where T : class =>
         OffloadedWork.Start(compute, onComputed, _timers, back => _mailbox.TryPost(new OwnCommand<TMachine>(back) { MayWrite = false }));
 
     private async Task RunAsync()
@@ -432,11 +433,14 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
 
     private void Apply(IReadOnlyList<StateRecord> records)
     {
-        foreach (var record in records)
+        foreach (var decided in records)
         {
+            var record = _machine.InCurrentFormat(decided);
             var offset = _baseOffset + _batch.RecordCount;
             _batch.Append(_timers.NowMs, record.Key, record.Value);
-            _machine.Apply(new AppliedRecord(offset, _timers.NowMs, record.Key, record.Value) { TransactionalProducerId = _batch.ProducerId });
+            _machine.Apply(
+                new AppliedRecord(offset, _timers.NowMs, record.Key, record.Value) { TransactionalProducerId = _batch.ProducerId }
+            );
         }
     }
 

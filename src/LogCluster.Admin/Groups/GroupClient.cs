@@ -70,8 +70,21 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         }
 
         var listed = notClassic.Count == 0 ? [] : await ListAsync(coordinator, NodeId.None);
-        foreach (var other in listed.Where(group => notClassic.Contains(group.Group)))
-            found[other.Group] = new GroupDescription(other.Group, other.State, other.ProtocolType, "", []) { Type = other.Type };
+        foreach (
+            var ofType in listed
+                .Where(group => notClassic.Contains(group.Group))
+                .GroupBy(group => group.Type, group => group.Group, StringComparer.Ordinal)
+        )
+        {
+            foreach (var (code, other) in await ModernGroups.DescribeAsync(coordinator, ofType.Key, [.. ofType]))
+            {
+                if (code == ErrorCode.None)
+                    found[other.Group] = other;
+                // The group has just changed its type or was deleted, so the caller has to ask again.
+                else
+                    error = code == ErrorCode.GroupIdNotFound ? ErrorCode.CoordinatorLoadInProgress : code;
+            }
+        }
         return (error, found);
     }
 
@@ -128,7 +141,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         throw new AdminException($"Group {group}: {ErrorCode.GroupIdNotFound.Describe()}.") { Error = ErrorCode.GroupIdNotFound };
     }
 
-    /// <summary>Null when the group does not exist. A group of another type than classic is described without its members.</summary>
+    /// <summary>Null when the group does not exist. </summary>
     public async Task<GroupDescription?> FindAsync(string group)
     {
         var (error, description) = await cluster.Coordinators.CallAsync<GroupDescription>(group, async coordinator =>
@@ -153,7 +166,13 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
                         member.GroupInstanceId,
                         member.ClientId,
                         member.ClientHost,
-                        ConsumerAssignments.Read(group.ProtocolType, member.MemberAssignment)
+                        group.ProtocolType == ConsumerProtocol.Type
+                            ?
+                            [
+                                .. ConsumerProtocol.ReadAssignment(member.MemberAssignment)?.Partitions().Order()
+                                    ?? Enumerable.Empty<TopicPartition>(),
+                            ]
+                            : null
                     ))
                     .OrderBy(member => member.MemberId, StringComparer.Ordinal),
             ]
@@ -176,21 +195,20 @@ public sealed record GroupInfo(string Group, string ProtocolType, string State, 
 /// <summary>State and members of a group.</summary>
 public sealed record GroupDescription(string Group, string State, string ProtocolType, string Protocol, IReadOnlyList<MemberInfo> Members)
 {
-    /// <summary>classic, consumer (KIP-848) or share. This client knows the members of classic groups only.</summary>
+    /// <summary>classic, consumer (KIP-848), streams (KIP-1071) or share (KIP-932).</summary>
     public string Type { get; init; } = "classic";
 
     /// <summary>The committed offsets from a replica, while there is no coordinator; null otherwise.</summary>
     public SortedDictionary<TopicPartition, GroupOffset>? CopiedOffsets { get; init; }
+
+    /// <summary>Members of the newer protocols go on reading during a rebalance.</summary>
+    public bool IsRebalancing => State is "PreparingRebalance" or "CompletingRebalance" or "Assigning" or "Reconciling";
 
     public bool IsActive => Members.Count > 0 || State is not ("Empty" or "Dead");
 
     /// <summary>Throws <see cref="AdminException"/> and names the members, if there are any: they would overwrite the change.</summary>
     public void RequireInactive()
     {
-        if (IsActive && Members.Count == 0 && Type != "classic")
-            throw new AdminException(
-                $"Group {Group} is of type {Type} and {State}, so only its members can change its offsets: stop them first."
-            );
         if (IsActive)
             throw new AdminException(
                 $"Group {Group} is {State}, so only its members can change its offsets: stop {string.Join(", ", Members)} first."
@@ -207,5 +225,11 @@ public sealed record MemberInfo(
     IReadOnlyList<TopicPartition>? Partitions
 )
 {
+    /// <summary>The member epoch; null in a classic group.</summary>
+    public int? Epoch { get; init; }
+
+    /// <summary>The partitions that the member has when the rebalance ends; null where the group has no target assignment.</summary>
+    public IReadOnlyList<TopicPartition>? Target { get; init; }
+
     public override string ToString() => $"{MemberId} ({ClientId} at {Host})";
 }

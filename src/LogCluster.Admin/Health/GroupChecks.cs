@@ -23,12 +23,14 @@ internal static class GroupChecks
         var suspects = await FindSuspectsAsync(admin, active.ConvertAll(group => group.Group), cancellation);
 
         var problems = await PartitionChecks.UncheckedAsync(admin, CoordinatorKind.Group);
+        // A sound rebalance of the newer protocols takes up to three heartbeat intervals.
+        var observation = active.Exists(group => group.State is "Assigning" or "Reconciling") ? 2 * Observation : Observation;
         if (suspects.Count > 0)
-            await Task.Delay(Observation, admin.Cluster.Time, cancellation);
+            await Task.Delay(observation, admin.Cluster.Time, cancellation);
         foreach (var after in await FindSuspectsAsync(admin, suspects.ConvertAll(suspect => suspect.Group), cancellation))
         {
             var coordinator = active.First(group => group.Group == after.Group).Coordinator;
-            if (Compare(suspects.First(before => before.Group == after.Group), after, coordinator) is { } problem)
+            if (Compare(suspects.First(before => before.Group == after.Group), after, coordinator, observation) is { } problem)
                 problems.Add(problem);
         }
 
@@ -37,9 +39,7 @@ internal static class GroupChecks
 
     private static async Task<List<Suspect>> FindSuspectsAsync(AdminClient admin, List<string> names, CancellationToken cancellation)
     {
-        var groups = (await admin.Groups.FindManyAsync(names)).ToLookup(group =>
-            group.State.EndsWith("Rebalance", StringComparison.Ordinal)
-        );
+        var groups = (await admin.Groups.FindManyAsync(names)).ToLookup(group => group.IsRebalancing);
         var suspects = groups[true].Select(group => new Suspect(group.Group, IsRebalancing: true, [])).ToList();
         foreach (var (group, lags) in await admin.Lag.MeasureAsync([.. groups[false]], cancellation))
         {
@@ -52,11 +52,11 @@ internal static class GroupChecks
         return [.. suspects.OrderBy(suspect => suspect.Group, StringComparer.Ordinal)];
     }
 
-    private static Finding? Compare(Suspect before, Suspect after, NodeId coordinator)
+    private static Finding? Compare(Suspect before, Suspect after, NodeId coordinator, TimeSpan observation)
     {
         if (before.IsRebalancing || after.IsRebalancing)
             return before.IsRebalancing && after.IsRebalancing
-                ? new Finding.EndlessRebalance(after.Group, Observation.TotalSeconds, coordinator)
+                ? new Finding.EndlessRebalance(after.Group, observation.TotalSeconds, coordinator)
                 : null;
         var committed = before.Late.ToDictionary(lag => lag.Partition, lag => lag.Committed);
         if (after.Late.Any(lag => !committed.TryGetValue(lag.Partition, out var old) || old != lag.Committed))

@@ -59,7 +59,19 @@ public sealed class NodeClient(Cluster cluster)
             removed.Body.ErrorCode.ThrowIfError($"Controller {node}", removed.Body.ErrorMessage);
         }
 
-        return isBroker || voters.Count > 0;
+        var wasRegistered = await UnregisterControllerAsync(controller, node);
+        return isBroker || voters.Count > 0 || wasRegistered;
+    }
+
+    /// <summary>Before Kafka 4.4 the registration of a controller stays for ever.</summary>
+    private static async Task<bool> UnregisterControllerAsync(BrokerConnection controller, int node)
+    {
+        if (!controller.Supports(ApiKey.UnregisterController))
+            return false;
+        using var response = await controller.SendAsync(new UnregisterControllerRequest { ControllerId = node });
+        if (response.Body.ErrorCode is not (ErrorCode.ControllerIdNotRegistered or ErrorCode.UnsupportedVersion))
+            response.Body.ErrorCode.ThrowIfError($"Controller {node}", response.Body.ErrorMessage);
+        return response.Body.ErrorCode == ErrorCode.None;
     }
 }
 

@@ -149,6 +149,9 @@ internal sealed class ControllerClient(
     public Task<UnregisterBrokerResponse> UnregisterBrokerAsync(UnregisterBrokerRequest request, ClientCall call) =>
         ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.UnregisterBroker(request));
 
+    public Task<UnregisterControllerResponse> UnregisterControllerAsync(UnregisterControllerRequest request, ClientCall call) =>
+        ForwardCommandAsync(request, call, response => response.ErrorCode, machine => machine.UnregisterController(request));
+
     public Task<DescribeQuorumResponse> DescribeQuorumAsync(DescribeQuorumRequest request, ClientCall call) =>
         ForwardAsync(request, call, response => response.ErrorCode, local => Task.FromResult(local.Describe(request)));
 

@@ -2,6 +2,7 @@ using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;
 using LogCluster.StateMachines;
@@ -22,9 +23,6 @@ internal sealed class ControllerRegistration(
     Uuid incarnation
 )
 {
-    /// <summary>The first metadata.version (3.7) with a record for registered controllers.</summary>
-    private const short MetadataVersionMin = 15;
-
     /// <summary>The time for a registration to appear in the log, and the pause after a rejected one.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
@@ -46,7 +44,7 @@ internal sealed class ControllerRegistration(
         get
         {
             var image = metadata.Current;
-            return image.Features.GetValueOrDefault(FeatureLevels.MetadataVersionName) >= MetadataVersionMin
+            return image.Features.GetValueOrDefault(FeatureLevels.MetadataVersionName) >= MetadataVersions.ControllerRegistration
                 && !(image.Controllers.TryGetValue(raft.Self.Id, out var known) && known.IncarnationId == incarnation);
         }
     }

@@ -106,7 +106,8 @@ public sealed class MetadataCache(
     }
 
     public IEnumerable<ReadOnlyMemory<byte>>? SnapshotRecords() =>
-        _builder.IsInTransaction || _current.NextOffset != _appliedOffset
-            ? null
-            : MetadataImageRecords.Of(_current).Select(record => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(record));
+        _builder.IsInTransaction || _current.NextOffset != _appliedOffset ? null : RecordsOf(_current);
+
+    private static IEnumerable<ReadOnlyMemory<byte>> RecordsOf(MetadataImage image) =>
+        MetadataImageRecords.Of(image).Select(record => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(record, image.MetadataVersion));
 }

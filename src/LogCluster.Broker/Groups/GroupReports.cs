@@ -104,12 +104,8 @@ public sealed class GroupReports
         return (ErrorCode.None, [.. read.Select(id => new Position(id, committed.GetValueOrDefault(id)))]);
     }
 
-    private async Task<IEnumerable<TopicPartition>> AssignedAsync(string group)
-    {
-        var request = new DescribeGroupsRequest { Groups = [group] };
-        var described = (await _groups.DescribeGroupsAsync(request, ApiVersions.Get(ApiKey.DescribeGroups).HighestStableVersion)).Groups[0];
-        return described.Members.SelectMany(member => ConsumerAssignments.Read(described.ProtocolType, member.MemberAssignment) ?? []);
-    }
+    private async Task<IEnumerable<TopicPartition>> AssignedAsync(string group) =>
+        (await _groups.SummarizeAsync(group))?.Members.SelectMany(member => member.Partitions) ?? [];
 
     private IEnumerable<TopicPartition> PartitionsOf(string topic) =>
         Enumerable.Range(0, _metadata.Current.FindTopic(topic)?.Partitions.Count ?? 0).Select(index => new TopicPartition(topic, index));

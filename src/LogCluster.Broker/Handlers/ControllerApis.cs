@@ -53,6 +53,16 @@ internal static class ControllerApis
             {
                 Changes = (request, response) => response.ErrorCode == ErrorCode.None ? [$"unregistered broker {request.BrokerId}"] : [],
             },
+            // UnregisterController 0.
+            new ControllerHandler<UnregisterControllerRequest, UnregisterControllerResponse>(
+                AclOperation.Alter,
+                controller.UnregisterControllerAsync,
+                (_, fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }
+            )
+            {
+                Changes = (request, response) =>
+                    response.ErrorCode == ErrorCode.None ? [$"unregistered controller {request.ControllerId}"] : [],
+            },
             // AddRaftVoter 0-1 and RemoveRaftVoter 0 (KIP-853). A new voter must have caught up; the leader may remove itself.
             new ControllerHandler<AddRaftVoterRequest, AddRaftVoterResponse>(AclOperation.Alter, controller.AddVoterAsync, (_, fault) =>
                 new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }

@@ -37,7 +37,10 @@ internal static class GroupApis
     public static Fault? CheckEnabled(BrokerEnvironment node, string type, string feature)
     {
         if (node.Metadata.Current.Features.GetValueOrDefault(feature) == 0)
-            return new(ErrorCode.UnsupportedVersion, $"This cluster has {feature} 0, so it serves no {type} groups. Raise it to 1.");
+            return new(
+                ErrorCode.UnsupportedVersion,
+                $"This cluster has {feature} 0, so it serves no {type} groups. Raise it: logctl cluster finalize."
+            );
         return node.Config.List("group.coordinator.rebalance.protocols").Contains(type, StringComparer.OrdinalIgnoreCase)
             ? null
             : new(

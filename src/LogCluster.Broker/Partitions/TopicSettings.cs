@@ -45,6 +45,7 @@ internal static class TopicSettings
             TimestampBeforeMaxMs = topic.Long("message.timestamp.before.max.ms"),
             TimestampAfterMaxMs = topic.Long("message.timestamp.after.max.ms"),
             MessageBytesMax = topic.Int("max.message.bytes"),
+            DecompressedRecordBytesMax = topic.Int("max.decompressed.message.bytes"),
             RequiresKeys = compacts,
         };
         return new PartitionSettings(log, validation, topic.Int("min.insync.replicas"))

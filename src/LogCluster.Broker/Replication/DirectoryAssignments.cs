@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Broker.Replication;
@@ -29,6 +30,9 @@ internal sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Ti
     /// </param>
     public void Assign(Uuid topicId, int partition, Uuid directory)
     {
+        // A registration under an older metadata.version has no directories, so the controller would take each one for lost.
+        if (brokers.Image.Brokers.GetValueOrDefault(self) is { LogDirectories.IsEmpty: true })
+            return;
         lock (_lock)
             _wanted[(topicId, partition)] = directory;
         _wakes.Advance(_wakes.Current + 1);

@@ -1,5 +1,6 @@
 using System.Globalization;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 
 namespace LogCluster.Broker.Settings;
 
@@ -14,9 +15,8 @@ internal static class FirstLevels
     /// <param name="kraftVersion">The level that follows from the way in which the voters are named.</param>
     public static IReadOnlyList<(string Name, short Level)> Of(string? release, IEnumerable<string> features, short kraftVersion)
     {
-        const string Own = FeatureLevels.Release;
-        if (release is not (null or Own or $"{Own}-IV0") && !release.StartsWith($"{Own}.", StringComparison.Ordinal))
-            throw new BrokerConfigurationException($"--release-version is {release}, but this node writes only the metadata of {Own}.");
+        var ofRelease = (release is null ? MetadataVersions.Newest : MetadataVersions.Find(release))
+            ?? throw new BrokerConfigurationException($"--release-version is {release}, but this node writes the metadata of 3.3 to 4.4.");
         var chosen = new SortedDictionary<string, short>(StringComparer.Ordinal);
         foreach (var (name, level) in features.Select(Parse))
         {
@@ -26,10 +26,17 @@ internal static class FirstLevels
                 throw new BrokerConfigurationException($"--feature asks for {name} {level}, but {fault}.");
         }
 
+        var metadataVersion = chosen.GetValueOrDefault(FeatureLevels.MetadataVersionName, ofRelease);
+        foreach (var (name, level) in chosen)
+        {
+            if (FeatureLevels.UnmetNeedOf(name, level, metadataVersion) is { } need)
+                throw new BrokerConfigurationException($"--feature asks for {name} {level}, which {need}.");
+        }
         return
         [
             .. FeatureLevels
-                .Finalized.Select(first => (first.Name, Level: chosen.GetValueOrDefault(first.Name, first.Level)))
+                .DefaultsOf(metadataVersion)
+                .Select(first => (first.Name, Level: chosen.GetValueOrDefault(first.Name, first.Level)))
                 .Where(first => first.Level > 0),
         ];
     }
@@ -38,12 +45,10 @@ internal static class FirstLevels
     {
         if (name == FeatureLevels.KRaftVersionName)
             return level == kraftVersion ? null : "it is 0 with controller.quorum.voters, and 1 with controller.quorum.bootstrap.servers";
-        if (FeatureLevels.OfOtherGroups.Contains(name, StringComparer.Ordinal))
-            return level == 0 ? null : "this node supports only level 0";
+
         var (known, min, max) = FeatureLevels.Supported.FirstOrDefault(feature => feature.Name == name);
         return known is null ? $"the features are {string.Join(", ", FeatureLevels.Supported.Select(feature => feature.Name))}"
             : FeatureLevels.Supports(name, level) ? null
-            : min == max ? $"this node supports only level {max}"
             : $"this node supports the levels {min} to {max}";
     }
 

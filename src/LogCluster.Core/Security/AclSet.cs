@@ -4,7 +4,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Core.Security;
 
 /// <summary>
-/// ACLs, indexed by caller and resource. A look-up allocates nothing, and meets only rules that name both. Immutable.
+/// ACLs, indexed by caller and resource. A look-up meets only rules that name both, and allocates only if some rule names a network.
+/// Immutable.
 /// </summary>
 public sealed class AclSet
 {
@@ -12,12 +13,15 @@ public sealed class AclSet
 
     private readonly Dictionary<Subject, Patterns> _bySubject = [];
     private readonly Dictionary<ResourceType, Patterns> _byType = [];
+    private readonly Dictionary<string, IPNetwork> _networks = new(StringComparer.Ordinal);
 
     public AclSet(IEnumerable<Acl> acls)
     {
         foreach (var acl in acls)
         {
             (CollectionsMarshal.GetValueRefOrAddDefault(_byType, acl.Type, out _) ??= new()).Add(acl);
+            if (NetworkOf(acl.Host) is { } network)
+                _networks[acl.Host] = network;
             if (Principal.TryParse(acl.Principal) is { } principal)
                 (
                     CollectionsMarshal.GetValueRefOrAddDefault(_bySubject, new(principal, Canonical(acl.Host), acl.Type), out _) ??= new()
@@ -34,6 +38,10 @@ public sealed class AclSet
             if (_bySubject.TryGetValue(Subject.Of(caller, resource.Type, form), out var patterns))
                 found = patterns.Find(resource.Name, operation, found);
         }
+        if (_networks.Count == 0)
+            return found;
+        foreach (var patterns in OfNetworks(caller, resource.Type))
+            found = patterns.Find(resource.Name, operation, found);
 
         return found;
     }
@@ -46,7 +54,24 @@ public sealed class AclSet
 
     /// <summary>All rules for this caller on resources of a type.</summary>
     public IEnumerable<Acl> Of(Caller caller, ResourceType type) =>
-        Enumerable.Range(0, Subject.Forms).SelectMany(form => _bySubject.GetValueOrDefault(Subject.Of(caller, type, form))?.All ?? []);
+        Enumerable
+            .Range(0, Subject.Forms)
+            .SelectMany(form => _bySubject.GetValueOrDefault(Subject.Of(caller, type, form))?.All ?? [])
+            .Concat(OfNetworks(caller, type).SelectMany(patterns => patterns.All));
+
+    /// <summary>The network of a host in CIDR notation, such as <c>10.0.0.0/8</c> (Kafka 4.4); null for any other text.</summary>
+    public static IPNetwork? NetworkOf(string host) => IPNetwork.TryParse(host, out var network) ? network : null;
+
+    private IEnumerable<Patterns> OfNetworks(Caller caller, ResourceType type)
+    {
+        if (!IPAddress.TryParse(caller.Host, out var address))
+            return [];
+        return _networks
+            .Where(network => network.Value.Contains(address))
+            .SelectMany(network => new Subject[] { new(caller.Principal, network.Key, type), new(Everybody, network.Key, type) })
+            .Select(_bySubject.GetValueOrDefault)
+            .OfType<Patterns>();
+    }
 
     /// <summary>Java writes <c>::1</c> as <c>0:0:0:0:0:0:0:1</c>, and so do the ACLs of a cluster that came from Kafka.</summary>
     private static string Canonical(string host) =>

@@ -21,6 +21,13 @@ public static class ConfigRelations
 
     private static readonly string[] NeverEmpty = ["advertised.listeners", "group.consumer.assignors", "group.share.assignors"];
     private static readonly string[] Codecs = ["offsets.topic.compression.codec", "share.coordinator.state.topic.compression.codec"];
+    private static readonly (string Key, string[] Served)[] Assignors =
+    [
+        ("group.consumer.assignors", ["uniform", "range"]),
+        ("group.share.assignors", ["simple"]),
+        ("group.streams.assignors", ["sticky"]),
+    ];
+
     private static readonly string[] GroupKinds = ["consumer", "share", "streams"];
 
     /// <summary>The value of the first key must not exceed that of the second.</summary>
@@ -78,9 +85,16 @@ public static class ConfigRelations
             yield return $"{Shown("group.coordinator.rebalance.protocols")} must include classic.";
         foreach (var key in NeverEmpty.Where(key => config.IsGiven(key) && config.List(key).Length == 0))
             yield return $"{key} must not be empty. Remove it to get the default.";
+        foreach (var (key, served) in Assignors.Where(kind => config.List(kind.Key).Any(name => !IsAmong(kind.Served, name))))
+            yield return $"{Shown(key)} names a Java class of your own. Use {string.Join(" or ", served)}.";
         foreach (var key in Timers.Where(key => config.Int(key) < 1))
             yield return $"{Shown(key)} leaves the nodes no time to hear from each other.";
         foreach (var key in Codecs.Where(key => config.Int(key) is < 0 or > CodecIdMax))
             yield return $"{Shown(key)} must be the number of a codec, from 0 to {CodecIdMax}.";
     }
+
+    /// <summary>Kafka also takes the class names of its own assignors.</summary>
+    private static bool IsAmong(string[] assignors, string name) =>
+        assignors.Contains(name, StringComparer.Ordinal)
+        || name.StartsWith("org.apache.kafka.coordinator.group.", StringComparison.Ordinal);
 }

@@ -19,6 +19,8 @@ public static class GroupConfigs
         {
             if (ConfigTable.Find(ConfigScope.Group, key) is not { } definition)
                 return $"Unknown group config name: {Excerpt.Of(key)}";
+            if (key == "streams.assignor.name" && value.Trim() != "sticky")
+                return $"{key} must be sticky, the only assignor of streams groups.";
             if (definition.Validate(value) is { } fault)
                 return fault;
         }
@@ -37,7 +39,10 @@ public static class GroupConfigs
         if (!long.TryParse(value.Trim(), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var number))
             return null;
         var dot = key.IndexOf('.', StringComparison.Ordinal);
-        var (least, most) = ($"group.{key[..dot]}.min{key[dot..]}", $"group.{key[..dot]}.max{key[dot..]}");
+        var (least, most) = (
+            $"group.{key[..dot]}.min{key[dot..]}",
+            $"group.{key[..dot]}.max{key[dot..].Replace(".num.", ".", StringComparison.Ordinal)}"
+        );
         if (ConfigTable.Find(ConfigScope.Broker, least) is not null && number < node.Long(least))
             return $"{key} must be greater than or equal to {least}";
         return ConfigTable.Find(ConfigScope.Broker, most) is not null && number > node.Long(most)

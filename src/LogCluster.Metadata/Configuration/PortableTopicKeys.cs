@@ -49,17 +49,13 @@ public static class PortableTopicKeys
     };
 
     /// <summary>
-    /// Keys of Kafka 4.4, and those that Kafka 4.0 removed. None has an effect, so a topic shows only those that it was given.
+    /// The keys that Kafka 4.0 removed. None has an effect, so a topic shows only those that it was given.
     /// </summary>
     public static IReadOnlyList<ConfigDefinition> OfOtherVersions { get; } =
     [
-        Define("errors.deadletterqueue.group.enable", ConfigType.Boolean),
-        Define("max.decompressed.message.bytes", ConfigType.Int, "[1,...,2147483639]"),
         Define("message.downconversion.enable", ConfigType.Boolean),
         Define("message.format.version", ConfigType.String),
         Define("message.timestamp.difference.max.ms", ConfigType.Long, "[0,...]"),
-        Define("remote.copy.lag.bytes", ConfigType.Long, "[-1,...]"),
-        Define("remote.copy.lag.ms", ConfigType.Long, "[-1,...]"),
     ];
 
     /// <summary>True for a key that must stay in this cluster. Clients can change it all the same.</summary>
@@ -71,8 +67,6 @@ public static class PortableTopicKeys
     internal static string? FaultOf(string key, TopicConfigs topic) =>
         key switch
         {
-            "max.decompressed.message.bytes" when topic.Long(key) < DecompressedBytesMax(topic) =>
-                $"{key} must be at least {DecompressedBytesMax(topic)}: LogCluster has no lower limit for decompressed data.",
             "message.format.version" when !HasBatches(topic.Text(key)!) =>
                 $"{key} must be 0.11.0 or later: LogCluster stores no older format.",
             "message.timestamp.difference.max.ms"
@@ -81,9 +75,6 @@ public static class PortableTopicKeys
                 $"{key} has no effect in LogCluster: set message.timestamp.before.max.ms and message.timestamp.after.max.ms to its value.",
             _ => null,
         };
-
-    private static long DecompressedBytesMax(TopicConfigs topic) =>
-        Math.Min(new Records.BatchValidationOptions { MessageBytesMax = topic.Int("max.message.bytes") }.DecompressedBytesMax, 2147483639);
 
     /// <summary>Versions look like <c>0.10.2-IV0</c> or <c>3.0-IV1</c>. Record batches came with 0.11.0 (KIP-98).</summary>
     private static bool HasBatches(string version) =>

@@ -12,14 +12,17 @@ internal static class AclAlteration
 {
     private static readonly string TooMany = $"One request may change {PartitionSweep.RecordsMax} ACLs at most.";
 
-    public static MetadataDecision<CreateAclsResponse> Create(AclImage image, CreateAclsRequest request, Random random)
+    public static MetadataDecision<CreateAclsResponse> Create(MetadataImage image, CreateAclsRequest request, Random random)
     {
-        var known = image.ById.Values.ToHashSet();
+        var known = image.Acls.ById.Values.ToHashSet();
         var (response, records) = (new CreateAclsResponse(), new List<IMetadataRecord>());
         foreach (var acl in request.Creations.Select(creation => creation.ToAcl()))
         {
-            var fault = request.Creations.Count > PartitionSweep.RecordsMax ? TooMany : FaultOf(acl);
-            response.Results.Add(fault is null ? new() : new() { ErrorCode = ErrorCode.InvalidRequest, ErrorMessage = fault });
+            var flaw = request.Creations.Count > PartitionSweep.RecordsMax ? TooMany : FaultOf(acl);
+            var fault = flaw is null ? null : new Fault(ErrorCode.InvalidRequest, flaw);
+            if (acl.Host.Contains('/'))
+                fault ??= image.Require(MetadataVersions.NetworksInAcls, "A network as the host of an ACL");
+            response.Results.Add(fault is null ? new() : new() { ErrorCode = fault.Code, ErrorMessage = fault.Message });
             if (fault is not null || known.Contains(acl))
                 continue;
             known.Add(acl);
@@ -66,6 +69,8 @@ internal static class AclAlteration
             { Type: ResourceType.Cluster } when acl.Name != Resource.Cluster.Name =>
                 $"The name of the cluster must be {Resource.Cluster.Name}.",
             { Name: "" } => "The name of the resource is empty.",
+            _ when acl.Host.Contains('/') && AclSet.NetworkOf(acl.Host) is null =>
+                $"The host {Excerpt.Of(acl.Host)} is no network, such as 10.0.0.0/8.",
             _ when Principal.TryParse(acl.Principal) is null =>
                 $"The principal {Excerpt.Of(acl.Principal)} lacks a type, as in User:alice.",
             _ => null,

@@ -132,6 +132,8 @@ internal sealed class BrokerHeartbeat(
     /// <summary>Records the directories that accept no new replicas; null keeps them as they are (KIP-1066).</summary>
     private void UpdateCordonedDirectories()
     {
+        if (state.Image.MetadataVersion < MetadataVersions.CordonedDirectories)
+            return;
         if (request.CordonedLogDirs is { } cordoned && !cordoned.Order().SequenceEqual(broker.CordonedLogDirectories.Order()))
             _records.Add(
                 new BrokerRegistrationChangeRecord

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
+using LogCluster.Protocol.MetadataRecords;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Metadata.Controllers;
@@ -17,6 +18,7 @@ public sealed class ClusterController : IStateMachine
     private readonly BrokerSupervisor _brokers;
     private readonly PeriodicElections _elections;
     private MutationQuotas? _mutations;
+    private short _metadataVersion = MetadataVersions.Newest;
 
     public ClusterController(ControllerDefaults defaults, Random random)
     {
@@ -43,8 +45,17 @@ public sealed class ClusterController : IStateMachine
     public void Apply(AppliedRecord record)
     {
         Invariant.Check(record.Value is not null);
-        _state.Apply(FeatureLevels.Readable(MetadataRecordCodec.Read(record.Value.Value)), record.Offset);
+        var read = FeatureLevels.Readable(MetadataRecordCodec.Read(record.Value.Value));
+        if (read is FeatureLevelRecord { Name: MetadataVersions.FeatureName } level)
+            _metadataVersion = level.FeatureLevel;
+        _state.Apply(read, record.Offset);
     }
+
+    /// <summary>Commands decide the newest versions of the records.</summary>
+    public StateRecord InCurrentFormat(StateRecord record) =>
+        _metadataVersion == MetadataVersions.Newest
+            ? record
+            : new(null, MetadataRecordCodec.Write(MetadataRecordCodec.Read(record.Value!.Value), _metadataVersion));
 
     public void OnApplied(long nextOffset) => _state.OnApplied(nextOffset);
 
@@ -52,7 +63,7 @@ public sealed class ClusterController : IStateMachine
     /// <exception cref="FeatureLevelException">This controller must not write to the log of such a cluster.</exception>
     public Decision<NoReply> OnLeading(HostTimers timers)
     {
-        if (FeatureLevels.FaultOf(Image.Features, isBroker: false) is { } fault)
+        if (FeatureLevels.FaultOf(Image.Features) is { } fault)
             throw fault;
         _brokers.OnLeading(timers);
         _elections.OnLeading(timers);
@@ -98,6 +109,9 @@ public sealed class ClusterController : IStateMachine
     public Decision<ControllerRegistrationResponse> RegisterController(ControllerRegistrationRequest request) =>
         ControllerRegistrar.Decide(Image, request);
 
+    public Decision<UnregisterControllerResponse> UnregisterController(UnregisterControllerRequest request) =>
+        ControllerRegistrar.Remove(Image, _state.Defaults.Self, request);
+
     /// <summary>A leader changes its ISR; see <see cref="PartitionAlteration"/>.</summary>
     public Decision<AlterPartitionResponse> AlterPartition(AlterPartitionRequest request) =>
         new PartitionAlteration(_state).Decide(request);
@@ -112,7 +126,7 @@ public sealed class ClusterController : IStateMachine
     public Decision<DeleteTopicsResponse> DeleteTopics(DeleteTopicsRequest request, MutatingClient? client = null) =>
         new TopicDeletion(Image, _mutations?.Open(client)).Decide(request);
 
-    public Decision<CreateAclsResponse> CreateAcls(CreateAclsRequest request) => AclAlteration.Create(Image.Acls, request, _random);
+    public Decision<CreateAclsResponse> CreateAcls(CreateAclsRequest request) => AclAlteration.Create(Image, request, _random);
 
     public Decision<DeleteAclsResponse> DeleteAcls(DeleteAclsRequest request) => AclAlteration.Delete(Image.Acls, request);
 
@@ -126,13 +140,17 @@ public sealed class ClusterController : IStateMachine
         new ConfigAlteration(Image, _state.Defaults.Config).Decide(request);
 
     public Decision<AlterUserScramCredentialsResponse> AlterCredentials(AlterUserScramCredentialsRequest request) =>
-        ScramAlteration.Decide(Image.Credentials, request);
+        ScramAlteration.Decide(Image, request);
 
     public Decision<AlterClientQuotasResponse> AlterQuotas(AlterClientQuotasRequest request) =>
         QuotaAlteration.Decide(Image.Quotas, request);
 
     /// <summary>The commands for delegation tokens.</summary>
-    public DelegationTokens TokensAt(DateTimeOffset now) => new(Image.Credentials, _state.Defaults.Config, now.ToUnixTimeMilliseconds());
+    public DelegationTokens TokensAt(DateTimeOffset now) =>
+        new(Image.Credentials, _state.Defaults.Config, now.ToUnixTimeMilliseconds())
+        {
+            IsSupported = Image.MetadataVersion >= MetadataVersions.DelegationTokens,
+        };
 
     public Decision<ElectLeadersResponse> ElectLeaders(ElectLeadersRequest request) => new RequestedElections(_state).Decide(request);
 

@@ -57,4 +57,21 @@ internal static class ControllerRegistrar
         known.IncarnationId == reported.IncarnationId
         && known.Endpoints.SequenceEqual(reported.Endpoints)
         && known.Features.SequenceEqual(reported.Features);
+
+    /// <summary>Decides UnregisterController 0, so that a controller that is gone no longer holds back feature levels.</summary>
+    public static MetadataDecision<UnregisterControllerResponse> Remove(
+        MetadataImage image,
+        NodeId self,
+        UnregisterControllerRequest request
+    )
+    {
+        var fault = image.Require(MetadataVersions.ControllerRemoval, "Unregistering a controller");
+        if (request.ControllerId == self.Value)
+            fault ??= new(ErrorCode.InvalidRequest, $"Controller {self} is the active one: stop it first.");
+        if (!image.Controllers.ContainsKey(new NodeId(request.ControllerId)))
+            fault ??= new(ErrorCode.ControllerIdNotRegistered, $"Controller ID {request.ControllerId} is not currently registered.");
+        return fault is null
+            ? new(new(), [new UnregisterControllerRecord { ControllerId = request.ControllerId }])
+            : new(new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }, []);
+    }
 }

@@ -21,6 +21,9 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
 
     private const int PrincipalsLengthMax = 4_096;
 
+    /// <summary>The metadata.version of the cluster has records for tokens.</summary>
+    public bool IsSupported { get; init; } = true;
+
     /// <summary>Any user can ask for a search, so it must not compute the HMAC of each token. An entry ends with its record.</summary>
     private static readonly ConditionalWeakTable<DelegationTokenRecord, Fingerprint> Fingerprints = [];
 
@@ -39,6 +42,8 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
     {
         if (_secretKey is null)
             return new CreateDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenAuthDisabled };
+        if (!IsSupported)
+            return new CreateDelegationTokenResponse { ErrorCode = ErrorCode.UnsupportedVersion };
         var maxMs = After(AtMost(request.MaxLifetimeMs, "delegation.token.max.lifetime.ms"));
         var token = new DelegationTokenRecord
         {

@@ -5,12 +5,11 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Features and their levels (KIP-584). Clients choose what to use by them, so the list names only supported features. The group protocol
-/// of KIP-848 and share groups are not supported yet.
+/// Features and their levels (KIP-584). Clients choose what to use by them, so the list names only supported features.
 /// </summary>
 public static class FeatureLevels
 {
-    public const string MetadataVersionName = "metadata.version";
+    public const string MetadataVersionName = MetadataVersions.FeatureName;
 
     /// <summary>
     /// Not part of the metadata: the voters of the quorum define it. It is 0 where the configuration lists the voters (KIP-853).
@@ -28,11 +27,10 @@ public static class FeatureLevels
     /// <summary>Level 1 has the streams groups of KIP-1071.</summary>
     public const string StreamsVersionName = "streams.version";
 
-    /// <summary>The metadata.version of Kafka 4.3, and the only format that this node writes.</summary>
-    public const short MetadataVersion = 30;
+    /// <summary>Level 1 has the share groups of KIP-932, level 2 also their dead letters (KIP-1191).</summary>
+    public const string ShareVersionName = "share.version";
 
-    /// <summary>The release of Kafka that has <see cref="MetadataVersion"/>.</summary>
-    public const string Release = "4.3";
+    public const short DeadLettersShareVersion = 2;
 
     public const short KRaftVersionMax = 1;
 
@@ -41,33 +39,29 @@ public static class FeatureLevels
     [
         (ClusterView.EligibleLeaderReplicas, 0, 1),
         (GroupVersionName, 0, 1),
-(KRaftVersionName, 0, KRaftVersionMax),
-        (MetadataVersionName, MetadataVersion, MetadataVersion),
+        (KRaftVersionName, 0, KRaftVersionMax),
+        (MetadataVersionName, MetadataVersions.Oldest, MetadataVersions.Newest),
+        (ShareVersionName, 0, DeadLettersShareVersion),
         (StreamsVersionName, 0, 1),
-(TransactionVersionName, 0, TransactionVersionMax),
+        (TransactionVersionName, 0, TransactionVersionMax),
     ];
 
     public static bool Supports(string feature, short level) =>
         Supported.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
 
-    /// <summary>
-    /// Kafka 4.3's features for groups. They have level 1 there; a controller only keeps that, but a broker would have to serve it.
-    /// </summary>
-    public static IReadOnlyList<string> OfOtherGroups { get; } = ["share.version"];
-
     /// <summary>Null if a node can work in a cluster with these levels; otherwise the failure that ends the node.</summary>
-    public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels, bool isBroker)
+    public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels)
     {
-        var unsupported = levels.Where(level => !IsUsable(level.Key, level.Value, isBroker)).ToList();
+        var unsupported = levels.Where(level => level.Value != 0 && !Supports(level.Key, level.Value)).ToList();
         if (unsupported.Count == 0)
             return null;
         var version = unsupported.Find(level => level.Key == MetadataVersionName).Value;
         var lowered = string.Join(' ', unsupported.Select(level => $"--feature {level.Key}={HighestOf(level.Key)}"));
         var wayOut = version switch
         {
-            > MetadataVersion =>
+            > MetadataVersions.Newest =>
                 "Kafka cannot lower that level, so run Kafka on this node, or copy the topics to a new cluster with MirrorMaker",
-            > 0 => $"Run Kafka {Release} on all nodes, and raise the level first: kafka-features upgrade --release-version {Release}",
+            > 0 => "Raise the level on a running Kafka first: kafka-features upgrade --release-version 3.3",
             _ => $"Lower them on a running Kafka first: kafka-features downgrade {lowered}",
         };
         var named = unsupported.Select(level => $"{level.Key} {level.Value} (this node: {HighestOf(level.Key)})");
@@ -81,18 +75,39 @@ public static class FeatureLevels
     /// end of the log, because a later record may change them.
     /// </summary>
     public static IMetadataRecord Readable(IMetadataRecord record) =>
-        record is FeatureLevelRecord { Name: MetadataVersionName, FeatureLevel: > MetadataVersion } newer
-            ? throw FaultOf([new(newer.Name, newer.FeatureLevel)], isBroker: false)!
+        record is FeatureLevelRecord { Name: MetadataVersionName, FeatureLevel: > MetadataVersions.Newest } newer
+            ? throw FaultOf([new(newer.Name, newer.FeatureLevel)])!
             : record;
-
-    private static bool IsUsable(string feature, short level, bool isBroker) =>
-        level == 0 || Supports(feature, level) || (!isBroker && level == 1 && OfOtherGroups.Contains(feature, StringComparer.Ordinal));
 
     private static short HighestOf(string feature) => Supported.FirstOrDefault(known => known.Name == feature).Max;
 
     /// <summary>The levels of a new cluster whose directory specifies none.</summary>
-    public static IReadOnlyList<(string Name, short Level)> Finalized { get; } =
-    [(MetadataVersionName, MetadataVersion), (ClusterView.EligibleLeaderReplicas, 1), (GroupVersionName, 1), (StreamsVersionName, 1), (TransactionVersionName, TransactionVersionMax)];
+    public static IReadOnlyList<(string Name, short Level)> Finalized { get; } = DefaultsOf(MetadataVersions.Newest);
+
+    /// <summary>The levels that Kafka gives a new cluster of this metadata.version, including those at 0.</summary>
+    public static IReadOnlyList<(string Name, short Level)> DefaultsOf(short metadataVersion)
+    {
+        return
+        [
+            (MetadataVersionName, metadataVersion),
+            (ClusterView.EligibleLeaderReplicas, From(MetadataVersions.EligibleLeadersByDefault, 1)),
+            (GroupVersionName, From(MetadataVersions.ConsumerGroups, 1)),
+            (
+                ShareVersionName,
+                Math.Max(From(MetadataVersions.ShareGroups, 1), From(MetadataVersions.DeadLetters, DeadLettersShareVersion))
+            ),
+            (StreamsVersionName, From(MetadataVersions.StreamsGroups, 1)),
+            (TransactionVersionName, From(MetadataVersions.TransactionEpochs, TransactionVersionMax)),
+        ];
+
+        short From(short first, short level) => metadataVersion >= first ? level : (short)0;
+    }
+
+    /// <summary>Null if a cluster of this metadata.version can have the level; otherwise the end of a sentence.</summary>
+    public static string? UnmetNeedOf(string feature, short level, short metadataVersion) =>
+        feature == ClusterView.EligibleLeaderReplicas && level > 0 && metadataVersion < MetadataVersions.EligibleLeaders
+            ? $"needs {MetadataVersionName} {MetadataVersions.NameOf(MetadataVersions.EligibleLeaders)}"
+            : null;
 }
 
 /// <summary>This node must not take part in a cluster with such feature levels. The message names them, and the way out.</summary>

@@ -6,8 +6,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Decides UpdateFeatures (KIP-584): it applies all changes of a request or none. This node writes one metadata.version only, so clients
-/// can confirm its level but not change it. kraft.version belongs to the voters: the quorum raises it after this check has passed.
+/// Decides UpdateFeatures (KIP-584): it applies all changes of a request or none. Nobody can lower metadata.version. kraft.version belongs
+/// to the voters: the quorum raises it after this check has passed.
 /// </summary>
 internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defaults, QuorumLevel quorum)
 {
@@ -19,8 +19,12 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
     {
         var response = new UpdateFeaturesResponse { ErrorMessage = null };
         var records = new List<FeatureLevelRecord>();
+        var metadataVersion = request.FeatureUpdates.Find(update => update.Feature == FeatureLevels.MetadataVersionName)?.MaxVersionLevel
+            ?? image.MetadataVersion;
         foreach (var update in request.FeatureUpdates)
         {
+            if (FeatureLevels.UnmetNeedOf(update.Feature, update.MaxVersionLevel, metadataVersion) is { } need)
+                return new(Reject($"{update.Feature} {need}."), []);
             // Version 0 has a flag instead of the type.
             var type = update.AllowDowngrade ? SafeDowngrade : update.UpgradeType;
             if (FaultOf(update.Feature, update.MaxVersionLevel, type) is { } fault)

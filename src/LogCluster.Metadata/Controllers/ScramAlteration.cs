@@ -11,17 +11,14 @@ internal static class ScramAlteration
 {
     private static readonly Fault Twice = new(ErrorCode.DuplicateResource, "A user credential cannot be altered twice in the same request");
 
-    public static MetadataDecision<AlterUserScramCredentialsResponse> Decide(
-        CredentialsImage image,
-        AlterUserScramCredentialsRequest request
-    )
+    public static MetadataDecision<AlterUserScramCredentialsResponse> Decide(MetadataImage image, AlterUserScramCredentialsRequest request)
     {
         var response = new AlterUserScramCredentialsResponse();
         var records = new List<IMetadataRecord>();
-        var changes = request.Deletions.Select(deletion => Delete(image, deletion)).Concat(request.Upsertions.Select(Set));
+        var changes = request.Deletions.Select(deletion => Delete(image.Credentials, deletion)).Concat(request.Upsertions.Select(Set));
         foreach (var ofUser in changes.GroupBy(change => change.User, StringComparer.Ordinal))
         {
-            var fault = ofUser.First().Fault ?? (ofUser.Skip(1).Any() ? Twice : null);
+            var fault = image.Require(MetadataVersions.Scram, "SCRAM") ?? ofUser.First().Fault ?? (ofUser.Skip(1).Any() ? Twice : null);
             if (fault is null)
                 records.Add(ofUser.First().Record!);
             response.Results.Add(

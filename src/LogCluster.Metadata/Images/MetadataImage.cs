@@ -43,6 +43,9 @@ public sealed record MetadataImage
 
     public QuotaImage Quotas { get; init; } = QuotaImage.Empty;
 
+    /// <summary>The newest level before the cluster has one.</summary>
+    public short MetadataVersion => Features.GetValueOrDefault(MetadataVersions.FeatureName, MetadataVersions.Newest);
+
     public TopicImage? FindTopic(string name) => Topics.GetValueOrDefault(name);
 
     public TopicImage? FindTopic(Uuid id) => TopicNamesById.TryGetValue(id, out var name) ? Topics[name] : null;

@@ -124,6 +124,9 @@ public sealed class MetadataImageBuilder
             case ProducerIdsRecord producerIds:
                 _image = _image with { NextProducerId = producerIds.NextProducerId };
                 break;
+            case UnregisterControllerRecord gone:
+                _image = _image with { Controllers = _image.Controllers.Remove(new NodeId(gone.ControllerId)) };
+                break;
             case RegisterControllerRecord controller:
                 _image = _image with
                 {

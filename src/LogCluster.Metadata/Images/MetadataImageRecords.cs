@@ -166,7 +166,7 @@ public static class MetadataImageRecords
             LeaderRecoveryState = partition.LeaderRecoveryState,
             LeaderEpoch = partition.LeaderEpoch.Value,
             PartitionEpoch = partition.PartitionEpoch,
-            Directories = [.. partition.Directories],
+            Directories = [.. partition.Replicas.Select(partition.DirectoryOf)],
             EligibleLeaderReplicas = IdsOrNull(partition.EligibleLeaderReplicas),
             LastKnownElr = IdsOrNull(partition.LastKnownEligibleLeaderReplicas),
         };

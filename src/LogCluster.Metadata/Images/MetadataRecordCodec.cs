@@ -4,13 +4,19 @@ using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Images;
 
-/// <summary>Reads and writes the record values of the metadata log, in the versions of metadata.version 30.</summary>
+/// <summary>Reads and writes the record values of the metadata log.</summary>
 public static class MetadataRecordCodec
 {
-    public static byte[] Write(IMetadataRecord record)
+    public static byte[] Write(IMetadataRecord record) => Write(record, MetadataVersions.Newest);
+
+    /// <summary>
+    /// Writes the version that belongs to a <c>metadata.version</c>, and first clears the fields that this version lacks.
+    /// </summary>
+    public static byte[] Write(IMetadataRecord record, short level)
     {
+        Trim(record, level);
         using var writer = new WireWriter(128);
-        MetadataRecordFrame.Write(writer, record, VersionOf(record));
+        MetadataRecordFrame.Write(writer, record, VersionOf(record, level));
         return writer.WrittenMemory.ToArray();
     }
 
@@ -23,12 +29,34 @@ public static class MetadataRecordCodec
         return record;
     }
 
-    private static short VersionOf(IMetadataRecord record) =>
+    private static void Trim(IMetadataRecord record, short level)
+    {
+        var (hasDirectories, hasEligible) = (level >= MetadataVersions.DirectoryAssignment, level >= MetadataVersions.EligibleLeaders);
+        switch (record)
+        {
+            case RegisterBrokerRecord broker when level < MetadataVersions.CordonedDirectories:
+                (broker.CordonedLogDirs, broker.LogDirs) = (null, hasDirectories ? broker.LogDirs : []);
+                break;
+            case PartitionRecord partition when !hasEligible:
+                (partition.EligibleLeaderReplicas, partition.LastKnownElr) = (null, null);
+                partition.Directories = hasDirectories ? partition.Directories : [];
+                break;
+            case PartitionChangeRecord change when !hasEligible:
+                (change.EligibleLeaderReplicas, change.LastKnownElr) = (null, null);
+                change.Directories = hasDirectories ? change.Directories : null;
+                break;
+        }
+    }
+
+    private static short VersionOf(IMetadataRecord record, short level) =>
         record switch
         {
-            RegisterBrokerRecord => RegisterBrokerRecord.HighestVersion,
-            PartitionRecord => PartitionRecord.HighestVersion,
-            PartitionChangeRecord => PartitionChangeRecord.HighestVersion,
+            RegisterBrokerRecord when level >= MetadataVersions.CordonedDirectories => 4,
+            RegisterBrokerRecord when level >= MetadataVersions.DirectoryAssignment => 3,
+            RegisterBrokerRecord when level >= MetadataVersions.ZooKeeperMigration => 2,
+            RegisterBrokerRecord => 1,
+            PartitionRecord or PartitionChangeRecord when level >= MetadataVersions.EligibleLeaders => 2,
+            PartitionRecord or PartitionChangeRecord when level >= MetadataVersions.DirectoryAssignment => 1,
             BrokerRegistrationChangeRecord change => VersionOf(change),
             _ => 0,
         };

@@ -40,6 +40,9 @@ public enum RecordFault
 
     /// <summary>One record above the reader's limit.</summary>
     RecordTooLarge,
+
+    /// <summary>A compressed record is larger than its topic allows.</summary>
+    AboveDecompressedLimit,
 }
 
 /// <summary>Describes faults for clients and logs.</summary>
@@ -61,6 +64,7 @@ public static class RecordFaults
             RecordFault.CompressedDataTruncated => "The compressed records are incomplete.",
             RecordFault.TooLargeDecompressed => "The records are too large when decompressed.",
             RecordFault.RecordTooLarge => "A record is too large.",
+            RecordFault.AboveDecompressedLimit => "A record is larger than max.decompressed.message.bytes.",
             _ => fault.ToString(),
         };
 }

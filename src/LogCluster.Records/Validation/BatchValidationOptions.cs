@@ -38,6 +38,9 @@ public sealed record BatchValidationOptions
     /// <summary><c>message.timestamp.after.max.ms</c> (KIP-937).</summary>
     public long TimestampAfterMaxMs { get; init; } = 3_600_000;
 
+    /// <summary><c>max.decompressed.message.bytes</c>: the size of one record of a compressed batch.</summary>
+    public int DecompressedRecordBytesMax { get; init; } = int.MaxValue;
+
     /// <summary><c>max.message.bytes</c>: the size of a whole batch, as sent and as stored.</summary>
     public int MessageBytesMax { get; init; } = 1024 * 1024 + RecordBatchLayout.LogOverheadBytes;
 

@@ -12,12 +12,14 @@ internal ref struct RecordWalker
     private readonly bool _rejectsLogAppendTime;
     private readonly long _timestampMinMs;
     private readonly long _timestampMaxMs;
+    private readonly int _recordBytesMax;
     private PayloadWindow _window;
 
     public RecordWalker(scoped in RecordBatchView batch, BatchValidationOptions options, long nowMs)
     {
         _header = batch.Header;
         _options = options;
+        _recordBytesMax = _header.IsCompressed ? options.DecompressedRecordBytesMax : int.MaxValue;
         _checksTimestamps = options.TimestampType == TimestampType.CreateTime;
         _rejectsLogAppendTime = _header.TimestampType == TimestampType.LogAppendTime;
         _timestampMinMs = nowMs < long.MinValue + options.TimestampBeforeMaxMs ? long.MinValue : nowMs - options.TimestampBeforeMaxMs;
@@ -55,7 +57,7 @@ internal ref struct RecordWalker
         for (; index < _header.RecordCount; index++)
         {
             var at = passed;
-            if (!Varint.TryRead(available, ref at, out int length) || (uint)length > (uint)(available.Length - at))
+            if (!Varint.TryRead(available, ref at, out int length) || (uint)length > (uint)Math.Min(available.Length - at, _recordBytesMax))
                 break;
             if (RecordFields.TryParse(available.Slice(at, length), out var fields) != RecordFault.None)
                 break;
@@ -73,6 +75,8 @@ internal ref struct RecordWalker
         var fault = RecordLength.TryRead(ref _window, out var length);
         if (fault != RecordFault.None)
             return fault;
+        if (length > _recordBytesMax)
+            return RecordFault.AboveDecompressedLimit;
         if (_window.TryFill(length))
         {
             fault = RecordFields.TryParse(_window.Available[..length], out fields);

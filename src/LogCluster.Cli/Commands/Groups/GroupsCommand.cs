@@ -9,7 +9,7 @@ namespace LogCluster.Cli.Commands.Groups;
 internal static class GroupsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("groups", "Lists, describes and deletes consumer groups.", "logctl groups list", "logctl groups describe billing --watch")
+        new("groups", "Lists, describes and deletes groups of all types.", "logctl groups list", "logctl groups describe billing --watch")
         {
             GroupsListCommand.Create(common),
             GroupsDescribeCommand.Create(common),
@@ -177,11 +177,23 @@ internal static class GroupsDescribeCommand
 
     private static void ShowMembers(CommandContext context, List<GroupDescription> groups)
     {
-        using var rows = context.List("No groups.", "group", "state", "protocol", "member", "instance", "client", "host", "partitions");
+        using var rows = context.List(
+            "No groups.",
+            "group",
+            "state",
+            "protocol",
+            "member",
+            "instance",
+            "client",
+            "host",
+            "partitions",
+            "epoch",
+            "target"
+        );
         foreach (var group in groups)
         {
             if (group.Members.Count == 0)
-                rows.Write(group.Group, Tinted(group), group.Protocol, null, null, null, null, null);
+                rows.Write(group.Group, Tinted(group), group.Protocol, null, null, null, null, null, null, null);
             foreach (var member in group.Members)
             {
                 rows.Write(
@@ -192,7 +204,9 @@ internal static class GroupsDescribeCommand
                     member.InstanceId,
                     member.ClientId,
                     member.Host,
-                    member.Partitions?.Select(partition => partition.ToString()).ToList()
+                    member.Partitions?.Select(partition => partition.ToString()).ToList(),
+                    member.Epoch,
+                    member.Target?.Select(partition => partition.ToString()).ToList()
                 );
             }
         }

@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
 
@@ -32,7 +33,6 @@ internal sealed class ClassicGroup(string id) : Group(id)
     private readonly SortedDictionary<string, string> _staticMembers = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, HostTimer> _pendingMembers = new(StringComparer.Ordinal);
 
-
     public override string Type => "classic";
 
     public override string ListedProtocolType => ProtocolType ?? "";
@@ -63,10 +63,8 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// <summary>The topics that the members of a consumer group subscribe to; null when they are unknown.</summary>
     public IReadOnlySet<string>? SubscribedTopics { get; set; }
 
-
     /// <summary>True when a member joined since the delay of the initial rebalance was last extended.</summary>
     public bool MemberJoinedInitially { get; set; }
-
 
     public HostTimer? JoinTimer { get; set; }
 
@@ -274,7 +272,12 @@ internal sealed class ClassicGroup(string id) : Group(id)
     public override IEnumerable<MemberSummary> Summarize(MetadataImage image) =>
         from member in Members
         let assignment = IsConsumerGroup ? ConsumerProtocol.ReadAssignment(member.Assignment) : null
-        select new MemberSummary(member.Id, member.InstanceId, new(member.ClientId, member.ClientHost), [.. assignment?.Partitions() ?? []]);
+        select new MemberSummary(
+            member.Id,
+            member.InstanceId,
+            new(member.ClientId, member.ClientHost),
+            [.. assignment?.Partitions() ?? []]
+        );
 
     public override IEnumerable<StateRecord> Tombstones() => [GroupRecords.GroupTombstone(Id)];
 

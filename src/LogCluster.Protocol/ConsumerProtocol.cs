@@ -1,11 +1,10 @@
 using LogCluster.Core;
 using LogCluster.Core.Wire;
-using LogCluster.Protocol;
 
-namespace LogCluster.Coordinators.Groups.Classic;
+namespace LogCluster.Protocol;
 
 /// <summary>Reads and writes the bytes that consumers put into the opaque fields of the classic protocol.</summary>
-internal static class ConsumerProtocol
+public static class ConsumerProtocol
 {
     public const string Type = "consumer";
 

@@ -1,0 +1,48 @@
+using LogCluster.Core;
+
+namespace LogCluster.Metadata.Images;
+
+/// <summary>The levels of <c>metadata.version</c> (KIP-778): all that Kafka 4.4 supports, and the first one with each ability.</summary>
+public static class MetadataVersions
+{
+    public const string FeatureName = "metadata.version";
+
+    public const short Oldest = 7;
+    public const short ZooKeeperMigration = 8;
+    public const short Scram = 11;
+    public const short DelegationTokens = 14;
+    public const short ControllerRegistration = 15;
+    public const short DirectoryAssignment = 17;
+    public const short ConsumerGroups = 22;
+    public const short EligibleLeaders = 23;
+    public const short TransactionEpochs = 24;
+    public const short EligibleLeadersByDefault = 26;
+    public const short ShareGroups = 28;
+    public const short StreamsGroups = 29;
+    public const short CordonedDirectories = 30;
+    public const short DeadLetters = 31;
+    public const short NetworksInAcls = 32;
+    public const short ControllerRemoval = 33;
+    public const short Newest = 33;
+
+    private static readonly string[] Names = (
+        "3.3-IV3 3.4-IV0 3.5-IV0 3.5-IV1 3.5-IV2 3.6-IV0 3.6-IV1 3.6-IV2 3.7-IV0 3.7-IV1 3.7-IV2 3.7-IV3 3.7-IV4 3.8-IV0 "
+        + "3.9-IV0 4.0-IV0 4.0-IV1 4.0-IV2 4.0-IV3 4.1-IV0 4.1-IV1 4.2-IV0 4.2-IV1 4.3-IV0 4.4-IV0 4.4-IV1 4.4-IV2"
+    ).Split(' ');
+
+    public static string NameOf(short level) => Names[level - Oldest];
+
+    /// <summary>The level of a name such as 4.3, 4.3.1 or 4.3-IV0; null for an unknown one.</summary>
+    public static short? Find(string release)
+    {
+        var wanted = string.Join('.', release.Split('.').Take(2));
+        var index = Array.FindLastIndex(Names, name => name == wanted || name.Split('-')[0] == wanted);
+        return index < 0 ? null : (short)(Oldest + index);
+    }
+
+    /// <summary>Null if the cluster has this level; otherwise UNSUPPORTED_VERSION with the way out.</summary>
+    public static Fault? Require(this MetadataImage image, short level, string ability) =>
+        image.MetadataVersion >= level
+            ? null
+            : new(ErrorCode.UnsupportedVersion, $"{ability} needs {FeatureName} {NameOf(level)}. Raise it: logctl cluster finalize.");
+}
