@@ -1,5 +1,6 @@
 using System.Globalization;
 using LogCluster.Coordinators.Groups.Assignors;
+using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol.GroupRecords;
 
@@ -15,12 +16,12 @@ internal static class StickyTaskAssignor
 
     /// <param name="members">Each with its last target assignment.</param>
     public static Dictionary<string, ValueSet<StreamsTask>> Assign(
-        IEnumerable<(StreamsMember Member, ValueSet<StreamsTask> Previous)> members,
+        IEnumerable<(StreamsMember Member, ValueSet<StreamsTask> Previous, TaskProgress Progress)> members,
         TopologyLayout layout,
         StandbyPolicy standbys
     )
     {
-        var workers = members.Select(member => new Worker(member.Member, member.Previous)).ToList();
+        var workers = members.Select(member => new Worker(member.Member, member.Previous, member.Progress)).ToList();
         if (workers.Count > 0)
         {
             var owners = AssignActive(workers, layout.Tasks(onlyStateful: false));
@@ -35,7 +36,7 @@ internal static class StickyTaskAssignor
         var (quota, extras) = Math.DivRem(tasks.Count, workers.Count);
         var processes = workers.ToLookup(worker => worker.Member.ProcessId, StringComparer.Ordinal);
         var holders = workers
-            .SelectMany(worker => worker.Previous, (worker, task) => (worker, task))
+            .SelectMany(worker => worker.Previous.Concat(worker.Progress.Offsets.Keys), (worker, task) => (worker, task))
             .ToLookup(held => held.task.Active, held => held.worker);
         // Takes one thread of each process in turn, so that few tasks spread over all processes.
         var interleaved = processes
@@ -44,25 +45,23 @@ internal static class StickyTaskAssignor
             .Select(thread => thread.Item)
             .ToList();
 
-        Offer(task => holders[task].Where(worker => worker.Previous.Contains(task)));
-        Offer(task => holders[task]);
-        Offer(task => holders[task].SelectMany(worker => processes[worker.Member.ProcessId]));
-        Offer(_ => interleaved);
+        // A member keeps tasks in the order of their partitions, and new tasks are dealt by subtopology. Both spread each subtopology.
+        Offer(tasks, task => holders[task].Where(worker => worker.Previous.Contains(task)));
+        Offer(tasks, task => holders[task].Where(worker => worker.Previous.Contains(task with { Role = TaskRole.Standby })));
+        Offer(tasks, task => holders[task]);
+        Offer(tasks, task => holders[task].SelectMany(worker => processes[worker.Member.ProcessId]));
+        Offer(tasks.OrderBy(task => task.Subtopology, StringComparer.Ordinal), _ => interleaved);
+        Invariant.Check(owners.Count == tasks.Count, "the quotas have room for all tasks");
         return owners;
 
-        void Offer(Func<StreamsTask, IEnumerable<Worker>> candidatesOf)
+        void Offer(IEnumerable<StreamsTask> offered, Func<StreamsTask, IEnumerable<Worker>> candidatesOf)
         {
-            foreach (
-                var task in tasks
-                    .OrderBy(task => task.Partition / workers.Count)
-                    .ThenBy(task => task.Subtopology, StringComparer.Ordinal)
-                    .Where(task => !owners.ContainsKey(task))
-            )
+            foreach (var task in offered.Where(task => !owners.ContainsKey(task)))
             {
-                if (
-                    candidatesOf(task).MinBy(worker => worker.Tasks.Count) is not { } chosen
-                    || chosen.Tasks.Count >= quota + Math.Sign(extras)
-                )
+                var chosen = candidatesOf(task)
+                    .Where(worker => worker.Tasks.Count < quota + Math.Sign(extras))
+                    .MaxBy(worker => (worker.Progress.Offsets.GetValueOrDefault(task), -worker.Tasks.Count));
+                if (chosen is null)
                     continue;
                 extras -= chosen.Tasks.Count == quota ? 1 : 0;
                 chosen.Tasks.Add(task);
@@ -90,16 +89,21 @@ internal static class StickyTaskAssignor
                 copies.Add(chosen.Member);
             }
 
-            (int SharedZones, bool IsCold, int Load) CostOf(Worker worker) =>
+            (int SharedZones, int Coldness, int Load) CostOf(Worker worker) =>
                 (
                     worker.Member.Tags.Count(tag => policy.Tags.Contains(tag.Key) && copies.Exists(copy => copy.Tags.Contains(tag))),
-                    worker.Tasks.Count >= quota || !(worker.Previous.Contains(standby) || worker.Previous.Contains(task)),
+                    worker switch
+                    {
+                        _ when worker.Tasks.Count >= quota => 2,
+                        _ when worker.Previous.Contains(standby) || worker.Previous.Contains(task) => 0,
+                        _ => worker.Progress.Offsets.ContainsKey(task) ? 1 : 2,
+                    },
                     worker.Tasks.Count
                 );
         }
     }
 
-    private sealed record Worker(StreamsMember Member, ValueSet<StreamsTask> Previous)
+    private sealed record Worker(StreamsMember Member, ValueSet<StreamsTask> Previous, TaskProgress Progress)
     {
         public List<StreamsTask> Tasks { get; } = [];
     }

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.Groups.Assignors;
 using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
 
@@ -15,6 +16,9 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
     private readonly Multiset<StreamsTask> _owned = new();
     private readonly Multiset<(string ProcessId, StreamsTask Task)> _copies = new();
     private bool _isValidated;
+
+    /// <summary>By member id. No record has it, so a new coordinator waits for the next reports.</summary>
+    private readonly Dictionary<string, TaskProgress> _progress = new(StringComparer.Ordinal);
 
     /// <summary>Derived state.</summary>
     private (TopologyLayout? Layout, long ImageOffset) _cached;
@@ -40,6 +44,11 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
 
     public override bool IsSubscribed(string topic) => !IsEmpty && Topology.ReaderOf(topic) is not null;
 
+    public TaskProgress ProgressOf(string memberId) => _progress.GetValueOrDefault(memberId, TaskProgress.None);
+
+    public void NoteProgress(StreamsGroupHeartbeatRequest request) =>
+        _progress[request.MemberId] = ProgressOf(request.MemberId).After(request);
+
     public TopologyLayout LayoutIn(MetadataImage image)
     {
         if (_cached.Layout?.Topology != Topology || _cached.ImageOffset != image.NextOffset)
@@ -57,7 +66,9 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
 
     public override Func<IReadOnlyDictionary<string, ValueSet<StreamsTask>>> PlanAssignment(GroupDecisionBuilder decision)
     {
-        var members = Members.Select(member => (member, TargetOf(member.Id) ?? ValueSet<StreamsTask>.Empty)).ToList();
+        var members = Members
+            .Select(member => (member, TargetOf(member.Id) ?? ValueSet<StreamsTask>.Empty, ProgressOf(member.Id)))
+            .ToList();
         var (layout, standbys) = (LayoutIn(decision.Image), StandbyPolicy.From(decision.ConfigOf(Id)));
         return () => StickyTaskAssignor.Assign(members, layout, standbys);
     }
@@ -124,6 +135,8 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
 
     protected override void OnMemberChanged(StreamsMember? before, StreamsMember? after)
     {
+        if (before is not null && after is null)
+            _progress.Remove(before.Id);
         _owned.Replace(before?.Owned, after?.Owned);
         _copies.Replace(
             before?.Owned.Select(task => (before.ProcessId, task.Active)),

@@ -68,7 +68,7 @@ public sealed class StreamsGroupService(GroupCoordinator coordinator)
                 Epoch = group.Topology.Value.Epoch,
                 Subtopologies = group.Topology.Value.Subtopologies.ConvertAll(part => Describe(part, layout)),
             },
-            Members = [.. group.Members.Select(member => Describe(member, group.TargetOf(member.Id)))],
+            Members = [.. group.Members.Select(member => Describe(member, group.TargetOf(member.Id), group.ProgressOf(member.Id)))],
         };
 
     private static Subtopology Describe(StreamsGroupTopologyValue.Subtopology part, TopologyLayout layout)
@@ -92,7 +92,7 @@ public sealed class StreamsGroupService(GroupCoordinator coordinator)
             };
     }
 
-    private static Member Describe(StreamsMember member, IEnumerable<StreamsTask>? target) =>
+    private static Member Describe(StreamsMember member, IEnumerable<StreamsTask>? target, TaskProgress progress) =>
         new()
         {
             MemberId = member.Id,
@@ -105,8 +105,18 @@ public sealed class StreamsGroupService(GroupCoordinator coordinator)
             ProcessId = member.ProcessId,
             UserEndpoint = member.Endpoint is var (host, port) ? new() { Host = host, Port = port } : null,
             ClientTags = [.. member.Tags.Select(tag => new KeyValue { Key = tag.Key, Value = tag.Value })],
+            TaskOffsets = [.. progress.Offsets.Select(Describe)],
+            TaskEndOffsets = [.. progress.EndOffsets.Select(Describe)],
             Assignment = Describe(member.Assigned.Keys),
             TargetAssignment = Describe(target ?? []),
+        };
+
+    private static TaskOffset Describe(KeyValuePair<StreamsTask, long> task) =>
+        new()
+        {
+            SubtopologyId = task.Key.Subtopology,
+            Partition = task.Key.Partition,
+            Offset = task.Value,
         };
 
     private static Assignment Describe(IEnumerable<StreamsTask> tasks)

@@ -19,7 +19,8 @@ internal static class StreamsHeartbeats
         var fault = found switch
         {
             _ when heartbeat.Topology is { } topology => Admit(found, request, topology, decision),
-            StreamsGroup known => known.CheckHeartbeat(request.MemberId, request.InstanceId, request.MemberEpoch, heartbeat.Owned),
+            StreamsGroup known => known.CheckHeartbeat(request.MemberId, request.InstanceId, request.MemberEpoch, heartbeat.Owned)
+                ?? CheckTasks(known, heartbeat, decision.Image),
             _ => Membership.NoGroup(request.GroupId, found, StreamsGroup.TypeName, request.MemberEpoch),
         };
         if (fault is not null)
@@ -35,6 +36,7 @@ internal static class StreamsHeartbeats
 
         var before = group.Find(request.MemberId);
         var member = heartbeat.Update(before ?? new() { Id = request.MemberId });
+        group.NoteProgress(request);
         Update(group, before, member, decision);
         if (!member.IsReconciledTo(group.AssignmentEpoch))
             member = group.Reconcile(member, heartbeat.Owned, decision);
@@ -50,6 +52,23 @@ internal static class StreamsHeartbeats
     }
 
     public static StreamsHeartbeatResult Rejected(Fault fault) => new(new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }, []);
+
+    /// <summary>A task that vanished with its topic is no mistake of the member, which only has to revoke it.</summary>
+    private static Fault? CheckTasks(StreamsGroup group, StreamsHeartbeat heartbeat, MetadataImage image)
+    {
+        if (heartbeat is not { Request.MemberEpoch: > 0, Owned: { } reported } || group.LayoutIn(image) is not { Problem: null } layout)
+            return null;
+        var member = group.Find(heartbeat.Request.MemberId)!;
+        return reported
+            .Where(task =>
+                member.OwnedSince(task) is null && (task.Partition < 0 || task.Partition >= layout.TaskCountOf(task.Subtopology))
+            )
+            .Select(task => new Fault(
+                ErrorCode.InvalidRequest,
+                $"The topology has no task {Excerpt.Of(task.Subtopology)}_{task.Partition}."
+            ))
+            .FirstOrDefault();
+    }
 
     /// <summary>The first member sets the topology, so an application changes it by stopping all its instances.</summary>
     private static Fault? Admit(Group? found, StreamsGroupHeartbeatRequest request, StreamsTopology topology, GroupDecisionBuilder decision)

@@ -1,6 +1,3 @@
-using LogCluster.Replication.InSync;
-using LogCluster.Replication.Quorum;
-
 namespace LogCluster.Coordinators.Groups.Streams;
 
 /// <summary>One partition of a subtopology, in one role (KIP-1071).</summary>
