@@ -1,0 +1,38 @@
+using LogCluster.Interop.Brokers;
+using LogCluster.Interop.Processes;
+
+namespace LogCluster.Interop.Groups;
+
+/// <summary>Kafka Streams with a repartition topic, a state store and standby tasks, while an instance and the node are killed.</summary>
+[Trait("Category", "Long")]
+public sealed class KafkaStreamsTests
+{
+    [KafkaStreamsFact]
+    public Task A_streams_group_counts_exactly_once() => CountAsync("streams");
+
+    [KafkaStreamsFact]
+    public Task A_classic_group_counts_exactly_once() => CountAsync("classic");
+
+    private static async Task CountAsync(string protocol)
+    {
+        await using var node = await BrokerProcess.StartAsync(
+            "offsets.topic.num.partitions=1",
+            "transaction.state.log.num.partitions=1",
+            "group.streams.min.heartbeat.interval.ms=500",
+            "group.streams.heartbeat.interval.ms=500",
+            "group.streams.min.session.timeout.ms=10000",
+            "group.streams.session.timeout.ms=10000"
+        );
+        await using var application = new WordCount(node.Bootstrap, protocol);
+        await application.PrepareAsync();
+        application.Start(1);
+        application.Start(2);
+        await application.RunUntilAsync(WordCount.Shared);
+        await application.KillAsync(1);
+        await application.RunUntilAsync(WordCount.Alone);
+        await node.RestartAsync(killed: true);
+        application.Start(1);
+        await application.RunUntilAsync(WordCount.Shared);
+        await application.CompleteAsync();
+    }
+}

@@ -1,0 +1,41 @@
+using LogCluster.Interop.Groups;
+using LogCluster.Interop.Processes;
+
+namespace LogCluster.Interop.Mixed;
+
+/// <summary>Coordinators of Apache Kafka and LogCluster load each other's records of a running streams group (KIP-1071).</summary>
+public sealed class MixedStreamsTests
+{
+    private const string Offsets = "__consumer_offsets";
+
+    [KafkaStreamsFact]
+    [Trait("Category", "Long")]
+    public async Task Members_keep_their_tasks_when_the_other_program_takes_over()
+    {
+        await using var cluster = await MixedCluster.StartAsync(NodeProgram.Kafka, NodeProgram.LogCluster, NodeProgram.LogCluster);
+        await KafkaTools.Run("features", "--bootstrap-server", cluster.Bootstrap, "upgrade", "--feature", "streams.version=1").RunAsync();
+        await using var application = new WordCount(cluster.Bootstrap, "streams");
+        await application.PrepareAsync();
+        await CoordinateOnAsync(cluster.Nodes[1]);
+        application.Start(1);
+        await HandOverAsync(cluster.Nodes[0], WordCount.Alone);
+        application.Start(2);
+        await HandOverAsync(cluster.Nodes[2], WordCount.Shared);
+        await application.CompleteAsync();
+
+        async Task HandOverAsync(MixedNode node, string state)
+        {
+            await application.RunUntilAsync(state);
+            var before = await application.DescribeMembersAsync();
+            await CoordinateOnAsync(node);
+            await application.RunUntilAsync(state);
+            Assert.Equal(before, await application.DescribeMembersAsync());
+        }
+
+        async Task CoordinateOnAsync(MixedNode node)
+        {
+            await cluster.MoveAsync([.. Enumerable.Range(0, 3).Select(index => (Offsets, index, new[] { node.Id }))]);
+            await cluster.LedByAsync(Offsets, node);
+        }
+    }
+}
