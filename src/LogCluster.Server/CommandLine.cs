@@ -50,7 +50,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
           --standalone                  this controller is the only voter at first; others join later
           --initial-controllers LIST    the first voters, ID@HOST:PORT:DIRECTORY-ID,... the same on every node
           --no-initial-controllers      this controller joins a quorum later
-          --release-version VERSION     the feature levels of this release of Kafka; 4.3 is the default, and the only one
+          --release-version VERSION     the feature levels of this release of Kafka; 3.3 to 4.4, which is the default
           --feature NAME=LEVEL          another level for one feature of the new cluster, such as transaction.version=1
           --add-scram USER              a first user of the new cluster, such as 'SCRAM-SHA-512=[name=admin,password=PASSWORD]'
           --ignore-formatted            accepts directories that are already formatted

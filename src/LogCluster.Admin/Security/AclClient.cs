@@ -46,13 +46,15 @@ public sealed class AclClient(Cluster cluster)
         var known = await FindPolicyAsync();
         var policy = known ?? new AccessPolicy(new HashSet<Principal>(), AllowsWithoutAcl: false);
         var set = new AclSet(acls);
-        var decision = policy.Decide(set, caller, operation, resource);
+        var decision = DecideAt(caller.Host);
         var others = acls.Select(acl => acl.Host)
             .Distinct(StringComparer.Ordinal)
-            .Where(host =>
-                host != Acl.Wildcard && policy.Decide(set, caller with { Host = host }, operation, resource).IsAllowed != decision.IsAllowed
-            );
+            .Where(host => host != Acl.Wildcard && DecideAt(host).IsAllowed != decision.IsAllowed);
         return new(decision, known is not null, [.. others.Order(StringComparer.Ordinal)]);
+
+        // The first address of a network stands for all of it.
+        AccessDecision DecideAt(string host) =>
+            policy.Decide(set, caller with { Host = AclSet.NetworkOf(host)?.BaseAddress.ToString() ?? host }, operation, resource);
     }
 
     private async Task<AccessPolicy?> FindPolicyAsync()

@@ -62,7 +62,15 @@ internal sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer aut
     private RequestRun StartRequest(PooledBuffer frame, Connection connection, Caller caller)
     {
         var reader = new WireReader(frame.Memory);
+        var ahead = reader;
         var header = RequestHeader.Read(ref reader);
+        // The header of an unknown API begins like any other.
+        if (reader.Error == WireError.UnsupportedVersion)
+        {
+            reader = ahead;
+            header = RequestHeader.Read(ref reader, RequestHeader.LowestVersion);
+        }
+
         if (reader.Failed)
             throw new InvalidFrameException($"The request header is malformed: {reader.Error}.");
         if (!_handlers.TryGetValue(header.RequestApiKey, out var handler))

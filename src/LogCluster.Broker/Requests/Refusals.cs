@@ -16,6 +16,10 @@ internal static partial class Refusals
         return fault.Message;
     }
 
-    [LoggerMessage(EventId = EventIds.RequestNotServed, Level = LogLevel.Warning, Message = "Refused {Api} of client {Client}: {Reason}")]
-    private static partial void LogRequestNotServed(ILogger logger, ApiKey api, string client, string? reason);
+    [LoggerMessage(
+        EventId = EventIds.RequestNotServed,
+        Level = LogLevel.Warning,
+        Message = "Refused {Request} of client {Remote}: {Reason}"
+    )]
+    private static partial void LogRequestNotServed(ILogger logger, ApiKey request, string remote, string? reason);
 }

@@ -3,7 +3,7 @@ namespace LogCluster.Core.Security;
 /// <summary>One rule: it allows or denies a principal at a host an operation on the resources of a pattern (KIP-11, KIP-290).</summary>
 /// <param name="Name">The literal name <c>*</c> stands for all resources of the type.</param>
 /// <param name="Principal">A name such as <c>User:alice</c>. <c>User:*</c> matches all users.</param>
-/// <param name="Host">A numeric address, or <c>*</c> for all.</param>
+/// <param name="Host">A numeric address, a network such as <c>10.0.0.0/8</c>, or <c>*</c> for all.</param>
 public sealed record Acl(
     ResourceType Type,
     string Name,

@@ -19,7 +19,13 @@ public static class ConfigRelations
         "controller.quorum.request.timeout.ms",
     ];
 
-    private static readonly string[] NeverEmpty = ["advertised.listeners", "group.consumer.assignors", "group.share.assignors"];
+    private static readonly string[] NeverEmpty =
+    [
+        "advertised.listeners",
+        "group.consumer.assignors",
+        "group.share.assignors",
+        "group.streams.assignors",
+    ];
     private static readonly string[] Codecs = ["offsets.topic.compression.codec", "share.coordinator.state.topic.compression.codec"];
     private static readonly (string Key, string[] Served)[] Assignors =
     [
@@ -37,6 +43,8 @@ public static class ConfigRelations
         ("replica.fetch.wait.max.ms", "replica.lag.time.max.ms"),
         ("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"),
         ("group.streams.num.standby.replicas", "group.streams.max.standby.replicas"),
+        ("group.streams.num.warmup.replicas", "group.streams.max.warmup.replicas"),
+        ("group.streams.min.task.offset.interval.ms", "group.streams.task.offset.interval.ms"),
         ("group.share.max.size", "group.share.max.share.sessions"),
         .. GroupKinds.SelectMany(kind => Ranges(kind, "heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms")),
         .. Ranges("share", "delivery.count.limit", "partition.max.record.locks", "record.lock.duration.ms"),
@@ -87,6 +95,8 @@ public static class ConfigRelations
             yield return $"{key} must not be empty. Remove it to get the default.";
         foreach (var (key, served) in Assignors.Where(kind => config.List(kind.Key).Any(name => !IsAmong(kind.Served, name))))
             yield return $"{Shown(key)} names a Java class of your own. Use {string.Join(" or ", served)}.";
+        if (GroupConfigs.HasDuplicates(config.List("group.streams.rack.aware.assignment.tags")))
+            yield return $"{Shown("group.streams.rack.aware.assignment.tags")} names a tag twice.";
         foreach (var key in Timers.Where(key => config.Int(key) < 1))
             yield return $"{Shown(key)} leaves the nodes no time to hear from each other.";
         foreach (var key in Codecs.Where(key => config.Int(key) is < 0 or > CodecIdMax))

@@ -1,7 +1,7 @@
 namespace LogCluster.Metadata.Configuration;
 
 /// <summary>
-/// Keys that real files have although Kafka 4.3's table lacks them. Kafka ignores every unknown key. A node ignores only these, so that a
+/// Keys that real files have although Kafka 4.4's table lacks them. Kafka ignores every unknown key. A node ignores only these, so that a
 /// typo stays an error.
 /// </summary>
 public static class ForeignKeys
@@ -36,29 +36,6 @@ public static class ForeignKeys
         "replica.lag.max.messages",
         "reserved.broker.max.id",
         "unstable.metadata.versions.enable",
-    ];
-
-    private static readonly string[] OfNewerVersions =
-    [
-        "errors.deadletterqueue.auto.create.topics.enable",
-        "errors.deadletterqueue.topic.name.prefix",
-        "group.consumer.assignor.offload.enable",
-        "group.share.assignor.offload.enable",
-        "group.share.dlq.manager.class.name",
-        "group.streams.acceptable.recovery.lag",
-        "group.streams.assignor.offload.enable",
-        "group.streams.assignors",
-        "group.streams.max.warmup.replicas",
-        "group.streams.min.task.offset.interval.ms",
-        "group.streams.num.warmup.replicas",
-        "group.streams.rack.aware.assignment.tags",
-        "group.streams.task.offset.interval.ms",
-        "group.streams.topology.description.plugin.class",
-        "log.remote.copy.lag.bytes",
-        "log.remote.copy.lag.ms",
-        "max.decompressed.message.bytes",
-        "sasl.oauthbearer.allow.unverified.audience",
-        "sasl.oauthbearer.allow.unverified.issuer",
     ];
 
     private static readonly string[] DynamicOnly =
@@ -115,12 +92,7 @@ public static class ForeignKeys
 
     /// <summary>True for a key that means something to another program, another version, a topic, or a single listener (KIP-103).</summary>
     public static bool Contains(string key) =>
-        OfOlderVersions
-            .Concat(OfNewerVersions)
-            .Concat(DynamicOnly)
-            .Concat(MessageLimitsOfClients)
-            .Concat(OfOtherParts)
-            .Contains(key, StringComparer.Ordinal)
+        OfOlderVersions.Concat(DynamicOnly).Concat(MessageLimitsOfClients).Concat(OfOtherParts).Contains(key, StringComparer.Ordinal)
         || ConfigTable.Find(ConfigScope.Topic, key) is not null
         || Prefixes.Any(prefix => key.StartsWith(prefix, StringComparison.Ordinal))
         || FindOfListener(key) is not null;

@@ -10,7 +10,7 @@ public static class GroupConfigs
 {
     /// <summary>The broker key that a group key falls back to, or null.</summary>
     public static string? SynonymOf(string key) =>
-        ConfigTable.Find(ConfigScope.Broker, $"group.{key}") is { } definition ? definition.Name : null;
+        key == "streams.assignor.name" ? "group.streams.assignors" : ConfigTable.Find(ConfigScope.Broker, $"group.{key}")?.Name;
 
     /// <summary>Null when every value is valid; otherwise one sentence in Kafka's words.</summary>
     public static string? Validate(NodeConfig node, IEnumerable<KeyValuePair<string, string>> values)
@@ -19,9 +19,7 @@ public static class GroupConfigs
         {
             if (ConfigTable.Find(ConfigScope.Group, key) is not { } definition)
                 return $"Unknown group config name: {Excerpt.Of(key)}";
-            if (key == "streams.assignor.name" && value.Trim() != "sticky")
-                return $"{key} must be sticky, the only assignor of streams groups.";
-            if (definition.Validate(value) is { } fault)
+            if ((definition.Validate(value) ?? FaultOfText(key, value.Trim())) is { } fault)
                 return fault;
         }
 
@@ -33,6 +31,18 @@ public static class GroupConfigs
 
         return FaultOfHeartbeatInterval(node, values);
     }
+
+    private static string? FaultOfText(string key, string value) =>
+        key switch
+        {
+            "streams.assignor.name" when value != "sticky" => $"{key} must be sticky, the only assignor of streams groups.",
+            "streams.rack.aware.assignment.tags" when HasDuplicates(ConfigDefinition.SplitList(value)) => $"{key} names a tag twice.",
+            "errors.deadletterqueue.topic.name" when value.StartsWith("__", StringComparison.Ordinal) =>
+                $"{key} must not begin with two underscores.",
+            _ => null,
+        };
+
+    internal static bool HasDuplicates(string[] names) => names.Distinct(StringComparer.Ordinal).Count() < names.Length;
 
     private static string? FaultOfLimits(NodeConfig node, string key, string value)
     {

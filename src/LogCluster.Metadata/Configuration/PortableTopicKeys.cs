@@ -9,7 +9,8 @@ namespace LogCluster.Metadata.Configuration;
 public static class PortableTopicKeys
 {
     /// <summary>
-    /// The keys that Kafka 4.3 describes. Any other key is read-only, so a new key of LogCluster needs no entry anywhere.
+    /// The keys that Kafka 4.3 describes. Any other key is read-only, so a mirror into 4.3 works, and a new key of LogCluster needs no
+    /// entry anywhere.
     /// </summary>
     private static readonly HashSet<string> OfKafka = new(StringComparer.Ordinal)
     {

@@ -158,7 +158,7 @@ internal sealed class AclArguments
         new("resource") { Description = $"TYPE/NAME, TYPE/PREFIX*, TYPE/* or cluster. The types: {WordsOf<ResourceType>()}." };
 
     public Option<string?> Host { get; } =
-        new("--host") { Description = "The numeric address of the client; any without it.", HelpName = "ADDRESS" };
+        new("--host") { Description = "The numeric address or network of the client; any without it.", HelpName = "ADDRESS" };
 
     public Option<bool> Deny { get; } = new("--deny") { Description = "An ACL that denies. It wins over all that allow." };
 
@@ -167,7 +167,7 @@ internal sealed class AclArguments
         var (resource, pattern) = ParseResource(context.Get(Target));
         var user = $"{ParseUser(context.Get(User))}";
         var host = context.Get(Host) ?? Acl.Wildcard;
-        if (host != Acl.Wildcard && !IPAddress.IsValid(host))
+        if (host != Acl.Wildcard && !IPAddress.IsValid(host) && AclSet.NetworkOf(host) is null)
             throw new WrongCommandLineException($"--host needs a numeric address: an ACL for {host} would match no client.");
         var permission = context.Get(Deny) ? PermissionType.Deny : PermissionType.Allow;
         return

@@ -128,7 +128,7 @@ internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<A
         if (field("prefix")?.GetBoolean() == true && resource.Name != Acl.Wildcard)
             pattern = PatternType.Prefixed;
         var host = field("host")?.GetString() ?? Acl.Wildcard;
-        if (host != Acl.Wildcard && !IPAddress.IsValid(host))
+        if (host != Acl.Wildcard && !IPAddress.IsValid(host) && AclSet.NetworkOf(host) is null)
             throw new FormatException($"the host {host} is no numeric address.");
         var permission = field("deny")?.GetBoolean() == true ? PermissionType.Deny : PermissionType.Allow;
         return from word in operations.EnumerateArray()
