@@ -11,6 +11,10 @@ internal static class AcceptedDifferences
     private const string NoShareGroups = "we do not support share groups, and the message says so";
     private const string NoAnonymousTokens = "our controllers refuse tokens to anonymous callers as brokers do";
     private const string OwnMessage = "our message names the exact fault";
+    private const string OwnWords = "we word the same error differently";
+    private const string NamedLimit = "our message names the broker's key for the limit, and Kafka's its value";
+    private const string JoinsAgain = "a member whose group is gone must join again, which UNKNOWN_MEMBER_ID makes it do";
+    private const string OldestAssignment = "we encode the same partitions in version 0, which every client reads";
     private const string OwnConfig = "we have our own keys, and defaults that let a node start without configuration";
 
     private const string DescribedOnce =
@@ -18,8 +22,19 @@ internal static class AcceptedDifferences
 
     private const string NoTransaction = "Kafka also returns ids that never had a transaction, as the longest ones";
 
+    private static readonly string[] NewestTopicKeys =
+    [
+        "errors.deadletterqueue.group.enable",
+        "max.decompressed.message.bytes",
+        "remote.copy.lag.bytes",
+        "remote.copy.lag.ms",
+    ];
+
     private static readonly Rule[] Rules =
     [
+        .. from api in new[] { ApiKey.CreateTopics, ApiKey.DescribeConfigs }
+        from key in NewestTopicKeys
+        select new Rule(api, "", $"[{key}].ReadOnly", "a mirror must not copy a key that a target of Kafka 4.3 refuses"),
         new(
             ApiKey.CreateTopics,
             "two that collide",
@@ -116,18 +131,6 @@ internal static class AcceptedDifferences
         new(ApiKey.DescribeTransactions, "what was added", "Partitions[", "Kafka returns partitions in no particular order"),
         new(ApiKey.DescribeTransactions, "transactions of many kinds", "#1]", DescribedOnce),
         new(ApiKey.DescribeTransactions, "transactions of many kinds", "TransactionStates.Count", DescribedOnce),
-        new(
-            ApiKey.UpdateFeatures,
-            "a l",
-            "ErrorMessage",
-            "we write metadata in one format, so only one level of metadata.version is supported"
-        ),
-        new(
-            ApiKey.UpdateFeatures,
-            "the metadata version away",
-            "ErrorMessage",
-            "we write metadata in one format, so only one level of metadata.version is supported"
-        ),
         new(ApiKey.AlterPartitionReassignments, "nothing", "ErrorMessage", "we return null instead of an empty message"),
         new(ApiKey.ControllerRegistration, "Controller", "ErrorMessage", "we return null instead of an empty message"),
         new(ApiKey.AddRaftVoter, "", "ErrorMessage", "our message does not repeat the ids of the clusters"),
@@ -139,6 +142,45 @@ internal static class AcceptedDifferences
         new(ApiKey.RenewDelegationToken, "Envelope", "", NoAnonymousTokens),
         new(ApiKey.ExpireDelegationToken, "Envelope", "", NoAnonymousTokens),
         new(ApiKey.DescribeDelegationToken, "Controller", "", NoAnonymousTokens),
+        new(ApiKey.UnregisterController, "the active controller", "ErrorMessage", OwnWords),
+        new(ApiKey.IncrementalAlterConfigs, "a session ", "ErrorMessage", NamedLimit),
+        new(ApiKey.IncrementalAlterConfigs, "a heartbeat above", "ErrorMessage", NamedLimit),
+        new(ApiKey.IncrementalAlterConfigs, "streams.", "ErrorMessage", OwnWords),
+        new(ApiKey.IncrementalAlterConfigs, "errors.", "ErrorMessage", OwnWords),
+        new(ApiKey.UpdateFeatures, "back to the former release, unsafely", "ErrorMessage", OwnWords),
+        new(ApiKey.ConsumerGroupHeartbeat, "", "ErrorMessage", OwnWords),
+        new(ApiKey.ConsumerGroupHeartbeat, "an unknown group", "ErrorCode", JoinsAgain),
+        new(
+            ApiKey.ConsumerGroupHeartbeat,
+            "the former epoch with its",
+            "Assignment",
+            "the member has missed a response, so we repeat its assignment"
+        ),
+        new(
+            ApiKey.OffsetFetch,
+            "consumer '', -1",
+            "Groups[",
+            "we take an empty member id without an epoch for no member, as a commit does"
+        ),
+        new(ApiKey.SyncGroup, "the classic member gets its part", "Assignment", OldestAssignment),
+        new(ApiKey.DescribeGroups, "classic again", "MemberAssignment", OldestAssignment),
+        new(ApiKey.StreamsGroupHeartbeat, "", "ErrorMessage", OwnWords),
+        new(ApiKey.StreamsGroupHeartbeat, "", "StatusDetail", OwnWords),
+        new(ApiKey.StreamsGroupHeartbeat, "an unknown group", "ErrorCode", JoinsAgain),
+        new(
+            ApiKey.StreamsGroupHeartbeat,
+            "",
+            "EndpointInformationEpoch",
+            "ours is an offset of the log, so that no new coordinator repeats one"
+        ),
+        .. from call in new[] { "the first keeps", "the second hears" }
+        select new Rule(
+            ApiKey.StreamsGroupHeartbeat,
+            call,
+            "PartitionsByUserEndpoint",
+            "we send the endpoints after every change of a member that has one"
+        ),
+        new(ApiKey.StreamsGroupTopologyDescriptionUpdate, "", "ErrorMessage", OwnWords),
         new(ApiKey.BrokerHeartbeat, "Controller", "ErrorCode", "we tell an unknown broker from one with a stale epoch"),
         new(ApiKey.AlterPartition, "Controller", "ErrorCode", "we check the broker also in a request without partitions"),
     ];

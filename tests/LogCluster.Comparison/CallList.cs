@@ -79,6 +79,21 @@ internal sealed class CallList
             }
         );
 
+    /// <summary>Gives each broker time for the background work of the last call, where no read shows its end.</summary>
+    public void Pause()
+    {
+        var last = _calls[^1];
+        _calls[^1] = last with
+        {
+            Run = async peer =>
+            {
+                var response = await last.Run(peer);
+                await Task.Delay(TimeSpan.FromSeconds(1));
+                return response;
+            },
+        };
+    }
+
     public void End(string key, string name)
     {
         var begun = _calls.FindLast(call => call.Begins == key)!;

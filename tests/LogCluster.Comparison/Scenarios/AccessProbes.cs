@@ -71,12 +71,24 @@ internal sealed class AccessProbes(string name, Uuid topicId)
                     Groups = [new() { GroupId = name, Topics = [new() { TopicId = topicId, PartitionIndexes = [0] }] }],
                 }
             ),
+            Of(1, new ConsumerGroupHeartbeatRequest { GroupId = name, SubscribedTopicNames = [name] }),
+            Of(1, new ConsumerGroupDescribeRequest { GroupIds = [name] }),
+            Of(
+                1,
+                new StreamsGroupHeartbeatRequest
+                {
+                    GroupId = name,
+                    Topology = new() { Subtopologies = [new() { SourceTopics = [name] }] },
+                }
+            ),
+            Of(1, new StreamsGroupDescribeRequest { GroupIds = [name] }),
+            Of(0, new StreamsGroupTopologyDescriptionUpdateRequest { GroupId = name, MemberId = "none" }),
             Of(5, new ListGroupsRequest()),
             Of(6, new DescribeGroupsRequest { Groups = [name], IncludeAuthorizedOperations = true }),
             Of(4, Describe(Group, name, keys: ["none"]), "of a group"),
             Of(1, Alter(Group, name).With(request => request.ValidateOnly = true), "of a group"),
             Of(0, new OffsetDeleteRequest { GroupId = name, Topics = [new() { Name = name, Partitions = [new()] }] }),
-            Of(2, new DeleteGroupsRequest { GroupsNames = [name] }),
+            Of(3, new DeleteGroupsRequest { GroupsNames = [name] }),
         ];
 
     private AccessProbe[] OfTransactions =>
@@ -127,6 +139,16 @@ internal sealed class AccessProbes(string name, Uuid topicId)
                     Topics = [new() { Name = name, Partitions = [new()] }],
                 }
             ),
+            Of(
+                6,
+                new TxnOffsetCommitRequest
+                {
+                    TransactionalId = name,
+                    ProducerId = NoProducer,
+                    GroupId = name,
+                    Topics = [new() { TopicId = topicId, Partitions = [new()] }],
+                }
+            ),
             Of(3, new EndTxnRequest { TransactionalId = name, ProducerId = NoProducer }),
             Of(
                 1,
@@ -165,6 +187,7 @@ internal sealed class AccessProbes(string name, Uuid topicId)
             Of(0, new ListPartitionReassignmentsRequest { Topics = [new() { Name = name, PartitionIndexes = [0] }] }),
             Of(2, new UpdateFeaturesRequest { ValidateOnly = true }),
             Of(0, new UnregisterBrokerRequest { BrokerId = NoNode }),
+            Of(0, new UnregisterControllerRequest { ControllerId = NoNode }),
             Of(2, new DescribeQuorumRequest { Topics = [new() { TopicName = name, Partitions = [new()] }] }),
             Of(0, new AddRaftVoterRequest { ClusterId = OtherCluster }),
             Of(0, new RemoveRaftVoterRequest { ClusterId = OtherCluster }),

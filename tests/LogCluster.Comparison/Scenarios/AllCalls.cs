@@ -12,6 +12,9 @@ internal static class AllCalls
         "log.retention.hours=100",
         "auto.create.topics.enable=false",
         "group.initial.rebalance.delay.ms=0",
+        "group.consumer.assignment.interval.ms=0",
+        "group.streams.assignment.interval.ms=0",
+        "group.streams.initial.rebalance.delay.ms=0",
         "transaction.abort.timed.out.transaction.cleanup.interval.ms=100",
     ];
 
@@ -39,6 +42,8 @@ internal static class AllCalls
         TransactionRecordCalls.Add(calls);
         TransactionOffsetCalls.Add(calls);
         TransactionAdminCalls.Add(calls);
+        ConsumerGroupCalls.Add(calls);
+        StreamsGroupCalls.Add(calls);
         DeleteTopicsCalls.Add(calls);
         QuotaCalls.Add(calls);
         return calls.Calls;

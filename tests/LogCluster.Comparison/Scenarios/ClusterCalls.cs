@@ -3,7 +3,9 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Comparison.Scenarios;
 
-/// <summary>DescribeCluster, DescribeQuorum, FindCoordinator, InitProducerId, UnregisterBroker.</summary>
+/// <summary>
+/// DescribeCluster, DescribeQuorum, FindCoordinator, InitProducerId, UnregisterBroker, UnregisterController, ApiVersions.
+/// </summary>
 internal static class ClusterCalls
 {
     public static void Add(CallList calls)
@@ -67,6 +69,20 @@ internal static class ClusterCalls
         calls.Add("an empty transactional id", 4, new InitProducerIdRequest { TransactionalId = "", TransactionTimeoutMs = 1_000 });
         calls.Add("a broker that is not registered", 0, new UnregisterBrokerRequest { BrokerId = 77 });
         calls.Add("no broker at all", 0, new UnregisterBrokerRequest { BrokerId = -1 });
+        calls.Add("a controller that is not registered", 0, new UnregisterControllerRequest { ControllerId = 77 });
+        calls.Add("the active controller", 0, new UnregisterControllerRequest { ControllerId = 1 });
+        foreach (var (cluster, node) in new[] { ("another", 1), ("another", -1), (null, 1) })
+            calls.Add(
+                $"cluster '{cluster}' and node {node}",
+                5,
+                new ApiVersionsRequest
+                {
+                    ClientSoftwareName = "compare",
+                    ClientSoftwareVersion = "1",
+                    ClusterId = cluster,
+                    NodeId = node,
+                }
+            );
     }
 
     private static DescribeQuorumRequest Quorum(string topic, int partition) =>

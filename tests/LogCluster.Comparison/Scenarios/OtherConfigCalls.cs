@@ -41,6 +41,18 @@ internal static class OtherConfigCalls
         calls.Add("a session below the broker's least", 1, Alter(Group, "g", ("consumer.session.timeout.ms", Set, "10")));
         calls.Add("a session above the broker's most", 1, Alter(Group, "g", ("consumer.session.timeout.ms", Set, "1000000")));
         calls.Add("a heartbeat above the session", 1, Alter(Group, "g", ("consumer.heartbeat.interval.ms", Set, "100000")));
+        foreach (
+            var (key, value) in new[]
+            {
+                ("streams.num.standby.replicas", "3"),
+                ("streams.num.warmup.replicas", "21"),
+                ("streams.task.offset.interval.ms", "1"),
+                ("streams.assignor.name", "none"),
+                ("streams.rack.aware.assignment.tags", "a,a"),
+                ("errors.deadletterqueue.topic.name", "__a"),
+            }
+        )
+            calls.Add($"{key} of {value}", 1, Alter(Group, "g", (key, Set, value)));
         calls.Add("set for a group of an empty name", 1, Alter(Group, "", ("consumer.session.timeout.ms", Set, "50000")));
         calls.Add("replaced for a group", 2, Replace(Group, "g2", ("share.session.timeout.ms", "50000")));
         calls.Add("that group", 4, Describe(Group, "g2"));

@@ -19,9 +19,9 @@ internal static class Requests
     public const sbyte Subtract = 3;
 
     /// <summary>Changes a request that a short method has built.</summary>
-    public static T With<T>(this T request, Action<T> change)
+    public static T With<T>(this T request, Action<T>? change)
     {
-        change(request);
+        change?.Invoke(request);
         return request;
     }
 

@@ -180,6 +180,7 @@ internal static class TransactionRequests
                     .Select(topic => new TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
                     {
                         Name = topic.Key,
+                        TopicId = peer.TopicId(topic.Key),
                         Partitions =
                         [
                             .. topic.Select(offset => new TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition
