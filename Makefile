@@ -119,10 +119,10 @@ chaos: setup-test server ## injects faults into three nodes under stock clients,
 	@$(if $(BUILT),,for project in LogCluster.Chaos $(if $(MISTAKE),LogCluster.MistakenNode); do $(DOTNET) build chaos-tests/$$project -c Release -v quiet --nologo || exit 1; done)
 	@CHAOS_MISTAKE=$(MISTAKE) chaos-tests/run $(if $(SCENARIO),--scenario $(SCENARIO)) $(if $(SEED),--seed $(SEED)) $(if $(HOURS),--hours $(HOURS)) $(if $(KAFKA),--kafka yes)
 
-compare: server ## makes admin, group and transaction calls to the node and to Apache Kafka, and prints the differences; needs KAFKA_HOME or ../shared/peers/kafka
+compare: server ## makes admin, group and transaction calls to the node and to Apache Kafka, and prints the differences; needs KAFKA_HOME or ../shared/peers/kafka-4.4
 	@tests/setup/compare $(CONFIGURATION)
 
-bench: setup-test server ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if there is KAFKA_HOME or ../shared/peers/kafka; see bench/RESULTS.md
+bench: setup-test server ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if there is KAFKA_HOME or ../shared/peers/kafka-4.4; see bench/RESULTS.md
 	@bench/run $(ARGS)
 
 $(CSHARPIER):

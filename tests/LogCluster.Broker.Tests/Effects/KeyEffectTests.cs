@@ -9,7 +9,13 @@ namespace LogCluster.Broker.Tests.Effects;
 /// <summary>Each served key has its effect after a first start, after a restart and, if it is dynamic, after a change.</summary>
 public sealed class KeyEffectTests
 {
-    private static readonly KeyEffect[] Effects = [.. LogEffects.All, .. BrokerEffects.All, .. CoordinatorEffects.All];
+    private static readonly KeyEffect[] Effects =
+    [
+        .. LogEffects.All,
+        .. BrokerEffects.All,
+        .. CoordinatorEffects.All,
+        .. ModernGroupEffects.All,
+    ];
 
     /// <summary>
     /// Keys that decide whether a node starts at all, or that need a real process or real sockets, and the tests that have them.
@@ -108,6 +114,7 @@ public sealed class KeyEffectTests
                 "delegation.token.expiry.check.interval.ms",
             ]
         ),
+        ("LogCluster.Broker.Tests/Effects/TuningKeyTests.cs", ["group.consumer.regex.refresh.interval.ms"]),
         ("LogCluster.Storage.Tests/Disk/DiskJobsTests.cs", ["num.recovery.threads.per.data.dir"]),
         ("LogCluster.Broker.Tests/Cluster/RestoredBackupTests.cs", ["logcluster.restore.from.controller"]),
         ("LogCluster.Broker.Tests/Failures/StalledDiskTests.cs", ["log.dir.failure.timeout.ms"]),
@@ -131,6 +138,8 @@ public sealed class KeyEffectTests
 
     public static TheoryData<string, string> DynamicKeys =>
         Rows(effect => ConfigTable.Find(ConfigScope.Broker, effect.Key) is { } key && !DynamicBrokerConfigs.IsReadOnly(key));
+
+    public static TheoryData<string, string> GroupKeys => Rows(effect => GroupKeyOf(effect) is not null);
 
     public static TheoryData<string, string> TopicKeys => Rows(effect => TopicKeyOf(effect) is not null);
 
@@ -168,6 +177,17 @@ public sealed class KeyEffectTests
         AssertEffect(effect, before, created);
     }
 
+    [Theory]
+    [MemberData(nameof(GroupKeys))]
+    public void A_value_of_a_group_has_its_effect(string key, string value)
+    {
+        var effect = Find(key, value);
+        using var trial = new Trial(effect.Replicas, effect.Others);
+        var before = trial.Observe(effect.Probe);
+        trial.OfNewGroups = (GroupKeyOf(effect)!, value);
+        AssertEffect(effect, before, trial);
+    }
+
     /// <summary>The rows write again after the restart. Here the state must outlive the start.</summary>
     [Fact]
     public void A_restart_keeps_a_producer_that_only_the_default_would_expire()
@@ -201,7 +221,7 @@ public sealed class KeyEffectTests
         }
 
         var tested = Effects
-            .SelectMany(effect => new[] { effect.Key, TopicKeyOf(effect) })
+            .SelectMany(effect => new[] { effect.Key, TopicKeyOf(effect), GroupKeyOf(effect) })
             .Concat(TuningKeyTests.Keys)
             .Concat(TestedElsewhere.SelectMany(entry => entry.Keys));
         var missing = ConfigTable.All.Where(key => key.HasEffect).Select(key => key.Name).Except(tested, StringComparer.Ordinal).ToList();
@@ -218,6 +238,9 @@ public sealed class KeyEffectTests
     }
 
     private static KeyEffect Find(string key, string value) => Effects.Single(effect => effect.Key == key && effect.Value == value);
+
+    private static string? GroupKeyOf(KeyEffect effect) =>
+        ConfigTable.Of(ConfigScope.Group).FirstOrDefault(key => GroupConfigs.SynonymOf(key.Name) == effect.Key)?.Name;
 
     private static string? TopicKeyOf(KeyEffect effect) =>
         ConfigTable.Of(ConfigScope.Topic).FirstOrDefault(key => (key.Synonyms is [var first, ..] ? first : key.Name) == effect.Key)?.Name;

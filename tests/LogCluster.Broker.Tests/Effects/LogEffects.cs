@@ -12,6 +12,7 @@ internal static class LogEffects
 
     public static IEnumerable<KeyEffect> All =>
         [
+            new("max.decompressed.message.bytes", "1000", trial => ErrorOfAsync(trial, Batches.Compressed(2000)), ErrorCode.InvalidRecord),
             new("message.max.bytes", "1000", trial => ErrorOfAsync(trial, Batches.OfSize(2000)), ErrorCode.MessageTooLarge),
             new(
                 "log.message.timestamp.type",

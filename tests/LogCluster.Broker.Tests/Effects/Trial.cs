@@ -43,6 +43,9 @@ internal sealed class Trial : IDisposable
 
     public TestCluster Cluster { get; }
 
+    /// <summary>A setting that probes give to each group that they create.</summary>
+    public (string Key, string Value)? OfNewGroups { get; set; }
+
     public SimulatedNode Machine => Cluster.Machine(1);
 
     /// <summary>By the clock of node 1.</summary>

@@ -76,6 +76,36 @@ public sealed class TuningKeyTests
     public void A_change_of_the_number_of_fetchers_changes_the_course_of_a_cluster() =>
         Assert.NotEqual(Run([], ("num.replica.fetchers", "1")), Run([], ("num.replica.fetchers", "3")));
 
+    [Fact]
+    public void The_interval_for_regular_expressions_changes_the_course_of_a_group()
+    {
+        Assert.Equal(Events("600000"), Events("500000"));
+        Assert.NotEqual(Events("600000"), Events("10000"));
+
+        static long Events(string intervalMs)
+        {
+            using var broker = new TestBroker(("group.consumer.regex.refresh.interval.ms", intervalMs));
+            broker.Run(async connection =>
+            {
+                await connection.FindCoordinatorAsync("g");
+                var join = new ConsumerGroupHeartbeatRequest
+                {
+                    GroupId = "g",
+                    MemberId = "m",
+                    RebalanceTimeoutMs = 1,
+                    SubscribedTopicRegex = "t",
+                    TopicPartitions = [],
+                };
+                for (var i = 0; i < 3; i++)
+                {
+                    await connection.CallAsync(join, version: 1);
+                    await broker.Delay(TimeSpan.FromSeconds(11));
+                }
+            });
+            return broker.World.EventCount;
+        }
+    }
+
     private static Course Baseline(string[] settings) => Baselines.GetOrAdd(string.Join(' ', settings), _ => Run(settings));
 
     private static Course Run(string[] settings, params (string Key, string Value)[] changes)

@@ -59,15 +59,18 @@ public sealed class DirectoryFormatterTests
         string[] features = ["transaction.version=1", "eligible.leader.replicas.version=0", "group.version=0", "kraft.version=1"];
         Format(new FormatRequest(Cluster, IsStandalone: true) { ReleaseVersion = "4.3-IV0", Features = features });
         var levels = BootstrapFile.Read(_disk, "/d", new QuorumRecords())!.Cast<FeatureLevelRecord>();
-        Assert.Equal(["metadata.version=30", "transaction.version=1"], levels.Select(level => $"{level.Name}={level.FeatureLevel}"));
+        Assert.Equal(
+            ["metadata.version=30", "share.version=1", "streams.version=1", "transaction.version=1"],
+            levels.Select(level => $"{level.Name}={level.FeatureLevel}")
+        );
     }
 
     [Theory]
-    [InlineData("4.4", "transaction.version=2", "only the metadata of 4.3")]
-    [InlineData("4.30", "transaction.version=2", "only the metadata of 4.3")]
+    [InlineData("4.5", "transaction.version=2", "3.3 to 4.4")]
+    [InlineData("4.30", "transaction.version=2", "3.3 to 4.4")]
     [InlineData("4.3.1", "transaction.version=3", "levels 0 to 2")]
-    [InlineData(null, "metadata.version=29", "only level 30")]
-    [InlineData(null, "group.version=1", "only level 0")]
+    [InlineData(null, "metadata.version=6", "levels 7 to 33")]
+    [InlineData(null, "group.version=2", "levels 0 to 1")]
     [InlineData(null, "kraft.version=0", "controller.quorum.voters")]
     [InlineData(null, "transactions.version=1", "the features are")]
     [InlineData(null, "transaction.version", "NAME=LEVEL")]

@@ -18,10 +18,10 @@ public sealed class UnsupportedLevelTests
     private const string Segment = $"{Directory}/00000000000000000000.log";
 
     [Theory]
-    [InlineData(1, "metadata.version", 33, "metadata.version 33 (this node: 30)")]
-    [InlineData(3, "metadata.version", 33, "metadata.version 33 (this node: 30)")]
-    [InlineData(1, "metadata.version", 21, "metadata.version 21 (this node: 30)")]
-    [InlineData(1, "share.version", 2, "share.version 2 (this node: 0)")]
+    [InlineData(1, "metadata.version", 34, "metadata.version 34 (this node: 33)")]
+    [InlineData(3, "metadata.version", 34, "metadata.version 34 (this node: 33)")]
+    [InlineData(1, "metadata.version", 6, "metadata.version 6 (this node: 33)")]
+    [InlineData(1, "share.version", 3, "share.version 3 (this node: 2)")]
     public void A_voter_stops_before_it_writes(int count, string feature, short level, string named)
     {
         using var cluster = StoppedCluster(count, (feature, level));
@@ -32,20 +32,20 @@ public sealed class UnsupportedLevelTests
 
     /// <summary>Their logs may be outdated, so they must hear from a leader first.</summary>
     [Theory]
-    [InlineData("group.version", 1)]
+    [InlineData("group.version", 2)]
     [InlineData("later.version", 1)]
     public void The_nodes_of_a_cluster_name_a_level_that_could_be_lowered(string feature, short level)
     {
         using var cluster = StoppedCluster(3, (feature, level));
         var first = Task.WhenAny(cluster.Begin(1), cluster.Begin(2), cluster.Begin(3)).Unwrap();
         var failure = Assert.Throws<FeatureLevelException>(() => cluster.World.RunUntil(first, TimeSpan.FromSeconds(20), "The start"));
-        Assert.Contains($"downgrade --feature {feature}=0", failure.Message, StringComparison.Ordinal);
+        Assert.Contains($"downgrade --feature {feature}={level - 1}", failure.Message, StringComparison.Ordinal);
     }
 
     [Fact]
     public void A_level_that_was_lowered_while_the_node_was_away_does_not_stop_it()
     {
-        using var cluster = StoppedCluster(3, ("group.version", 1));
+        using var cluster = StoppedCluster(3, ("group.version", 2));
         Append(cluster.Machine(1), ("group.version", 0));
         Append(cluster.Machine(2), ("group.version", 0));
         cluster.StartAll();
@@ -60,11 +60,11 @@ public sealed class UnsupportedLevelTests
         using var cluster = TestCluster.Unstarted(1);
         var disk = cluster.Machine(1).Disk;
         disk.CreateDirectoryDurably(Directory);
-        BootstrapFile.Write(disk, "/", new QuorumRecords(), [("metadata.version", 33)]);
+        BootstrapFile.Write(disk, "/", new QuorumRecords(), [("metadata.version", 34)]);
         disk.ReplaceFile(file, disk.ReadAllBytes("/bootstrap.checkpoint"));
         var failure = Assert.Throws<FeatureLevelException>(() => cluster.Start(1));
         Assert.Contains(
-            "formatted with metadata.version 33, but supports only metadata.version 30",
+            "formatted with metadata.version 34, but supports only metadata.version 33",
             failure.Message,
             StringComparison.Ordinal
         );

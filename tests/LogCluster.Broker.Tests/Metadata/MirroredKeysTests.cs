@@ -10,7 +10,7 @@ namespace LogCluster.Broker.Tests.Metadata;
 public sealed class MirroredKeysTests
 {
     [Fact]
-    public void Only_keys_that_kafka_does_not_know_are_read_only()
+    public void Only_keys_that_kafka_4_3_does_not_know_are_read_only()
     {
         using var broker = new TestBroker();
         broker.Run(async connection =>
@@ -21,7 +21,14 @@ public sealed class MirroredKeysTests
                 Resources = [new() { ResourceType = ConfigResource.TopicType, ResourceName = "t" }],
             };
             var described = (await connection.CallAsync(request, version: 4)).Results[0].Configs;
-            string[] readOnly = ["flush.policy", "remote.copy.lag.ms"];
+            string[] readOnly =
+            [
+                "errors.deadletterqueue.group.enable",
+                "flush.policy",
+                "max.decompressed.message.bytes",
+                "remote.copy.lag.bytes",
+                "remote.copy.lag.ms",
+            ];
             Assert.Equal(readOnly, described.Where(config => config.ReadOnly).Select(config => config.Name));
             Assert.Equal(readOnly, created.Topics[0].Configs!.Where(config => config.ReadOnly).Select(config => config.Name));
             Assert.Equal("0", described.Single(config => config.Name == "remote.copy.lag.ms").Value);
@@ -30,7 +37,7 @@ public sealed class MirroredKeysTests
 
     [Theory]
     [InlineData("errors.deadletterqueue.group.enable", "false", "maybe")]
-    [InlineData("max.decompressed.message.bytes", "2147483639", "1000")]
+    [InlineData("max.decompressed.message.bytes", "1000", "0")]
     [InlineData("remote.copy.lag.bytes", "-1", "-2")]
     [InlineData("remote.copy.lag.ms", "0", "-2")]
     [InlineData("message.downconversion.enable", "true", "1")]

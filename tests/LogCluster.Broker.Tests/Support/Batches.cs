@@ -51,6 +51,9 @@ internal static class Batches
     /// <summary>One record of about so many bytes.</summary>
     public static byte[] OfSize(int valueBytes) => Of(new string('x', valueBytes));
 
+    public static byte[] Compressed(int valueBytes) =>
+        Build(new RecordBatchBuilder { Codec = CompressionCodec.Gzip }, [new string('x', valueBytes)], FirstTimestampMs);
+
     private static byte[] Build(RecordBatchBuilder builder, string[] values, long timestampMs)
     {
         using (builder)

@@ -6,7 +6,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Versions;
 
-/// <summary>ApiVersions 0-4, and that the node does what it announces.</summary>
+/// <summary>ApiVersions 0-5, and that the node does what it announces.</summary>
 public sealed class ApiVersionsTests
 {
     private static ApiVersionsRequest Ask(short version, string name = "test", string softwareVersion = "1.0") =>
@@ -88,6 +88,10 @@ public sealed class ApiVersionsTests
                     79,
                     80,
                     81,
+                    88,
+                    89,
+                    93,
+                    94,
                 ],
                 answer.ApiKeys.Select(api => (int)api.ApiKey)
             );
@@ -96,12 +100,29 @@ public sealed class ApiVersionsTests
             // A minimum of 0 is not for clients before version 4: they take it for a mistake.
             Assert.Equal(
                 version >= 4
-                    ? ["eligible.leader.replicas.version", "kraft.version", "metadata.version", "transaction.version"]
+                    ?
+                    [
+                        "eligible.leader.replicas.version",
+                        "group.version",
+                        "kraft.version",
+                        "metadata.version",
+                        "share.version",
+                        "streams.version",
+                        "transaction.version",
+                    ]
                     : ["metadata.version"],
                 answer.SupportedFeatures.Select(feature => feature.Name)
             );
             Assert.Equal(
-                [("eligible.leader.replicas.version", 1), ("kraft.version", 1), ("metadata.version", 30), ("transaction.version", 2)],
+                [
+                    ("eligible.leader.replicas.version", 1),
+                    ("group.version", 1),
+                    ("kraft.version", 1),
+                    ("metadata.version", 33),
+                    ("share.version", 2),
+                    ("streams.version", 1),
+                    ("transaction.version", 2),
+                ],
                 answer.FinalizedFeatures.Select(feature => (feature.Name, (int)feature.MaxVersionLevel))
             );
             Assert.True(answer.FinalizedFeaturesEpoch > 0);
@@ -132,7 +153,7 @@ public sealed class ApiVersionsTests
     }
 
     [Theory]
-    [InlineData(5)]
+    [InlineData(6)]
     [InlineData(short.MaxValue)]
     [InlineData(-1)]
     public void An_unknown_version_gets_a_response_of_version_0_with_the_supported_versions(short version)
@@ -149,7 +170,7 @@ public sealed class ApiVersionsTests
             );
             Assert.Equal(ErrorCode.UnsupportedVersion, answer.ErrorCode);
             var only = Assert.Single(answer.ApiKeys);
-            Assert.Equal((18, 0, 4), (only.ApiKey, only.MinVersion, only.MaxVersion));
+            Assert.Equal((18, 0, 5), (only.ApiKey, only.MinVersion, only.MaxVersion));
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(Ask(4), version: 4)).ErrorCode);
         });
     }
@@ -205,6 +226,31 @@ public sealed class ApiVersionsTests
                 await connection.SendRawAsync(key, version, rest);
                 Assert.Null(await connection.ReceiveRawAsync());
                 Assert.Equal(ErrorCode.None, (await other.CallAsync(Ask(4), version: 4)).ErrorCode);
+            }
+        });
+    }
+
+    [Fact]
+    public void A_client_that_expects_another_node_must_bootstrap_again()
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            var own = (await connection.CallAsync(new DescribeClusterRequest(), version: 0)).ClusterId;
+            foreach (
+                var (cluster, node, expected) in new[]
+                {
+                    (own, 1, ErrorCode.None),
+                    (own, 2, ErrorCode.RebootstrapRequired),
+                    ("other", 1, ErrorCode.RebootstrapRequired),
+                    (own, -1, ErrorCode.InvalidRequest),
+                    (null, 1, ErrorCode.InvalidRequest),
+                }
+            )
+            {
+                var request = Ask(5);
+                (request.ClusterId, request.NodeId) = (cluster, node);
+                Assert.Equal(expected, (await connection.CallAsync(request, version: 5)).ErrorCode);
             }
         });
     }

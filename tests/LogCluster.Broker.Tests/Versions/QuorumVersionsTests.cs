@@ -56,12 +56,12 @@ public sealed class QuorumVersionsTests
                 return await connection.CallAsync(new UpdateFeaturesRequest { FeatureUpdates = [update] }, version);
             }
 
-            var confirmed = await UpdateAsync("metadata.version", 30);
+            var confirmed = await UpdateAsync("metadata.version", 33);
             Assert.Equal((ErrorCode.None, version < 2 ? 1 : 0), (confirmed.ErrorCode, confirmed.Results.Count));
             foreach (
                 var (feature, level, down) in new[]
                 {
-                    ("metadata.version", 31, false),
+                    ("metadata.version", 34, false),
                     ("metadata.version", 29, false),
                     ("metadata.version", 29, true),
                     ("metadata.version", -1, false),

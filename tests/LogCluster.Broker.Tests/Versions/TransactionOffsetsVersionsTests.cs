@@ -52,15 +52,22 @@ public sealed class TransactionOffsetsVersionsTests
         using var broker = Start();
         broker.Run(async connection =>
         {
-            async Task<ErrorCode> CommitAsync(TransactionalProducer sender, string topic = "t", string group = "g") =>
-                (await connection.CallAsync(Commit(sender, group, topic, 7), version)).Topics[0].Partitions[0].ErrorCode;
+            var id = await connection.CreateTopicAsync("t");
+            async Task<ErrorCode> CommitAsync(TransactionalProducer sender, string topic = "t", string group = "g")
+            {
+                var request = Commit(sender, group, topic, 7);
+                request.Topics[0].TopicId = topic == "t" ? id : Uuid.Random(new Random(1));
+                return (await connection.CallAsync(request, version)).Topics[0].Partitions[0].ErrorCode;
+            }
 
-            await connection.CreateTopicAsync("t");
             var producer = await connection.InitAsync("tx");
             Assert.Equal(ErrorCode.NotCoordinator, await CommitAsync(producer));
             await connection.FindCoordinatorAsync("g");
             Assert.Equal(ErrorCode.InvalidGroupId, await CommitAsync(producer, group: ""));
-            Assert.Equal(ErrorCode.UnknownTopicOrPartition, await CommitAsync(producer, topic: "none"));
+            Assert.Equal(
+                version >= 6 ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition,
+                await CommitAsync(producer, topic: "none")
+            );
             Assert.Equal(ErrorCode.InvalidProducerEpoch, await CommitAsync(producer with { ProducerEpoch = 4 }));
             Assert.Equal(ErrorCode.InvalidProducerIdMapping, await CommitAsync(producer with { TransactionalId = "other" }));
             if (version < 5)

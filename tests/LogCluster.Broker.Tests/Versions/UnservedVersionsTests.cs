@@ -11,11 +11,16 @@ public sealed class UnservedVersionsTests
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
-    public void Consumer_groups_of_the_new_protocol_are_rejected(short version)
+    public void Consumer_groups_of_the_new_protocol_are_rejected_at_level_0(short version)
     {
         using var broker = new TestBroker();
         broker.Run(async connection =>
         {
+            await connection.CallAsync(
+                new UpdateFeaturesRequest { FeatureUpdates = [new() { Feature = "group.version", UpgradeType = 2 }] },
+                version: 2
+            );
+            await broker.Delay(TimeSpan.FromSeconds(1));
             var heartbeat = await connection.CallAsync(
                 new ConsumerGroupHeartbeatRequest
                 {
@@ -26,6 +31,8 @@ public sealed class UnservedVersionsTests
                 version
             );
             Assert.Equal(ErrorCode.UnsupportedVersion, heartbeat.ErrorCode);
+            Assert.Contains("group.version", heartbeat.ErrorMessage, StringComparison.Ordinal);
+            Assert.Single(broker.Log, entry => entry.EventId == EventIds.RequestNotServed);
             var described = await connection.CallAsync(new ConsumerGroupDescribeRequest { GroupIds = ["a", "b"] }, version);
             Assert.Equal(
                 [("a", ErrorCode.UnsupportedVersion), ("b", ErrorCode.UnsupportedVersion)],

@@ -32,8 +32,7 @@ public sealed partial class PageCommandsTests : IDisposable
         "helm uninstall mine",
         "kubectl delete pvc -l app.kubernetes.io/instance=mine",
         // It needs a cluster of Kafka.
-        "kafka-features.sh --bootstrap-server HOST:PORT downgrade --feature group.version=0 --feature share.version=0 --feature "
-            + "streams.version=0",
+        "kafka-features.sh --bootstrap-server HOST:PORT downgrade --feature share.version=0",
     ];
 
     private static readonly string[] Clients = ["logctl", "kcat", "curl"];

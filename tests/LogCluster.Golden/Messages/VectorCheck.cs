@@ -63,6 +63,13 @@ public static class VectorCheck
             GroupRecordFrame.WriteValue(writer, value, vector.Version);
             unframed = GroupRecordFrame.ReadValue(value.RecordType, framed, out version, out _);
         }
+        else if (vector.Kind == "coordinator-key")
+        {
+            // A key follows the type of its record, not its version.
+            writer.WriteInt16(vector.Line.GetProperty("apiKey").GetInt16());
+            read.Write(writer, vector.Version);
+            (unframed, version) = (read, vector.Version);
+        }
         else
         {
             type.WriteFramed(writer, read, vector.Version);

@@ -8,17 +8,6 @@ internal sealed class KafkaProcess : IAsyncDisposable
 {
     private const string Started = "Kafka Server started";
 
-    /// <summary>In a mixed cluster, features that LogCluster does not support must stay off.</summary>
-    private static readonly string[] NoOtherFeatures =
-    [
-        "--feature",
-        "group.version=0",
-        "--feature",
-        "share.version=0",
-        "--feature",
-        "streams.version=0",
-    ];
-
     private static readonly TimeSpan StartPatience = TimeSpan.FromMinutes(3);
 
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-kafka-").FullName;
@@ -78,9 +67,9 @@ internal sealed class KafkaProcess : IAsyncDisposable
         );
     }
 
-    /// <summary>Runs <c>kafka-storage format</c>. Features that LogCluster does not support stay off.</summary>
+    /// <summary>Runs <c>kafka-storage format</c>. </summary>
     public Task FormatAsync(string clusterId, params string[] options) =>
-        KafkaTools.Run("storage", ["format", "-t", clusterId, "-c", Properties, .. NoOtherFeatures, .. options]).RunAsync();
+        KafkaTools.Run("storage", ["format", "-t", clusterId, "-c", Properties, .. options]).RunAsync();
 
     /// <summary>Starts or restarts the node. Completes when it is ready.</summary>
     public async Task StartAsync()

@@ -31,7 +31,10 @@ internal sealed class MixedCluster : IAsyncDisposable
     public string Bootstrap => string.Join(',', Nodes.Select(node => node.Bootstrap));
 
     /// <summary>Formats the nodes with Kafka's program, starts each with the given program, and creates the topic.</summary>
-    public static async Task<MixedCluster> StartAsync(params NodeProgram[] programs)
+    public static Task<MixedCluster> StartAsync(params NodeProgram[] programs) => StartAsync(kafkaScript: null, programs);
+
+    /// <param name="kafkaScript">See <see cref="MixedNode.KafkaScript"/>.</param>
+    public static async Task<MixedCluster> StartAsync(string? kafkaScript, params NodeProgram[] programs)
     {
         var directory = Directory.CreateTempSubdirectory("logcluster-mixed-").FullName;
         int[] controllers = [.. Enumerable.Range(0, Count).Select(_ => BrokerProcess.FreePort())];
@@ -41,7 +44,14 @@ internal sealed class MixedCluster : IAsyncDisposable
         );
         var cluster = new MixedCluster(
             directory,
-            [.. Enumerable.Range(1, Count).Select(id => new MixedNode(id, BrokerProcess.FreePort(), Path.Combine(directory, $"{id}")))]
+            [
+                .. Enumerable
+                    .Range(1, Count)
+                    .Select(id => new MixedNode(id, BrokerProcess.FreePort(), Path.Combine(directory, $"{id}"))
+                    {
+                        KafkaScript = kafkaScript,
+                    }),
+            ]
         );
         try
         {

@@ -20,6 +20,9 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
 
     public int Id => id;
 
+    /// <summary>The script that runs the programs of another release of Kafka; null for the usual one.</summary>
+    public string? KafkaScript { get; init; }
+
     public string Bootstrap => $"127.0.0.1:{port}";
 
     public string DataDirectory { get; } = Path.Combine(directory, "data");
@@ -63,21 +66,8 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
 
     public async Task FormatAsync(string clusterId)
     {
-        // The cluster must not finalize features that a node does not support: see the compatibility page.
-        string[] features = ["group", "share", "streams"];
-        await KafkaTools
-            .Run(
-                "storage",
-                [
-                    "format",
-                    "-t",
-                    clusterId,
-                    "-c",
-                    PropertiesFile,
-                    .. features.SelectMany(name => new[] { "--feature", $"{name}.version=0" }),
-                ]
-            )
-            .RunAsync();
+        var command = KafkaCommand("storage", "format", "-t", clusterId, "-c", PropertiesFile);
+        await new Tool(command[0], command[1..]).RunAsync();
     }
 
     /// <summary>Completes when the node is ready.</summary>
@@ -94,17 +84,21 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
         Assert.True(first == ready.Task, $"node {id} did not become ready as {program}:\n{string.Join('\n', LastLines)}");
     }
 
+    private string[] KafkaCommand(string program, params string[] args) =>
+        KafkaScript is null
+            ? KafkaTools.NodeCommand(program, args)
+            : ["env", "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1", KafkaScript, program, .. args];
+
     private ProcessStartInfo StartInfo(NodeProgram program)
     {
-        var start =
-            program == NodeProgram.Kafka
-                ? KafkaTools.Server(PropertiesFile)
-                : new ProcessStartInfo(Executables.Server, ["--config", PropertiesFile])
-                {
-                    UseShellExecute = false,
-                    RedirectStandardOutput = true,
-                    RedirectStandardError = true,
-                };
+        var command =
+            program == NodeProgram.Kafka ? KafkaCommand("server", PropertiesFile) : [Executables.Server, "--config", PropertiesFile];
+        var start = new ProcessStartInfo(command[0], command[1..])
+        {
+            UseShellExecute = false,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
         start.Environment["KAFKA_HEAP_OPTS"] = "-Xmx256m";
         return start;
     }

@@ -3,13 +3,18 @@ using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Mixed;
 
-/// <summary>Upgrades kraft.version in a quorum of Kafka's controllers and ours (KIP-853).</summary>
+/// <summary>Upgrades kraft.version in a quorum of our controllers and one of Kafka 4.3 (KIP-853).</summary>
 public sealed class MixedUpgradeTests
 {
-    [KafkaToolsFact]
+    [FormerKafkaFact]
     public async Task Static_voters_are_written_to_the_log_when_kraft_version_is_upgraded()
     {
-        await using var cluster = await MixedCluster.StartAsync(NodeProgram.LogCluster, NodeProgram.Kafka, NodeProgram.LogCluster);
+        await using var cluster = await MixedCluster.StartAsync(
+            FormerKafkaFactAttribute.Script,
+            NodeProgram.LogCluster,
+            NodeProgram.Kafka,
+            NodeProgram.LogCluster
+        );
         Assert.Empty(await cluster.VoterDirectoriesAsync());
         await cluster.UpgradeQuorumAsync();
         string[] expected = [.. cluster.Nodes.Select(node => node.DirectoryId)];

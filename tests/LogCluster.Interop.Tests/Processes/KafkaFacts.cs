@@ -29,8 +29,22 @@ internal sealed class KafkaClusterFactAttribute : FactAttribute
         string[] candidates =
         [
             Environment.GetEnvironmentVariable("KAFKA_HOME") ?? "/nowhere",
-            Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kafka")),
+            Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kafka-4.4")),
         ];
         return Array.Find(candidates, candidate => File.Exists(Path.Combine(candidate, "cluster")));
     }
+}
+
+/// <summary>A test that also needs Kafka 4.3, the release before the one that LogCluster follows.</summary>
+[AttributeUsage(AttributeTargets.Method)]
+internal sealed class FormerKafkaFactAttribute : FactAttribute
+{
+    public FormerKafkaFactAttribute() =>
+        Skip = KafkaTools.Missing ?? (File.Exists(Script) ? null : "Apache Kafka 4.3 was not found: set KAFKA_FORMER_HOME.");
+
+    public static string Script { get; } =
+        Path.Combine(
+            Environment.GetEnvironmentVariable("KAFKA_FORMER_HOME") ?? Path.Combine(Repository.Root, "../shared/peers/kafka"),
+            "kafka"
+        );
 }

@@ -4,7 +4,7 @@ namespace LogCluster.Interop.Processes;
 
 /// <summary>
 /// Apache Kafka's own programs: in a distribution below KAFKA_HOME (bin/kafka-topics.sh), or through a script that takes the program's name
-/// (../shared/peers/kafka/kafka topics).
+/// (../shared/peers/kafka-4.4/kafka topics).
 /// </summary>
 internal static class KafkaTools
 {
@@ -15,13 +15,13 @@ internal static class KafkaTools
     public static string QuickStart =>
         "-XX:TieredStopAtLevel=1" + (File.Exists(Classes) ? $" -XX:SharedArchiveFile='{Classes}' -Xlog:disable" : "");
 
-    private static string Classes => Path.Combine(Repository.Root, "artifacts/kafka-classes.jsa");
+    private static string Classes => Path.Combine(Repository.Root, "artifacts/kafka-4.4-classes.jsa");
 
     private static readonly string? Home = Environment.GetEnvironmentVariable("KAFKA_HOME");
     private static readonly string[] Scripts =
     [
         Path.Combine(Home ?? "/nowhere", "kafka"),
-        Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kafka/kafka")),
+        Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kafka-4.4/kafka")),
     ];
 
     /// <summary>The reason why the programs cannot run; null if they can.</summary>

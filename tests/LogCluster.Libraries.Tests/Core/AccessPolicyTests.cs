@@ -23,7 +23,7 @@ public sealed class AccessPolicyTests
                     Pick(Patterns),
                     Pick(PatternType.Literal, PatternType.Prefixed),
                     Pick("User:alice", "User:bob", "User:*"),
-                    Pick("*", "::1", "0:0:0:0:0:0:0:1", "::2"),
+                    Pick("*", "::1", "0:0:0:0:0:0:0:1", "::2", "::/64", "::5/120", "1::/16", "0.0.0.0/0"),
                     Pick(Operations),
                     Pick(PermissionType.Allow, PermissionType.Allow, PermissionType.Deny)
                 ))
@@ -45,7 +45,9 @@ public sealed class AccessPolicyTests
     private static bool Scan(List<Acl> acls, AccessPolicy policy, AclOperation operation, string name)
     {
         var covering = acls.FindAll(new AclFilter(ResourceType.Topic, name, PatternType.Match).Matches);
-        var own = covering.FindAll(acl => acl.Principal != "User:bob" && acl.Host != "::2" && acl.Covers(operation));
+        var own = covering.FindAll(acl =>
+            acl.Principal != "User:bob" && acl.Host is not ("::2" or "1::/16" or "0.0.0.0/0") && acl.Covers(operation)
+        );
         return covering.Count == 0
             ? policy.AllowsWithoutAcl
             : own.Count > 0 && own.TrueForAll(acl => acl.Permission == PermissionType.Allow);

@@ -68,7 +68,6 @@ public sealed class ConfigTests
             "inter.broker.protocol.version",
             "listener.name.in.max.connections",
             "listener.name.in.num.network.threads",
-            "log.remote.copy.lag.ms",
             "sasl.mechanism",
         ];
         var config = NodeConfig.Of(foreign.Select(key => (key, "x")));

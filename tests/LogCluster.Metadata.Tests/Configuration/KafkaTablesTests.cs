@@ -58,6 +58,13 @@ public sealed class KafkaTablesTests
                 return Text(kafka, "name")!;
             })
             .ToHashSet(StringComparer.Ordinal);
+        // A target of Kafka 4.3 would refuse these.
+        ofKafka.ExceptWith([
+            "errors.deadletterqueue.group.enable",
+            "max.decompressed.message.bytes",
+            "remote.copy.lag.bytes",
+            "remote.copy.lag.ms",
+        ]);
         Assert.All(new TopicConfigs(NodeConfig.Defaults, TopicConfigs.NoOverrides).Described, definition =>
             Assert.Equal(!ofKafka.Contains(definition.Name), PortableTopicKeys.IsReadOnly(definition.Name))
         );
@@ -79,5 +86,12 @@ internal sealed class KafkaTablesFactAttribute : FactAttribute
 
     public static string Directory { get; } =
         Environment.GetEnvironmentVariable("LOGCLUSTER_KAFKA_TABLES")
-        ?? Path.Combine(Path.GetDirectoryName(Path.GetDirectoryName(GoldenFiles.Root))!, "..", "shared", "reference", "kafka-4.4", "kafka-tables");
+        ?? Path.Combine(
+            Path.GetDirectoryName(Path.GetDirectoryName(GoldenFiles.Root))!,
+            "..",
+            "shared",
+            "reference",
+            "kafka-4.4",
+            "kafka-tables"
+        );
 }

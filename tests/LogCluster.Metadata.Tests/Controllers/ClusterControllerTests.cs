@@ -61,7 +61,7 @@ public sealed class ClusterControllerTests
     public void A_new_cluster_gets_its_feature_levels_once()
     {
         Run(Controller.Bootstrap());
-        Assert.Equal(30, Controller.Image.Features["metadata.version"]);
+        Assert.Equal(33, Controller.Image.Features["metadata.version"]);
         Assert.Empty(Controller.Bootstrap().Records);
     }
 

@@ -83,7 +83,17 @@ public sealed class FeatureTests
     {
         var fixture = new ControllerFixture(Defaults((MinInSyncReplicas, "2")));
         fixture.Run(fixture.Controller.Bootstrap());
-        Assert.Equal(["eligible.leader.replicas.version", "metadata.version", "transaction.version"], fixture.Image.Features.Keys);
+        Assert.Equal(
+            [
+                "eligible.leader.replicas.version",
+                "group.version",
+                "metadata.version",
+                "share.version",
+                "streams.version",
+                "transaction.version",
+            ],
+            fixture.Image.Features.Keys
+        );
         Assert.Equal("2", fixture.Image.ConfigsOf(ConfigResource.AllBrokers)[MinInSyncReplicas]);
     }
 
@@ -99,8 +109,8 @@ public sealed class FeatureTests
     }
 
     [Theory]
-    [InlineData("metadata.version", 29)]
-    [InlineData("group.version", 1)]
+    [InlineData("metadata.version", 6)]
+    [InlineData("group.version", 2)]
     public void A_new_cluster_rejects_unsupported_feature_levels(string feature, short level)
     {
         var defaults = Defaults() with { BootstrapRecords = [Level("metadata.version", 30), Level(feature, level)] };
@@ -118,8 +128,8 @@ public sealed class FeatureTests
     }
 
     [Theory]
-    [InlineData("metadata.version", 21, "metadata.version 21 (this node: 30)", "upgrade --release-version 4.3")]
-    [InlineData("share.version", 2, "share.version 2 (this node: 0)", "downgrade --feature share.version=0")]
+    [InlineData("metadata.version", 6, "metadata.version 6 (this node: 33)", "upgrade --release-version 3.3")]
+    [InlineData("share.version", 3, "share.version 3 (this node: 2)", "downgrade --feature share.version=2")]
     [InlineData("transaction.version", 3, "transaction.version 3 (this node: 2)", "downgrade --feature transaction.version=2")]
     [InlineData("later.version", 1, "later.version 1 (this node: 0)", "downgrade --feature later.version=0")]
     public void A_controller_does_not_lead_at_a_level_that_it_does_not_know(string feature, short level, string named, string wayOut)
@@ -135,7 +145,7 @@ public sealed class FeatureTests
 
     [Fact]
     public void A_controller_reads_no_record_after_a_newer_metadata_version() =>
-        Assert.Throws<FeatureLevelException>(() => new ControllerFixture().Apply(Level("metadata.version", 31)));
+        Assert.Throws<FeatureLevelException>(() => new ControllerFixture().Apply(Level("metadata.version", 34)));
 
     [Fact]
     public void Enabling_eligible_leaders_replaces_broker_values_with_a_cluster_value()
@@ -197,5 +207,23 @@ public sealed class FeatureTests
         fixture.Run(fixture.Controller.Bootstrap());
         var before = fixture.Offset;
         Assert.Equal((ErrorCode.None, before), (Update(fixture, FeatureLevels.KRaftVersionName, 1, 1).ErrorCode, fixture.Offset));
+    }
+
+    [Fact]
+    public void A_controller_that_is_gone_holds_back_levels_until_it_is_unregistered()
+    {
+        var fixture = new ControllerFixture(Defaults() with { BootstrapRecords = [Level("metadata.version", 32)] });
+        fixture.Run(fixture.Controller.Bootstrap());
+        Assert.Equal(ErrorCode.UnsupportedVersion, Unregister(2));
+        Assert.Equal(ErrorCode.None, Update(fixture, "metadata.version", 33).ErrorCode);
+        fixture.Apply(new RegisterControllerRecord { ControllerId = 2 });
+        Assert.Equal(ErrorCode.InvalidUpdateVersion, Update(fixture, "group.version", 1).ErrorCode);
+        Assert.Equal(
+            (ErrorCode.InvalidRequest, ErrorCode.None, ErrorCode.ControllerIdNotRegistered),
+            (Unregister(1), Unregister(2), Unregister(2))
+        );
+        Assert.Equal(ErrorCode.None, Update(fixture, "group.version", 1).ErrorCode);
+
+        ErrorCode Unregister(int id) => fixture.Run(fixture.Controller.UnregisterController(new() { ControllerId = id })).ErrorCode;
     }
 }

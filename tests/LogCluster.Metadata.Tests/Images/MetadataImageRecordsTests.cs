@@ -202,12 +202,16 @@ public sealed class MetadataImageRecordsTests
 
         private List<int> Nodes(int max) => [.. Enumerable.Range(0, random.Next(max + 1)).Select(_ => random.Next(5)).Distinct()];
 
-        private PartitionRecord Partition(Uuid topic, int index) =>
+        private static List<Uuid> DirectoriesOf(List<int> replicas) => replicas.ConvertAll(id => new Uuid((ulong)id));
+
+        private PartitionRecord Partition(Uuid topic, int index) => Partition(topic, index, Nodes(4));
+
+        private PartitionRecord Partition(Uuid topic, int index, List<int> replicas) =>
             new()
             {
                 TopicId = topic,
                 PartitionId = index,
-                Replicas = Nodes(4),
+                Replicas = replicas,
                 Isr = Nodes(3),
                 AddingReplicas = Nodes(1),
                 RemovingReplicas = Nodes(1),
@@ -215,19 +219,22 @@ public sealed class MetadataImageRecordsTests
                 LeaderEpoch = random.Next(9),
                 PartitionEpoch = random.Next(9),
                 LeaderRecoveryState = (sbyte)random.Next(2),
-                Directories = [.. Nodes(3).Select(id => new Uuid((ulong)id))],
+                Directories = DirectoriesOf(replicas),
                 EligibleLeaderReplicas = random.Next(2) == 0 ? null : Nodes(2),
                 LastKnownElr = random.Next(2) == 0 ? null : Nodes(2),
             };
 
-        private PartitionChangeRecord Change(Uuid topic, int index) =>
+        private PartitionChangeRecord Change(Uuid topic, int index) => Change(topic, index, random.Next(4) == 0 ? Nodes(4) : null);
+
+        private PartitionChangeRecord Change(Uuid topic, int index, List<int>? replicas) =>
             new()
             {
                 TopicId = topic,
                 PartitionId = index,
                 Leader = random.Next(-2, 4),
                 Isr = random.Next(2) == 0 ? null : Nodes(3),
-                Replicas = random.Next(4) == 0 ? Nodes(4) : null,
+                Replicas = replicas,
+                Directories = replicas is null ? null : DirectoriesOf(replicas),
                 EligibleLeaderReplicas = random.Next(2) == 0 ? null : Nodes(2),
             };
 

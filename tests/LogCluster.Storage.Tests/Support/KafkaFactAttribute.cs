@@ -20,7 +20,7 @@ public sealed class KafkaFactAttribute : FactAttribute
             return Path.Combine(named, "kafka");
         for (var directory = AppContext.BaseDirectory; directory is not null; directory = Path.GetDirectoryName(directory))
         {
-            var script = Path.Combine(directory, "..", "shared", "peers", "kafka", "kafka");
+            var script = Path.Combine(directory, "..", "shared", "peers", "kafka-4.4", "kafka");
             if (File.Exists(Path.Combine(directory, "LogCluster.sln")))
                 return File.Exists(script) ? Path.GetFullPath(script) : null;
         }
