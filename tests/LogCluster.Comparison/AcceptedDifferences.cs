@@ -143,6 +143,7 @@ internal static class AcceptedDifferences
         new(ApiKey.ExpireDelegationToken, "Envelope", "", NoAnonymousTokens),
         new(ApiKey.DescribeDelegationToken, "Controller", "", NoAnonymousTokens),
         new(ApiKey.UnregisterController, "the active controller", "ErrorMessage", OwnWords),
+        new(ApiKey.IncrementalAlterConfigs, "Broker of brokers", "Failed].ErrorMessage", "we give a message with the denial"),
         new(ApiKey.IncrementalAlterConfigs, "a session ", "ErrorMessage", NamedLimit),
         new(ApiKey.IncrementalAlterConfigs, "a heartbeat above", "ErrorMessage", NamedLimit),
         new(ApiKey.IncrementalAlterConfigs, "streams.", "ErrorMessage", OwnWords),
