@@ -141,7 +141,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         throw new AdminException($"Group {group}: {ErrorCode.GroupIdNotFound.Describe()}.") { Error = ErrorCode.GroupIdNotFound };
     }
 
-    /// <summary>Null when the group does not exist. </summary>
+    /// <summary>Null when the group does not exist.</summary>
     public async Task<GroupDescription?> FindAsync(string group)
     {
         var (error, description) = await cluster.Coordinators.CallAsync<GroupDescription>(group, async coordinator =>
@@ -198,6 +198,12 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     /// <summary>classic, consumer (KIP-848), streams (KIP-1071) or share (KIP-932).</summary>
     public string Type { get; init; } = "classic";
 
+    /// <summary>Grows when the members or their topics change; null for a classic group.</summary>
+    public int? Epoch { get; init; }
+
+    /// <summary>The group epoch for which the targets were computed; null for a classic group.</summary>
+    public int? TargetEpoch { get; init; }
+
     /// <summary>The committed offsets from a replica, while there is no coordinator; null otherwise.</summary>
     public SortedDictionary<TopicPartition, GroupOffset>? CopiedOffsets { get; init; }
 
@@ -230,6 +236,9 @@ public sealed record MemberInfo(
 
     /// <summary>The partitions that the member has when the rebalance ends; null where the group has no target assignment.</summary>
     public IReadOnlyList<TopicPartition>? Target { get; init; }
+
+    /// <summary>Whether it speaks the classic protocol in a consumer group.</summary>
+    public bool IsClassic { get; init; }
 
     public override string ToString() => $"{MemberId} ({ClientId} at {Host})";
 }

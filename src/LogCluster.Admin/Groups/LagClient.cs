@@ -43,8 +43,9 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
         }
     }
 
+    /// <summary>A share group commits no offsets, so they say nothing about its lag.</summary>
     private static IEnumerable<TopicPartition> Assigned(GroupDescription group) =>
-        group.Members.SelectMany(member => member.Partitions ?? []);
+        group.Type == "share" ? [] : group.Members.SelectMany(member => member.Partitions ?? []);
 
     private async Task<List<GroupLag>> WithAgesAsync(List<GroupLag> groups, CancellationToken cancellation)
     {

@@ -7,6 +7,8 @@ namespace LogCluster.Admin.Groups;
 /// <summary>Describes consumer, streams and share groups. Each type has an API of its own.</summary>
 internal static class ModernGroups
 {
+    private const sbyte ClassicMemberType = 0;
+
     public static async Task<List<(ErrorCode Error, GroupDescription Group)>> DescribeAsync(
         BrokerConnection coordinator,
         string type,
@@ -18,7 +20,16 @@ internal static class ModernGroups
             case "consumer":
                 using (var response = await coordinator.SendAsync(new ConsumerGroupDescribeRequest { GroupIds = names }))
                     return response.Body.Groups.ConvertAll(group =>
-                        (group.ErrorCode, Of(group.GroupId, group.GroupState, group.AssignorName, group.Members.Select(MemberOf)))
+                        (
+                            group.ErrorCode,
+                            Of(
+                                group.GroupId,
+                                group.GroupState,
+                                group.AssignorName,
+                                (group.GroupEpoch, group.AssignmentEpoch),
+                                group.Members.Select(MemberOf)
+                            )
+                        )
                     );
             case "streams":
                 using (var response = await coordinator.SendAsync(new StreamsGroupDescribeRequest { GroupIds = names }))
@@ -29,6 +40,7 @@ internal static class ModernGroups
                                 group.GroupId,
                                 group.GroupState,
                                 group.AssignorName,
+                                (group.GroupEpoch, group.AssignmentEpoch),
                                 group.Members.Select(member => MemberOf(member, group.Topology))
                             )
                         )
@@ -36,14 +48,28 @@ internal static class ModernGroups
             case "share":
                 using (var response = await coordinator.SendAsync(new ShareGroupDescribeRequest { GroupIds = names }))
                     return response.Body.Groups.ConvertAll(group =>
-                        (group.ErrorCode, Of(group.GroupId, group.GroupState, group.AssignorName, group.Members.Select(MemberOf)))
+                        (
+                            group.ErrorCode,
+                            Of(
+                                group.GroupId,
+                                group.GroupState,
+                                group.AssignorName,
+                                (group.GroupEpoch, group.AssignmentEpoch),
+                                group.Members.Select(MemberOf)
+                            )
+                        )
                     );
             default:
-                return names.ConvertAll(name => (ErrorCode.GroupIdNotFound, Of(name, "", "", [])));
+                return names.ConvertAll(name => (ErrorCode.GroupIdNotFound, Of(name, "", "", default, [])));
         }
 
-        GroupDescription Of(string id, string state, string? assignor, IEnumerable<MemberInfo> members) =>
-            new(id, state, type, assignor ?? "", [.. members.OrderBy(member => member.MemberId, StringComparer.Ordinal)]) { Type = type };
+        GroupDescription Of(string id, string state, string? assignor, (int Group, int Target) epochs, IEnumerable<MemberInfo> members) =>
+            new(id, state, type, assignor ?? "", [.. members.OrderBy(member => member.MemberId, StringComparer.Ordinal)])
+            {
+                Type = type,
+                Epoch = epochs.Group,
+                TargetEpoch = epochs.Target,
+            };
     }
 
     private static MemberInfo MemberOf(ConsumerGroupDescribeResponse.Member member)
@@ -52,6 +78,7 @@ internal static class ModernGroups
         {
             Epoch = member.MemberEpoch,
             Target = Of(member.TargetAssignment),
+            IsClassic = member.MemberType == ClassicMemberType,
         };
 
         static List<TopicPartition> Of(ConsumerGroupDescribeResponse.Assignment assignment) =>

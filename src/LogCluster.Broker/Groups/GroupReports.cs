@@ -46,8 +46,8 @@ public sealed class GroupReports
     }
 
     /// <summary>
-    /// The number of groups by state, and the progress of the first <paramref name="groupsMax"/> groups by name. Null while groups are
-    /// being loaded.
+    /// The number of groups by state and type, and the progress of the first <paramref name="groupsMax"/> groups by name. Null while groups
+    /// are being loaded.
     /// </summary>
     internal async Task<GroupFigures?> FiguresAsync(int groupsMax)
     {
@@ -72,9 +72,7 @@ public sealed class GroupReports
                 lags[group] = total;
         }
 
-        var states = new SortedDictionary<string, long>(StringComparer.Ordinal);
-        foreach (var group in listed.Groups)
-            states[group.GroupState] = states.GetValueOrDefault(group.GroupState) + 1;
+        var states = listed.Groups.CountBy(group => (group.GroupState, group.GroupType)).ToDictionary();
         var sums = offsets.ToDictionary(group => group.Key, group => SumOf(group.Value), StringComparer.Ordinal);
         return new GroupFigures(states, active, sums, lags);
     }
@@ -104,8 +102,9 @@ public sealed class GroupReports
         return (ErrorCode.None, [.. read.Select(id => new Position(id, committed.GetValueOrDefault(id)))]);
     }
 
+    /// <summary>A share group commits no offsets, so they say nothing about its lag.</summary>
     private async Task<IEnumerable<TopicPartition>> AssignedAsync(string group) =>
-        (await _groups.SummarizeAsync(group))?.Members.SelectMany(member => member.Partitions) ?? [];
+        await _groups.SummarizeAsync(group) is { Type: not "share" } summary ? summary.Members.SelectMany(member => member.Partitions) : [];
 
     private IEnumerable<TopicPartition> PartitionsOf(string topic) =>
         Enumerable.Range(0, _metadata.Current.FindTopic(topic)?.Partitions.Count ?? 0).Select(index => new TopicPartition(topic, index));
@@ -151,11 +150,11 @@ public sealed class GroupReports
 }
 
 /// <summary>
-/// The groups of a node in numbers: groups by state, and by group whether it has members, the sum of its committed offsets, and its lag in
-/// records.
+/// The groups of a node in numbers: groups by state and type, and by group whether it has members, the sum of its committed offsets, and
+/// its lag in records.
 /// </summary>
 internal sealed record GroupFigures(
-    IReadOnlyDictionary<string, long> States,
+    IReadOnlyDictionary<(string State, string Type), int> States,
     IReadOnlyDictionary<string, long> Active,
     IReadOnlyDictionary<string, long> Committed,
     IReadOnlyDictionary<string, long> LagRecords

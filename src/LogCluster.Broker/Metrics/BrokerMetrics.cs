@@ -232,7 +232,12 @@ internal sealed class GroupMetrics
         (_groups, _groupsMax) = (groups, groupsMax);
         meter.CreateObservableGauge(
             "logcluster.groups",
-            () => Series(_figures?.States, "state"),
+            () =>
+                _figures?.States.Select(count => new Measurement<long>(
+                    count.Value,
+                    new("state", count.Key.State),
+                    new("type", count.Key.Type)
+                )) ?? [],
             null,
             "Groups that this node coordinates."
         );

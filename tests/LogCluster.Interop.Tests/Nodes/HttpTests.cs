@@ -92,7 +92,7 @@ public sealed class HttpTests
         Assert.InRange(partition.GetProperty("lagSeconds").GetDouble(), 0, 600);
         Assert.Equal(HttpStatusCode.NotFound, (await Http.GetAsync($"{root}/groups/nobody/lag")).StatusCode);
         var metrics = await Http.GetStringAsync($"{root}/metrics");
-        Assert.Contains("logcluster_groups{state=\"Empty\"} 1\n", metrics, StringComparison.Ordinal);
+        Assert.Contains("logcluster_groups{state=\"Empty\",type=\"classic\"} 1\n", metrics, StringComparison.Ordinal);
         Assert.Contains("logcluster_group_lag_records{group=\"readers\"} 1\n", metrics, StringComparison.Ordinal);
         Assert.Contains("logcluster_budget_limit_bytes{budget=\"requests in memory\"} ", metrics, StringComparison.Ordinal);
     }

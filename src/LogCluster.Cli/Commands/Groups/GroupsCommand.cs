@@ -9,7 +9,7 @@ namespace LogCluster.Cli.Commands.Groups;
 internal static class GroupsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("groups", "Lists, describes and deletes groups of all types.", "logctl groups list", "logctl groups describe billing --watch")
+        new("groups", "Lists, describes and deletes consumer groups.", "logctl groups list", "logctl groups describe billing --watch")
         {
             GroupsListCommand.Create(common),
             GroupsDescribeCommand.Create(common),
@@ -168,7 +168,7 @@ internal static class GroupsDescribeCommand
                 );
             }
 
-            foreach (var idle in group.Members.Where(member => member.Partitions is null or []))
+            foreach (var idle in group.Members.Where(member => partitions.Count == 0 || member.Partitions is null or []))
                 rows.Write(group.Group, Tinted(group), null, null, null, null, null, null, idle.MemberId, idle.ClientId, idle.Host);
             if (partitions.Count == 0 && group.Members.Count == 0)
                 rows.Write(group.Group, Tinted(group), null, null, null, null, null, null, null, null, null);
@@ -177,39 +177,36 @@ internal static class GroupsDescribeCommand
 
     private static void ShowMembers(CommandContext context, List<GroupDescription> groups)
     {
-        using var rows = context.List(
-            "No groups.",
-            "group",
-            "state",
-            "protocol",
-            "member",
-            "instance",
-            "client",
-            "host",
-            "partitions",
-            "epoch",
-            "target"
-        );
+        string[] columns = ["group", "state", "protocol", "member", "instance", "client", "host", "partitions"];
+        if (groups.Exists(group => group.Epoch is not null))
+            columns = [.. columns, "target", "type", "epoch", "targetEpoch", "groupEpoch"];
+        using var rows = context.List("No groups.", columns);
         foreach (var group in groups)
         {
-            if (group.Members.Count == 0)
-                rows.Write(group.Group, Tinted(group), group.Protocol, null, null, null, null, null, null, null);
-            foreach (var member in group.Members)
+            foreach (var member in group.Members.DefaultIfEmpty())
             {
-                rows.Write(
+                object?[] cells =
+                [
                     group.Group,
                     Tinted(group),
                     group.Protocol,
-                    member.MemberId,
-                    member.InstanceId,
-                    member.ClientId,
-                    member.Host,
-                    member.Partitions?.Select(partition => partition.ToString()).ToList(),
-                    member.Epoch,
-                    member.Target?.Select(partition => partition.ToString()).ToList()
-                );
+                    member?.MemberId,
+                    member?.InstanceId,
+                    member?.ClientId,
+                    member?.Host,
+                    Names(member?.Partitions),
+                    Names(member?.Target),
+                    member is { IsClassic: true } ? "classic" : group.Type,
+                    member?.Epoch,
+                    group.TargetEpoch,
+                    group.Epoch,
+                ];
+                rows.Write(cells[..columns.Length]);
             }
         }
+
+        static List<string>? Names(IEnumerable<TopicPartition>? partitions) =>
+            partitions?.Select(partition => partition.ToString()).ToList();
     }
 
     private static Shown Tinted(GroupDescription group) =>
