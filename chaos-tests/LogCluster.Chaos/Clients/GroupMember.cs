@@ -27,7 +27,14 @@ internal sealed class GroupMember : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _run;
 
-    public GroupMember(string bootstrap, HistoryWriter history, string group, string name, string topic)
+    public GroupMember(
+        string bootstrap,
+        HistoryWriter history,
+        string group,
+        string name,
+        string topic,
+        GroupProtocol protocol = GroupProtocol.Classic
+    )
     {
         (_group, _name, _history) = (group, name, history);
         var config = new ConsumerConfig(StockClient.Reaching(bootstrap))
@@ -36,12 +43,13 @@ internal sealed class GroupMember : IAsyncDisposable
             ClientId = name,
             AutoOffsetReset = AutoOffsetReset.Earliest,
             EnableAutoCommit = false,
-            SessionTimeoutMs = 10_000,
-            HeartbeatIntervalMs = 1_000,
+            GroupProtocol = protocol,
             ReconnectBackoffMs = 20,
             ReconnectBackoffMaxMs = 500,
             CheckCrcs = true,
         };
+        if (protocol == GroupProtocol.Classic)
+            (config.SessionTimeoutMs, config.HeartbeatIntervalMs) = (10_000, 1_000);
         _run = Task.Factory.StartNew(() => Run(config, topic), TaskCreationOptions.LongRunning);
     }
 
@@ -58,6 +66,7 @@ internal sealed class GroupMember : IAsyncDisposable
                         _assignedMs[partition] = HistoryWriter.NowMs;
                 }
             )
+            .SetPartitionsRevokedHandler((_, _) => _uncommitted.Clear())
             .Build();
         consumer.Subscribe(topic);
         for (var unread = RecordsPerCommit; !_stop.IsCancellationRequested; )

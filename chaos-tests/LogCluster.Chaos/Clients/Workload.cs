@@ -9,7 +9,8 @@ namespace LogCluster.Chaos.Clients;
 
 /// <summary>
 /// The clients of a trial: producers with acks=0, 1 and all, idempotent ones on many topics and on a compacted one, a copier with
-/// transactions, a reader without a group, and two groups. They are written with librdkafka and kafkajs.
+/// transactions, a reader without a group, two classic groups and one of the consumer protocol. They are written with librdkafka and
+/// kafkajs.
 /// </summary>
 internal sealed class Workload : IAsyncDisposable
 {
@@ -31,6 +32,7 @@ internal sealed class Workload : IAsyncDisposable
     private const string Unacknowledged = "unacknowledged";
     private const string Many = "many";
     private const string Group = "readers";
+    private const string ConsumerGroup = "consumer-readers";
     private const int Partitions = 3;
     private const int ManyTopics = 20;
 
@@ -75,6 +77,7 @@ internal sealed class Workload : IAsyncDisposable
         await cluster.BecomesInSyncAsync(StockClient.Patience);
         var workload = new Workload(history);
         history.Add(new ReaderStarted(Group, [.. Of(Ordered).Select(RecordProducer.NameOf)]));
+        history.Add(new ReaderStarted(ConsumerGroup, [.. Of(Ordered).Select(RecordProducer.NameOf)]));
         workload._producers.AddRange([
             new RecordProducer(bootstrap, history, "idempotent", Acks.All, isIdempotent: true, Pace, Of(Ordered)),
             new RecordProducer(bootstrap, history, "acks-1", Acks.Leader, isIdempotent: false, SlowPace, Of(LeaderOnly)),
@@ -90,6 +93,9 @@ internal sealed class Workload : IAsyncDisposable
             new GroupMember(bootstrap, history, Group, "member-1", Ordered),
             new GroupMember(bootstrap, history, Group, "member-2", Ordered),
             new CommittedOffsets(bootstrap, history, Group, Of(Ordered)),
+            new GroupMember(bootstrap, history, ConsumerGroup, "consumer-1", Ordered, GroupProtocol.Consumer),
+            new GroupMember(bootstrap, history, ConsumerGroup, "consumer-2", Ordered, GroupProtocol.Consumer),
+            new CommittedOffsets(bootstrap, history, ConsumerGroup, Of(Ordered)),
             ScriptClient.Member(bootstrap, history, Scripted, Partitions, "kafkajs-readers"),
         ]);
         return workload;

@@ -27,6 +27,10 @@ internal sealed class Cluster : IAsyncDisposable
         "offsets.topic.num.partitions=3",
         "transaction.state.log.num.partitions=3",
         "group.initial.rebalance.delay.ms=0",
+        "group.consumer.min.heartbeat.interval.ms=1000",
+        "group.consumer.heartbeat.interval.ms=1000",
+        "group.consumer.min.session.timeout.ms=10000",
+        "group.consumer.session.timeout.ms=10000",
         "log.cleaner.backoff.ms=500",
         "log.initial.task.delay.ms=1000",
     ];

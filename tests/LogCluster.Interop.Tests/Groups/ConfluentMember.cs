@@ -9,7 +9,15 @@ internal sealed class ConfluentMember : IAsyncDisposable
     private readonly Task _run;
     private volatile bool _leaves = true;
 
-    public ConfluentMember(string bootstrap, string topic, string group, string name, string? instanceId, GroupLog log)
+    public ConfluentMember(
+        string bootstrap,
+        string topic,
+        string group,
+        string name,
+        string? instanceId,
+        GroupLog log,
+        GroupProtocol protocol = GroupProtocol.Classic
+    )
     {
         var config = new ConsumerConfig
         {
@@ -19,13 +27,18 @@ internal sealed class ConfluentMember : IAsyncDisposable
             GroupInstanceId = instanceId,
             AutoOffsetReset = AutoOffsetReset.Earliest,
             EnableAutoCommit = false,
-            // If librdkafka finds no coordinator for the length of a session, it forgets its member id, and then fences itself.
-            SessionTimeoutMs = 30_000,
-            HeartbeatIntervalMs = 1_000,
+            GroupProtocol = protocol,
             ReconnectBackoffMs = 20,
             ReconnectBackoffMaxMs = 500,
-            PartitionAssignmentStrategy = PartitionAssignmentStrategy.RoundRobin,
         };
+        if (protocol == GroupProtocol.Classic)
+        {
+            // If librdkafka finds no coordinator for the length of a session, it forgets its member id, and then fences itself.
+            config.SessionTimeoutMs = 30_000;
+            config.HeartbeatIntervalMs = 1_000;
+            config.PartitionAssignmentStrategy = PartitionAssignmentStrategy.RoundRobin;
+        }
+
         _run = Task.Run(() => Run(config, topic, name, log));
     }
 

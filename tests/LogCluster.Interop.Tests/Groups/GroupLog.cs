@@ -32,6 +32,12 @@ internal sealed class GroupLog(int partitionCount)
         }
     }
 
+    public void ForgetReaders()
+    {
+        lock (_lock)
+            _readers.Clear();
+    }
+
     public void OnRead(string member, string value)
     {
         lock (_lock)

@@ -1,15 +1,19 @@
 // A member of a consumer group in @platformatic/kafka, until SIGTERM; prints as kafkajs-member.cjs does.
-//   node platformatic-member.mjs BOOTSTRAP TOPIC GROUP
+//   node platformatic-member.mjs BOOTSTRAP TOPIC GROUP [classic|consumer]
 import { Consumer, stringDeserializers } from '@platformatic/kafka'
 
-const [bootstrap, topic, groupId] = process.argv.slice(2)
+const [bootstrap, topic, groupId, groupProtocol = 'classic'] = process.argv.slice(2)
 const PAUSE_MS = 500
 let stopping = false
 const next = new Map()
+// Its version 1 of the assignor lacks the owned partitions, and members on librdkafka 2.0 then give it nothing.
+const classic = { sessionTimeout: 10000, rebalanceTimeout: 20000, heartbeatInterval: 1000, protocols: [{ name: 'roundrobin', version: 0 }] }
+// The client hides its member epoch, but replaces the array with each assignment.
+const generationOf = consumer => groupProtocol === 'classic' ? consumer.generationId : consumer.assignments
 
 // After the client has rejoined, its stream first returns records that it fetched earlier. So an application must follow the committed offsets.
 async function nextOf(consumer, partition) {
-  const generation = consumer.generationId
+  const generation = generationOf(consumer)
   if (next.get(partition)?.generation !== generation) {
     const committed = await consumer.listCommittedOffsets({ topics: [{ topic, partitions: [partition] }] })
     const offset = committed.get(topic)[partition]
@@ -35,13 +39,9 @@ async function run() {
     clientId: 'platformatic',
     groupId,
     bootstrapBrokers: bootstrap.split(','),
-    sessionTimeout: 10000,
-    rebalanceTimeout: 20000,
-    heartbeatInterval: 1000,
+    ...(groupProtocol === 'classic' ? classic : { groupProtocol }),
     // With retries it would commit a refused record again after it has rejoined, when another member may already be further.
     retries: 0,
-    // Its version 1 lacks the owned partitions, and members on librdkafka 2.0 then give it nothing.
-    protocols: [{ name: 'roundrobin', version: 0 }],
     deserializers: stringDeserializers,
   })
   const stop = () => {
@@ -56,7 +56,7 @@ async function run() {
       if (offset !== await nextOf(consumer, partition)) continue
       console.log(`${Date.now()} R ${partition} ${offset} ${value}`)
       if (!await isCommitted(message)) continue
-      next.set(partition, { generation: consumer.generationId, offset: offset + 1n })
+      next.set(partition, { generation: generationOf(consumer), offset: offset + 1n })
       console.log(`${Date.now()} C ${partition} ${offset + 1n}`)
     }
   } finally {
