@@ -11,6 +11,8 @@ using LogCluster.LoadGenerator.Workloads;
 // usage: LogCluster.LoadGenerator SERVER [--kafka DIR] ARGUMENTS, with the arguments that bench/run lists.
 if (Array.IndexOf(args, "groups") is var groups and > 0)
     return await GroupSuite.RunAsync(args[0], args[(groups + 1)..]);
+if (Array.IndexOf(args, "rebalance") is var rebalance and > 0)
+    return await RebalanceSuite.RunAsync(SuiteOptions.Parse(args[..rebalance]), args[(rebalance + 1)..]);
 if (Array.IndexOf(args, "controllers") is var controllers and > 0)
     return await ControllerSuite.RunAsync(args[0], args[(controllers + 1)..]);
 if (Array.IndexOf(args, "cluster") is var cluster and > 0)

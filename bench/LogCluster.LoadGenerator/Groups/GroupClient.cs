@@ -31,7 +31,7 @@ internal sealed class GroupClient : IDisposable
         );
 
     /// <summary>Creates the topic and the offsets topic, and waits until the coordinator serves groups.</summary>
-    public async Task PrepareAsync(int partitions)
+    public async Task PrepareAsync(int partitions, string topic = Topic)
     {
         using (
             await _client.SendAsync(
@@ -41,7 +41,7 @@ internal sealed class GroupClient : IDisposable
                     [
                         new()
                         {
-                            Name = Topic,
+                            Name = topic,
                             NumPartitions = partitions,
                             ReplicationFactor = 1,
                         },
@@ -184,6 +184,14 @@ internal sealed class GroupClient : IDisposable
             Timeout
         );
         return response.Body.ErrorCode;
+    }
+
+    /// <summary>Sends a heartbeat of the consumer protocol. The caller disposes nothing: the response has no slices of the frame.</summary>
+    public async Task<ConsumerGroupHeartbeatResponse> HeartbeatAsync(ConsumerGroupHeartbeatRequest request)
+    {
+        using var response = await _client.SendAsync(request, 1, Timeout);
+        Check(response.Body.ErrorCode);
+        return response.Body;
     }
 
     public async Task LeaveAsync(string group, string memberId)
