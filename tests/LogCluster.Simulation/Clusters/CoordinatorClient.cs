@@ -52,6 +52,9 @@ private readonly SortedDictionary<(sbyte Type, string Key), int> _coordinators =
             var sent = CallAsync(node, request, version, RequestTimeout);
             OnRequestSent();
             using var response = await sent;
+// Bytes are slices of the response's buffer.
+if (response.Body is SyncGroupResponse synced)
+synced.Assignment = synced.Assignment.ToArray();
             return response.Body;
         }
         catch (IOException)
