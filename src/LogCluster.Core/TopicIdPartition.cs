@@ -6,7 +6,8 @@ namespace LogCluster.Core;
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct TopicIdPartition(Uuid TopicId, int Partition) : IComparable<TopicIdPartition>
 {
-    public int CompareTo(TopicIdPartition other) => TopicId == other.TopicId ? Partition.CompareTo(other.Partition) : TopicId.CompareTo(other.TopicId);
+    public int CompareTo(TopicIdPartition other) =>
+        TopicId == other.TopicId ? Partition.CompareTo(other.Partition) : TopicId.CompareTo(other.TopicId);
 
     public override string ToString() => $"{TopicId}:{Partition}";
 

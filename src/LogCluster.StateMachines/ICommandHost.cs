@@ -4,7 +4,8 @@ namespace LogCluster.StateMachines;
 public interface ICommandHost
 {
     /// <summary>
-    /// Adds records to the batch of this turn and applies them, so that the rest of the command sees their effect. Its reply waits for them. They stay even if the command fails later, so each step must leave a valid state.
+    /// Adds records to the batch of this turn and applies them, so that the rest of the command sees their effect. Its reply waits for
+    /// them. They stay even if the command fails later, so each step must leave a valid state.
     /// </summary>
     /// <exception cref="IOException">The log rejects appends; nothing was applied.</exception>
     /// <exception cref="DecisionTooLargeException">The records do not fit into the batch; nothing was applied.</exception>

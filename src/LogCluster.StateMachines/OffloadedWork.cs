@@ -4,7 +4,12 @@ namespace LogCluster.StateMachines;
 internal static class OffloadedWork
 {
     /// <param name="post">Runs a command that writes nothing on the loop.</param>
-    public static async void Start<T>(Func<T> compute, Func<T?, Decision<NoReply>> onComputed, HostTimers timers, Action<Func<Decision<NoReply>>> post)
+    public static async void Start<T>(
+        Func<T> compute,
+        Func<T?, Decision<NoReply>> onComputed,
+        HostTimers timers,
+        Action<Func<Decision<NoReply>>> post
+    )
         where T : class
     {
         var generation = timers.Generation;

@@ -30,7 +30,7 @@ internal sealed record RunnerOptions(
         ("transactions", 5),
         ("durability", 10),
         ("consumers", 20),
-("cluster", 20),
+        ("cluster", 20),
         ("reassignments", 40),
     ];
 

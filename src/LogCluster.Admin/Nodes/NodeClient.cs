@@ -63,7 +63,7 @@ public sealed class NodeClient(Cluster cluster)
         return isBroker || voters.Count > 0 || wasRegistered;
     }
 
-    /// <summary>Before Kafka 4.4 the registration of a controller stays for ever.</summary>
+    /// <summary>Before Kafka 4.4 the registration of a controller stays forever.</summary>
     private static async Task<bool> UnregisterControllerAsync(BrokerConnection controller, int node)
     {
         if (!controller.Supports(ApiKey.UnregisterController))

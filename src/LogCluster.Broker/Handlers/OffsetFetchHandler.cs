@@ -25,9 +25,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
     {
         if (context.Version < SeveralGroupsVersion)
             return await FetchOneAsync(request, context);
-        var running = request
-            .Groups.Select(group => FetchAllowedAsync(group, request.RequireStable, context))
-            .ToList();
+        var running = request.Groups.Select(group => FetchAllowedAsync(group, request.RequireStable, context)).ToList();
         var response = new OffsetFetchResponse();
         foreach (var group in running)
             response.Groups.Add(await group);
@@ -55,7 +53,8 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
         return rejected;
     }
 
-    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAllowedAsync(OffsetFetchRequest.OffsetFetchRequestGroup request,
+    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAllowedAsync(
+        OffsetFetchRequest.OffsetFetchRequestGroup request,
         bool requireStable,
         RequestContext context
     )
@@ -77,7 +76,8 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
         return group;
     }
 
-    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAsync(OffsetFetchRequest.OffsetFetchRequestGroup request,
+    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAsync(
+        OffsetFetchRequest.OffsetFetchRequestGroup request,
         List<OffsetFetchRequest.OffsetFetchRequestTopics>? asked,
         bool requireStable,
         bool byId

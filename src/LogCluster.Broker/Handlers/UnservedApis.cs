@@ -4,7 +4,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
 
-/// <summary>The APIs of group protocols that this version does not serve:  share groups of KIP-932.</summary>
+/// <summary>The APIs of group protocols that this version does not serve: the share groups of KIP-932.</summary>
 internal static class UnservedApis
 {
     public static IReadOnlyList<IApiHandler> All { get; } =

@@ -37,7 +37,8 @@ internal interface INodePart
 /// <param name="Metrics">Null on a node that measures nothing.</param>
 internal sealed record PartEnvironment(
     NodeId Self,
-    NodeConfig Config, LiveConfig Live,
+    NodeConfig Config,
+    LiveConfig Live,
     NodeRuntime Runtime,
     PartitionTable Partitions,
     NodeReplication Replication,

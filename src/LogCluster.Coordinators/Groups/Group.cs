@@ -37,7 +37,7 @@ internal abstract class Group(string id)
     /// <summary>A member has committed offsets outside of a transaction.</summary>
     public virtual void OnCommitted(string memberId, GroupDecisionBuilder decision) { }
 
-    /// <param name="memberId">Null, with a negative epoch, for a client that is no member.</param>
+    /// <param name="memberId">Null, with a negative epoch, for a client that is not a member.</param>
     public virtual ErrorCode ValidateFetch(string? memberId, int epoch) => ErrorCode.None;
 
     public virtual ErrorCode ValidateOffsetDeletion() => ErrorCode.None;
@@ -68,13 +68,20 @@ internal abstract class Group(string id)
 }
 
 /// <summary>The sender and the partitions of an OffsetCommit or a TxnOffsetCommit.</summary>
-/// <param name="Epoch">The generation or member epoch; negative for a client that is no member.</param>
+/// <param name="Epoch">The generation or member epoch; negative for a client that is not a member.</param>
 /// <param name="KnowsMemberEpochs">The version of the request has the error codes of KIP-848.</param>
-internal sealed record CommitAttempt(string MemberId, string? InstanceId, int Epoch, bool IsTransactional, bool KnowsMemberEpochs, IEnumerable<(string Topic, TopicIdPartition Id)> Partitions)
+internal sealed record CommitAttempt(
+    string MemberId,
+    string? InstanceId,
+    int Epoch,
+    bool IsTransactional,
+    bool KnowsMemberEpochs,
+    IEnumerable<(string Topic, TopicIdPartition Id)> Partitions
+)
 {
     public bool IsAnonymous => Epoch < 0 && MemberId.Length == 0 && InstanceId is null;
 
-    /// <summary>A client that is no member may commit for a group that does not exist, which creates it.</summary>
+    /// <summary>A client that is not a member may commit for a group that does not exist, which creates it.</summary>
     public ErrorCode Validate(Group? group, GroupSettings settings)
     {
         var error = group?.ValidateCommit(this, settings) ?? (Epoch < 0 ? ErrorCode.None : ErrorCode.GroupIdNotFound);

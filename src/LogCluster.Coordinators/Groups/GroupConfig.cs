@@ -6,11 +6,14 @@ using LogCluster.Metadata.Images;
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
-/// The configuration in force for one group: its own value, else the broker's key with the prefix <c>group.</c>, else the default. Immutable.
+/// The configuration in force for one group: its own value, else the broker's key with the prefix <c>group.</c>, else the default.
+/// Immutable.
 /// </summary>
 public sealed class GroupConfig(string groupId, NodeConfig node, MetadataImage image)
 {
-    private readonly ImmutableSortedDictionary<string, string> _own = image.ConfigsOf(new ConfigResource(ConfigResource.GroupType, groupId));
+    private readonly ImmutableSortedDictionary<string, string> _own = image.ConfigsOf(
+        new ConfigResource(ConfigResource.GroupType, groupId)
+    );
 
     /// <param name="key">A key of groups, such as <c>consumer.session.timeout.ms</c>.</param>
     public string Text(string key)

@@ -67,7 +67,8 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
     /// Runs <paramref name="onDue"/> later, in a turn of its own. <paramref name="dependsOnLater"/> returns the offset that its replies
     /// will depend on.
     /// </summary>
-    public HostTimer Schedule(long afterMs, Func<long> dependsOnLater, Action<GroupDecisionBuilder> onDue) => shard.Schedule(afterMs, dependsOnLater, onDue);
+    public HostTimer Schedule(long afterMs, Func<long> dependsOnLater, Action<GroupDecisionBuilder> onDue) =>
+        shard.Schedule(afterMs, dependsOnLater, onDue);
 
     /// <inheritdoc cref="ICommandHost.Offload"/>
     public void Offload<T>(Func<T> compute, Action<T?, GroupDecisionBuilder> onComputed)
@@ -88,7 +89,8 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 /// <summary>The parts of a shard that its commands use, for the time of one leadership.</summary>
 internal sealed record GroupShard(GroupTable Table, ICommandHost Host, HostTimers Timers, GroupSettings Settings, IGroupContext Context)
 {
-    public HostTimer Schedule(long afterMs, Func<long> dependsOn, Action<GroupDecisionBuilder> onDue) => Timers.Schedule(afterMs, () => Decide(dependsOn(), onDue));
+    public HostTimer Schedule(long afterMs, Func<long> dependsOn, Action<GroupDecisionBuilder> onDue) =>
+        Timers.Schedule(afterMs, () => Decide(dependsOn(), onDue));
 
     public Decision<NoReply> Decide(long dependsOn, Action<GroupDecisionBuilder> command)
     {

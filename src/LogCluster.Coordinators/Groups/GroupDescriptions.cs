@@ -7,13 +7,19 @@ namespace LogCluster.Coordinators.Groups;
 /// <summary>Describes groups for ListGroups and DescribeGroups.</summary>
 internal static class GroupDescriptions
 {
-    
-
     /// <summary>The first version in which an unknown group is an error (KIP-1043).</summary>
     private const short GroupNotFoundVersion = 6;
 
     public static ListGroupsResponse.ListedGroup? Listed(GroupEntry entry) =>
-        entry.Group is { } group ? new() { GroupId = group.Id, ProtocolType = group.ListedProtocolType, GroupState = group.StateName, GroupType = group.Type } : null;
+        entry.Group is { } group
+            ? new()
+            {
+                GroupId = group.Id,
+                ProtocolType = group.ListedProtocolType,
+                GroupState = group.StateName,
+                GroupType = group.Type,
+            }
+            : null;
 
     /// <summary>Filters ignore case. An empty filter accepts everything.</summary>
     public static bool Matches(ListGroupsResponse.ListedGroup group, ListGroupsRequest request) =>
@@ -51,7 +57,10 @@ internal static class GroupDescriptions
 
     /// <summary>The error for a group that does not exist, or has another type than the request expects.</summary>
     public static Fault NotOfType(string groupId, Group? found, string type) =>
-        new(ErrorCode.GroupIdNotFound, found is null ? $"Group {Excerpt.Of(groupId)} not found." : $"Group {Excerpt.Of(groupId)} is not a {type} group.");
+        new(
+            ErrorCode.GroupIdNotFound,
+            found is null ? $"Group {Excerpt.Of(groupId)} not found." : $"Group {Excerpt.Of(groupId)} is not a {type} group."
+        );
 
     private static DescribeGroupsResponse.DescribedGroup NotFound(string groupId, Group? found, short version)
     {

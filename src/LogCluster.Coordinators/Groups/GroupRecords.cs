@@ -74,7 +74,8 @@ internal static class GroupRecords
     public static StateRecord GroupTombstone(string groupId) => Of(new GroupMetadataKey { Group = groupId }, null);
 
     /// <summary>A record whose value has only version 0; a tombstone without a value.</summary>
-    public static StateRecord Of(IGroupRecordKey key, IGroupRecordValue? value) => value is null ? new(Key(key), null) : new(Key(key), Value(value, version: 0));
+    public static StateRecord Of(IGroupRecordKey key, IGroupRecordValue? value) =>
+        value is null ? new(Key(key), null) : new(Key(key), Value(value, version: 0));
 
     private static ReadOnlyMemory<byte> OffsetKey(string groupId, string topic, int partition) =>
         Key(

@@ -64,7 +64,6 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return default(NoReply);
     }
 
-
     private void ScheduleExpiry(GroupDecisionBuilder decision) =>
         decision.Schedule(
             settings.RetentionCheckIntervalMs,
@@ -82,10 +81,6 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
                 )
         );
 
-
-
-
-
     /// <summary>Runs a command on one group, which is null if it does not exist. The reply depends on that group only.</summary>
     public Decision<TReply> Decide<TReply>(string groupId, Func<Group?, GroupDecisionBuilder, Decision<TReply>> command)
     {
@@ -101,7 +96,12 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     }
 
     /// <param name="refusal">What the log says to a part of this transaction.</param>
-    public Decision<TxnOffsetCommitResponse> CommitOffsets(TxnOffsetCommitRequest request, short version, ErrorCode refusal, Func<string, Uuid> topicIdOf)
+    public Decision<TxnOffsetCommitResponse> CommitOffsets(
+        TxnOffsetCommitRequest request,
+        short version,
+        ErrorCode refusal,
+        Func<string, Uuid> topicIdOf
+    )
     {
         var entry = _table.Find(request.GroupId);
         var decision = DecisionFor(entry);
@@ -130,7 +130,10 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     public Decision<OffsetFetchResponse.OffsetFetchResponseGroup> FetchOffsets(
         string groupId,
         IReadOnlyList<OffsetFetchRequest.OffsetFetchRequestTopics>? topics,
-        bool requireStable, string? memberId, int memberEpoch)
+        bool requireStable,
+        string? memberId,
+        int memberEpoch
+    )
     {
         var entry = _table.Find(groupId);
         if (entry?.Group?.ValidateFetch(memberId, memberEpoch) is { } error and not ErrorCode.None)
@@ -152,7 +155,6 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         var decision = DecisionFor(entry);
         return decision.Reply(GroupDeletions.Decide(groupId, entry, _table.Pending, decision));
     }
-
 
     /// <summary>The reply depends on everything that has been applied.</summary>
     public Decision<(ErrorCode Error, List<ListGroupsResponse.ListedGroup> Groups)> List(ListGroupsRequest request)
@@ -176,7 +178,8 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
 
     private GroupDecisionBuilder DecisionFor(GroupEntry? entry) => NewDecision(DependsOn(entry));
 
-    private long DependsOn(GroupEntry? entry) => entry?.Group is { GroupEndOffset: > 0 } group ? group.GroupEndOffset : _table.RemovalEndOffset;
+    private long DependsOn(GroupEntry? entry) =>
+        entry?.Group is { GroupEndOffset: > 0 } group ? group.GroupEndOffset : _table.RemovalEndOffset;
 
     private GroupDecisionBuilder NewDecision(long dependsOn)
     {

@@ -100,7 +100,7 @@ internal sealed class PatternParser(string pattern)
     private PatternPart? Operand()
     {
         if (_reader.Skip("("))
-            return Group();
+            return Parenthesized();
         if (_reader.Skip("."))
             return _builder.One(_flags.HasFlag(Flags.DotMatchesNewline) ? CharacterSet.Any : CharacterSet.AnyButNewline);
         return Anchor() is { } anchor ? _builder.At(anchor) : _builder.One(Characters.Parse());
@@ -120,7 +120,7 @@ internal sealed class PatternParser(string pattern)
         static bool IsWordBoundary(int before, int after) => CharacterSet.IsWordCharacter(before) != CharacterSet.IsWordCharacter(after);
     }
 
-    private PatternPart? Group()
+    private PatternPart? Parenthesized()
     {
         var outerFlags = _flags;
         if (_reader.Skip("?P<") || _reader.Skip("?<"))

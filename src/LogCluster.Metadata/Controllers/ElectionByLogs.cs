@@ -72,7 +72,10 @@ internal static class ElectionByLogs
 /// <param name="surveyed">The survey asked the active brokers of this image.</param>
 internal sealed class SurveyedLogEnds(MetadataImage surveyed, IEnumerable<ReplicaLogEnd> ends)
 {
-    private readonly ILookup<TopicIdPartition, ReplicaLogEnd> _ends = ends.ToLookup(end => new TopicIdPartition(end.TopicId, end.Partition));
+    private readonly ILookup<TopicIdPartition, ReplicaLogEnd> _ends = ends.ToLookup(end => new TopicIdPartition(
+        end.TopicId,
+        end.Partition
+    ));
 
     private readonly HashSet<(NodeId, long)> _asked =
     [

@@ -27,10 +27,10 @@ public static class FeatureLevels
     /// <summary>Level 1 has the streams groups of KIP-1071.</summary>
     public const string StreamsVersionName = "streams.version";
 
-    /// <summary>Level 1 has the share groups of KIP-932, level 2 also their dead letters (KIP-1191).</summary>
+    /// <summary>The share groups of KIP-932, which are not served yet. A controller only keeps the level.</summary>
     public const string ShareVersionName = "share.version";
 
-    public const short DeadLettersShareVersion = 2;
+    private const short ShareVersionMax = 2;
 
     public const short KRaftVersionMax = 1;
 
@@ -41,7 +41,6 @@ public static class FeatureLevels
         (GroupVersionName, 0, 1),
         (KRaftVersionName, 0, KRaftVersionMax),
         (MetadataVersionName, MetadataVersions.Oldest, MetadataVersions.Newest),
-        (ShareVersionName, 0, DeadLettersShareVersion),
         (StreamsVersionName, 0, 1),
         (TransactionVersionName, 0, TransactionVersionMax),
     ];
@@ -50,9 +49,9 @@ public static class FeatureLevels
         Supported.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
 
     /// <summary>Null if a node can work in a cluster with these levels; otherwise the failure that ends the node.</summary>
-    public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels)
+    public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels, bool isBroker)
     {
-        var unsupported = levels.Where(level => level.Value != 0 && !Supports(level.Key, level.Value)).ToList();
+        var unsupported = levels.Where(level => !IsUsable(level.Key, level.Value, isBroker)).ToList();
         if (unsupported.Count == 0)
             return null;
         var version = unsupported.Find(level => level.Key == MetadataVersionName).Value;
@@ -76,15 +75,18 @@ public static class FeatureLevels
     /// </summary>
     public static IMetadataRecord Readable(IMetadataRecord record) =>
         record is FeatureLevelRecord { Name: MetadataVersionName, FeatureLevel: > MetadataVersions.Newest } newer
-            ? throw FaultOf([new(newer.Name, newer.FeatureLevel)])!
+            ? throw FaultOf([new(newer.Name, newer.FeatureLevel)], isBroker: false)!
             : record;
+
+    private static bool IsUsable(string feature, short level, bool isBroker) =>
+        level == 0 || Supports(feature, level) || (!isBroker && feature == ShareVersionName && level <= ShareVersionMax);
 
     private static short HighestOf(string feature) => Supported.FirstOrDefault(known => known.Name == feature).Max;
 
     /// <summary>The levels of a new cluster whose directory specifies none.</summary>
     public static IReadOnlyList<(string Name, short Level)> Finalized { get; } = DefaultsOf(MetadataVersions.Newest);
 
-    /// <summary>The levels that Kafka gives a new cluster of this metadata.version, including those at 0.</summary>
+    /// <summary>The supported levels that Kafka gives a new cluster of this metadata.version, including those at 0.</summary>
     public static IReadOnlyList<(string Name, short Level)> DefaultsOf(short metadataVersion)
     {
         return
@@ -92,10 +94,6 @@ public static class FeatureLevels
             (MetadataVersionName, metadataVersion),
             (ClusterView.EligibleLeaderReplicas, From(MetadataVersions.EligibleLeadersByDefault, 1)),
             (GroupVersionName, From(MetadataVersions.ConsumerGroups, 1)),
-            (
-                ShareVersionName,
-                Math.Max(From(MetadataVersions.ShareGroups, 1), From(MetadataVersions.DeadLetters, DeadLettersShareVersion))
-            ),
             (StreamsVersionName, From(MetadataVersions.StreamsGroups, 1)),
             (TransactionVersionName, From(MetadataVersions.TransactionEpochs, TransactionVersionMax)),
         ];

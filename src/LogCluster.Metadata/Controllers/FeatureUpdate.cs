@@ -6,7 +6,7 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Decides UpdateFeatures (KIP-584): it applies all changes of a request or none. Nobody can lower metadata.version. kraft.version belongs
+/// Decides UpdateFeatures (KIP-584): it applies all changes of a request or none. It never lowers metadata.version. kraft.version belongs
 /// to the voters: the quorum raises it after this check has passed.
 /// </summary>
 internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defaults, QuorumLevel quorum)

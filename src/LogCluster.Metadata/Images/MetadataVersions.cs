@@ -17,10 +17,8 @@ public static class MetadataVersions
     public const short EligibleLeaders = 23;
     public const short TransactionEpochs = 24;
     public const short EligibleLeadersByDefault = 26;
-    public const short ShareGroups = 28;
     public const short StreamsGroups = 29;
     public const short CordonedDirectories = 30;
-    public const short DeadLetters = 31;
     public const short NetworksInAcls = 32;
     public const short ControllerRemoval = 33;
     public const short Newest = 33;

@@ -102,7 +102,7 @@ public sealed class ClusterTests
             var features = await KafkaTools.Run("features", [.. entrance, "describe"]).OutputAsync();
             Assert.Matches(@"kraft\.version\s.*FinalizedVersionLevel: 1\b", features);
             Assert.Matches(@"eligible\.leader\.replicas\.version\s.*FinalizedVersionLevel: 1\b", features);
-            Assert.Matches(@"metadata\.version\s.*FinalizedVersionLevel: 4\.3-IV0\b", features);
+            Assert.Matches(@"metadata\.version\s.*FinalizedVersionLevel: 4\.4-IV2\b", features);
         }
     }
 }

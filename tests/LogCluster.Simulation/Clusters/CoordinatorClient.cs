@@ -14,7 +14,7 @@ internal abstract class CoordinatorClient(ClusterWorkload workload, string name)
 
     private const short FindVersion = 6;
 
-private readonly SortedDictionary<(sbyte Type, string Key), int> _coordinators = [];
+    private readonly SortedDictionary<(sbyte Type, string Key), int> _coordinators = [];
 
     /// <summary>Called when a request is on its way.</summary>
     protected virtual void OnRequestSent() { }
@@ -52,9 +52,9 @@ private readonly SortedDictionary<(sbyte Type, string Key), int> _coordinators =
             var sent = CallAsync(node, request, version, RequestTimeout);
             OnRequestSent();
             using var response = await sent;
-// Bytes are slices of the response's buffer.
-if (response.Body is SyncGroupResponse synced)
-synced.Assignment = synced.Assignment.ToArray();
+            // Bytes are slices of the response's buffer.
+            if (response.Body is SyncGroupResponse synced)
+                synced.Assignment = synced.Assignment.ToArray();
             return response.Body;
         }
         catch (IOException)
@@ -65,5 +65,6 @@ synced.Assignment = synced.Assignment.ToArray();
     }
 
     /// <summary>The last response about the group may come from a node that has been replaced and does not know it yet.</summary>
-    protected bool HasOutdatedCoordinator(string group) => !_coordinators.TryGetValue((GroupType, group), out var node) || Cluster.IsOutdatedCoordinator(SimulatedCluster.AddressOf(node));
+    protected bool HasOutdatedCoordinator(string group) =>
+        !_coordinators.TryGetValue((GroupType, group), out var node) || Cluster.IsOutdatedCoordinator(SimulatedCluster.AddressOf(node));
 }

@@ -8,7 +8,8 @@ using LogCluster.Simulation.Transactions;
 namespace LogCluster.Simulation.Consumers;
 
 /// <summary>
-/// Runs a consumer group (KIP-848) of up to 100 members on one node or three, under faults. In half of the seeds some members are classic ones, so the group migrates both ways. After the repair, and after each further change, the group must become balanced in time.
+/// Runs a consumer group (KIP-848) of up to 100 members on one node or three, under faults. In half of the seeds some members are classic
+/// ones, so the group migrates both ways. After the repair, and after each further change, the group must become balanced in time.
 /// </summary>
 public static class ConsumerScenario
 {
@@ -38,7 +39,12 @@ public static class ConsumerScenario
         {
             Topics = [plan.Topics[0] with { Name = ClusterPlan.GroupTopic, PartitionCount = memberCount + random.Next(-1, 8) }],
             FaultCount = random.Next(2, 6),
-            MoreSettings = [.. plan.MoreSettings, ("group.consumer.min.session.timeout.ms", $"{SimulatedConsumer.TimeoutMs}"), ("group.consumer.session.timeout.ms", $"{SimulatedConsumer.TimeoutMs}")],
+            MoreSettings =
+            [
+                .. plan.MoreSettings,
+                ("group.consumer.min.session.timeout.ms", $"{SimulatedConsumer.TimeoutMs}"),
+                ("group.consumer.session.timeout.ms", $"{SimulatedConsumer.TimeoutMs}"),
+            ],
         };
     }
 
@@ -53,7 +59,10 @@ public static class ConsumerScenario
             world.RunFor(TimeSpan.FromMilliseconds(100));
 
         var classicPercent = random.Next(2) * 70;
-        var members = Enumerable.Range(0, memberCount).Select(id => Start(id, classicPercent == 0 && id % 3 == 0 ? $"instance-{id}" : null)).ToList();
+        var members = Enumerable
+            .Range(0, memberCount)
+            .Select(id => Start(id, classicPercent == 0 && id % 3 == 0 ? $"instance-{id}" : null))
+            .ToList();
         var twin = Start(memberCount, classicPercent == 0 ? "instance-0" : null);
         world.RunFor(TimeSpan.FromSeconds(5));
         world.RunUntil(nemesis.Start(), WorkMax, "the work");
@@ -87,7 +96,9 @@ public static class ConsumerScenario
             {
                 runs.Find(run => run.IsFaulted)?.GetAwaiter().GetResult();
                 if (world.Now > deadline)
-                    throw world.Fail("the group is not balanced: " + string.Join("; ", owned.Select(set => set is null ? "?" : string.Join(' ', set))));
+                    throw world.Fail(
+                        "the group is not balanced: " + string.Join("; ", owned.Select(set => set is null ? "?" : string.Join(' ', set)))
+                    );
                 world.RunFor(TimeSpan.FromMilliseconds(200));
             }
         }
@@ -96,14 +107,28 @@ public static class ConsumerScenario
     private static int PartitionCountOf(SimulatedCluster cluster) => cluster.Truth.Newest.Topics[ClusterPlan.GroupTopic].Partitions.Count;
 
     private static bool IsBalanced(List<IReadOnlySet<int>?> owned, int partitionCount) =>
-        !owned.Contains(null) && owned.Max(set => set!.Count) - owned.Min(set => set!.Count) <= 1 && owned.SelectMany(set => set!).Order().SequenceEqual(Enumerable.Range(0, partitionCount));
+        !owned.Contains(null)
+        && owned.Max(set => set!.Count) - owned.Min(set => set!.Count) <= 1
+        && owned.SelectMany(set => set!).Order().SequenceEqual(Enumerable.Range(0, partitionCount));
 
     private sealed class PartitionAdder(ClusterWorkload workload) : CoordinatorClient(workload, "partition-adder")
     {
         protected override async Task RunAsync()
         {
             var count = PartitionCountOf(Cluster) + 1;
-            var request = new CreatePartitionsRequest { TimeoutMs = 3_000, Topics = [new() { Name = ClusterPlan.GroupTopic, Count = count, Assignments = null }] };
+            var request = new CreatePartitionsRequest
+            {
+                TimeoutMs = 3_000,
+                Topics =
+                [
+                    new()
+                    {
+                        Name = ClusterPlan.GroupTopic,
+                        Count = count,
+                        Assignments = null,
+                    },
+                ],
+            };
             while (PartitionCountOf(Cluster) < count)
             {
                 await AskAsync(GroupType, Name, request, version: 3);

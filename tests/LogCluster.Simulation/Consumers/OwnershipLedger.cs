@@ -16,7 +16,12 @@ internal sealed class OwnershipLedger(SimulatedWorld world)
 
     public void OnAssigned(Incarnation member, int partition)
     {
-        if (_owners.GetValueOrDefault(partition) is { } other && other != member && other.Owned.Contains(partition) && world.Now < other.LeaseEnd)
+        if (
+            _owners.GetValueOrDefault(partition) is { } other
+            && other != member
+            && other.Owned.Contains(partition)
+            && world.Now < other.LeaseEnd
+        )
             throw world.Fail($"{member.Id} got partition {partition}, which {other.Id} still owns");
         _owners[partition] = member;
         AssignmentCount++;
@@ -40,7 +45,8 @@ internal sealed class OwnershipLedger(SimulatedWorld world)
     public long CommittedOf(int partition) => _committed.TryGetValue(partition, out var last) ? last.Offset : -1;
 
     /// <summary>Another member has owned the partition and committed, since this offset was committed.</summary>
-    public bool IsOvertaken(Incarnation member, int partition, long offset) => _committed.TryGetValue(partition, out var last) && last.By != member && last.Offset > offset;
+    public bool IsOvertaken(Incarnation member, int partition, long offset) =>
+        _committed.TryGetValue(partition, out var last) && last.By != member && last.Offset > offset;
 
     /// <param name="committed">The committed offset when the fetch was sent.</param>
     public void OnFetched(int partition, long offset, long committed)

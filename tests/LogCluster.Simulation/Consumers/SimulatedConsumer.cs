@@ -9,10 +9,17 @@ using LogCluster.Simulation.Groups;
 namespace LogCluster.Simulation.Consumers;
 
 /// <summary>
-/// A consumer that lives many times, each time with the new or the classic protocol. It commits, revokes late, hangs, leaves and crashes. It also repeats old commits, as a zombie does.
+/// A consumer that lives many times, each time with the new or the classic protocol. It commits, revokes late, hangs, leaves and crashes.
+/// It also repeats old commits, as a zombie does.
 /// </summary>
 /// <param name="instanceId">A static member always uses the new protocol.</param>
-internal sealed class SimulatedConsumer(ClusterWorkload workload, OwnershipLedger ledger, string name, string? instanceId, int classicPercent) : CoordinatorClient(workload, name)
+internal sealed class SimulatedConsumer(
+    ClusterWorkload workload,
+    OwnershipLedger ledger,
+    string name,
+    string? instanceId,
+    int classicPercent
+) : CoordinatorClient(workload, name)
 {
     /// <summary>The session timeout and the rebalance timeout.</summary>
     public const int TimeoutMs = 8_000;
@@ -91,7 +98,14 @@ internal sealed class SimulatedConsumer(ClusterWorkload workload, OwnershipLedge
         }
     }
 
-    private ConsumerGroupHeartbeatRequest HeartbeatOf(int epoch) => new() { GroupId = GroupId, MemberId = _me.Id, InstanceId = instanceId, MemberEpoch = epoch };
+    private ConsumerGroupHeartbeatRequest HeartbeatOf(int epoch) =>
+        new()
+        {
+            GroupId = GroupId,
+            MemberId = _me.Id,
+            InstanceId = instanceId,
+            MemberEpoch = epoch,
+        };
 
     private async Task HeartbeatClassicAsync()
     {
@@ -101,7 +115,17 @@ internal sealed class SimulatedConsumer(ClusterWorkload workload, OwnershipLedge
             return;
         }
         var sentAt = Now;
-        var response = await AskAsync(GroupType, GroupId, new HeartbeatRequest { GroupId = GroupId, MemberId = _me.Id, GenerationId = _me.Epoch }, version: 4);
+        var response = await AskAsync(
+            GroupType,
+            GroupId,
+            new HeartbeatRequest
+            {
+                GroupId = GroupId,
+                MemberId = _me.Id,
+                GenerationId = _me.Epoch,
+            },
+            version: 4
+        );
         // A coordinator that still loads accepts every heartbeat.
         _isInSync = IsAccepted(response?.ErrorCode) && Now < _me.LeaseEnd;
         if (_isInSync)
@@ -111,14 +135,29 @@ internal sealed class SimulatedConsumer(ClusterWorkload workload, OwnershipLedge
     private async Task JoinAsync()
     {
         _me.Owned.Clear();
-        var join = new JoinGroupRequest { GroupId = GroupId, MemberId = _me.Id, SessionTimeoutMs = TimeoutMs, RebalanceTimeoutMs = TimeoutMs, ProtocolType = GroupProtocol.Type, Protocols = [new() { Name = GroupProtocol.Assignor, Metadata = GroupProtocol.Subscription() }] };
+        var join = new JoinGroupRequest
+        {
+            GroupId = GroupId,
+            MemberId = _me.Id,
+            SessionTimeoutMs = TimeoutMs,
+            RebalanceTimeoutMs = TimeoutMs,
+            ProtocolType = GroupProtocol.Type,
+            Protocols = [new() { Name = GroupProtocol.Assignor, Metadata = GroupProtocol.Subscription() }],
+        };
         var joined = await AskAsync(GroupType, GroupId, join, version: 9);
         if (joined?.ErrorCode == ErrorCode.MemberIdRequired)
             _me.Id = joined.MemberId;
         if (!IsAccepted(joined?.ErrorCode))
             return;
-        var sync = new SyncGroupRequest { GroupId = GroupId, MemberId = _me.Id, GenerationId = joined!.GenerationId };
-        var partitions = Cluster.Truth.Newest.Topics[Topic].Partitions.Keys.ToLookup(index => index % Math.Max(joined.Members.Count, 1), index => new TopicPartition(Topic, index));
+        var sync = new SyncGroupRequest
+        {
+            GroupId = GroupId,
+            MemberId = _me.Id,
+            GenerationId = joined!.GenerationId,
+        };
+        var partitions = Cluster
+            .Truth.Newest.Topics[Topic]
+            .Partitions.Keys.ToLookup(index => index % Math.Max(joined.Members.Count, 1), index => new TopicPartition(Topic, index));
         foreach (var (place, member) in joined.Members.Index())
             sync.Assignments.Add(new() { MemberId = member.MemberId, Assignment = ConsumerProtocol.WriteAssignment(partitions[place]) });
         var sentAt = Now;
@@ -134,7 +173,13 @@ internal sealed class SimulatedConsumer(ClusterWorkload workload, OwnershipLedge
     private bool IsAccepted(ErrorCode? error)
     {
         _isFenced |= error is ErrorCode.UnknownMemberId or ErrorCode.FencedMemberEpoch or ErrorCode.FencedInstanceId;
-        if (error is ErrorCode.UnknownServerError or ErrorCode.GroupIdNotFound or ErrorCode.InvalidRequest or ErrorCode.InconsistentGroupProtocol)
+        if (
+            error
+            is ErrorCode.UnknownServerError
+                or ErrorCode.GroupIdNotFound
+                or ErrorCode.InvalidRequest
+                or ErrorCode.InconsistentGroupProtocol
+        )
             throw Workload.World.Fail($"{_me.Id} got {error}, which ends a real client");
         if (!HasOutdatedCoordinator(GroupId))
             return error == ErrorCode.None;
@@ -156,7 +201,12 @@ internal sealed class SimulatedConsumer(ClusterWorkload workload, OwnershipLedge
     private Task LeaveAsync() =>
         _isClassic
             ? AskAsync(GroupType, GroupId, new LeaveGroupRequest { GroupId = GroupId, MemberId = _me.Id }, version: 2)
-            : AskAsync(GroupType, GroupId, HeartbeatOf(instanceId is null ? ModernMember.LeaveEpoch : ModernMember.StaticLeaveEpoch), version: 1);
+            : AskAsync(
+                GroupType,
+                GroupId,
+                HeartbeatOf(instanceId is null ? ModernMember.LeaveEpoch : ModernMember.StaticLeaveEpoch),
+                version: 1
+            );
 
     private async Task UseOffsetsAsync()
     {
@@ -178,7 +228,9 @@ internal sealed class SimulatedConsumer(ClusterWorkload workload, OwnershipLedge
     private async Task RepeatOldCommitAsync()
     {
         var (partition, old) = _lastCommits.FirstOrDefault(last =>
-            ledger.IsOvertaken(last.Value.By, last.Key, last.Value.Offset) && (last.Value.Epoch < last.Value.By.Epoch || (last.Value.By.Owned.Contains(last.Key) && last.Value.By != _me)));
+            ledger.IsOvertaken(last.Value.By, last.Key, last.Value.Offset)
+            && (last.Value.Epoch < last.Value.By.Epoch || (last.Value.By.Owned.Contains(last.Key) && last.Value.By != _me))
+        );
         if (old.By is null)
             return;
         _lastCommits.Remove(partition);
@@ -188,16 +240,27 @@ internal sealed class SimulatedConsumer(ClusterWorkload workload, OwnershipLedge
 
     private async Task<bool> CommitAsync(Incarnation member, int epoch, int partition, long offset)
     {
-        var response = await AskAsync(GroupType, GroupId, GroupProtocol.Commit(GroupId, member.Id, instanceId, epoch, [(partition, offset)]), OffsetsVersion);
+        var response = await AskAsync(
+            GroupType,
+            GroupId,
+            GroupProtocol.Commit(GroupId, member.Id, instanceId, epoch, [(partition, offset)]),
+            OffsetsVersion
+        );
         return response is { Topics: [{ Partitions: [{ ErrorCode: ErrorCode.None }] }] };
     }
 
     private async Task FetchAsync(int partition)
     {
         var committed = ledger.CommittedOf(partition);
-        var request = new OffsetFetchRequest { Groups = [new() { GroupId = GroupId, Topics = [new() { Name = Topic, PartitionIndexes = [partition] }] }] };
+        var request = new OffsetFetchRequest
+        {
+            Groups = [new() { GroupId = GroupId, Topics = [new() { Name = Topic, PartitionIndexes = [partition] }] }],
+        };
         var response = await AskAsync(GroupType, GroupId, request, OffsetsVersion);
-        if (response is { Groups: [{ Topics: [{ Partitions: [{ ErrorCode: ErrorCode.None } only] }] }] } && !HasOutdatedCoordinator(GroupId))
+        if (
+            response is { Groups: [{ Topics: [{ Partitions: [{ ErrorCode: ErrorCode.None } only] }] }] }
+            && !HasOutdatedCoordinator(GroupId)
+        )
             ledger.OnFetched(partition, only.CommittedOffset, committed);
     }
 }

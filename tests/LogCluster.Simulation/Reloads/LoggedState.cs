@@ -25,8 +25,8 @@ internal static class LoggedState
         nameof(ClassicMember.PendingSync),
         nameof(ClassicMember.Session),
         "PendingMembers",
-nameof(ModernGroup.Activity),
-nameof(ConsumerGroup.Resolver),
+        nameof(ModernGroup.Activity),
+        nameof(ConsumerGroup.Resolver),
     ];
 
     /// <param name="live">Says which groups are in a rebalance, which the log gets only when it ends.</param>

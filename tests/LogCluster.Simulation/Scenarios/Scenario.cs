@@ -21,7 +21,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         ),
         new("groups", GroupScenario.Run, [.. GroupMistakeList.Names]),
         new("consumers", ConsumerScenario.Run, [.. MistakenMemberRules.Names]),
-new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
+        new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),
         new("unreplicated", ClusterScenario.RunUnreplicated, []),

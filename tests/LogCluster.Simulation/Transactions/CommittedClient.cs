@@ -8,24 +8,17 @@ namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
 /// A client that reads as a read_committed consumer does: up to the last stable offset, without the records of aborted transactions, and no
-/// offsets of open ones. 
+/// offsets of open ones.
 /// </summary>
 internal abstract class CommittedClient(ClusterWorkload workload, TransactionLedger ledger, string name) : CoordinatorClient(workload, name)
 {
-
-
     private const short FetchVersion = 17;
     private const short FetchOffsetsVersion = 9;
     private const sbyte ReadCommitted = 1;
 
-    
-
     protected TransactionLedger Ledger => ledger;
 
     protected IReadOnlyList<PartitionHistory> Partitions => History.Topics[0].Partitions;
-
-
-
 
     /// <summary>
     /// The committed offset of a group, as a consumer reads it that must not see open transactions (KIP-447). Null if the coordinator does
@@ -47,8 +40,7 @@ internal abstract class CommittedClient(ClusterWorkload workload, TransactionLed
         }
 
         // A coordinator that does not know yet that it was replaced may miss later commits.
-        var isOutdated =
-            HasOutdatedCoordinator(group);
+        var isOutdated = HasOutdatedCoordinator(group);
         ledger.Offsets.OnRead(group, only.CommittedOffset, isOutdated ? TimeSpan.Zero : sent);
         return only.CommittedOffset;
     }

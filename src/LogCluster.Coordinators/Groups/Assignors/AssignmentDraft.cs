@@ -30,10 +30,16 @@ internal sealed class AssignmentDraft
 
     /// <summary>The part of its last target that the member could keep.</summary>
     public IEnumerable<TopicIdPartition> StillValid(DraftMember member) =>
-        member.Subscriber.Previous.Where(partition => member.TopicIds.Contains(partition.TopicId) && (uint)partition.Partition < Topics[partition.TopicId].PartitionCount);
+        member.Subscriber.Previous.Where(partition =>
+            member.TopicIds.Contains(partition.TopicId) && (uint)partition.Partition < Topics[partition.TopicId].PartitionCount
+        );
 
     public Dictionary<string, ValueSet<TopicIdPartition>> ToTargets() =>
-        Members.ToDictionary(member => member.Subscriber.Id, member => new ValueSet<TopicIdPartition>(member.Partitions), StringComparer.Ordinal);
+        Members.ToDictionary(
+            member => member.Subscriber.Id,
+            member => new ValueSet<TopicIdPartition>(member.Partitions),
+            StringComparer.Ordinal
+        );
 }
 
 /// <summary>The input of an assignor for one member. Immutable.</summary>

@@ -3,7 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups.Assignors;
 
 /// <summary>
-/// The assignor <c>uniform</c> (KIP-848). Partitions stay where they are unless a subscriber of their topic has at least two fewer. Each move lowers the sum of the squared loads, so it ends for any subscriptions, and it leaves its own result unchanged.
+/// The assignor <c>uniform</c> (KIP-848). Partitions stay where they are unless a subscriber of their topic has at least two fewer. Each
+/// move lowers the sum of the squared loads, so it ends for any subscriptions, and it leaves its own result unchanged.
 /// </summary>
 internal static class UniformAssignor
 {
@@ -53,11 +54,16 @@ internal static class UniformAssignor
         while (byLoad.Max is { } giver)
         {
             byLoad.Remove(giver);
-            var taker = byLoad.TakeWhile(member => member.Load + 1 < giver.Load).FirstOrDefault(member => member.TopicIds.Overlaps(giver.AssignedTopics));
+            var taker = byLoad
+                .TakeWhile(member => member.Load + 1 < giver.Load)
+                .FirstOrDefault(member => member.TopicIds.Overlaps(giver.AssignedTopics));
             if (taker is null)
                 continue;
             // Spreads each topic too, because one topic may have most of the traffic.
-            var topic = giver.AssignedTopics.Where(taker.TopicIds.Contains).Take(ComparedTopicsMax).MaxBy(id => giver.CountOf(id) - taker.CountOf(id));
+            var topic = giver
+                .AssignedTopics.Where(taker.TopicIds.Contains)
+                .Take(ComparedTopicsMax)
+                .MaxBy(id => giver.CountOf(id) - taker.CountOf(id));
             byLoad.Remove(taker);
             taker.Add(giver.RemoveNewest(topic));
             byLoad.Add(taker);

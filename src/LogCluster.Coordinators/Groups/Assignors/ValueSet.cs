@@ -16,7 +16,10 @@ internal sealed class ValueSet<T>(IEnumerable<T> items) : IReadOnlyCollection<T>
 
     public bool Contains(T item) => Array.BinarySearch(_items, item, Order) >= 0;
 
-    public ValueSet<T> Union(ValueSet<T>? other) => other is null ? this : Count == 0 ? other : new(_items.Concat(other));
+    public ValueSet<T> Union(ValueSet<T>? other) =>
+        other is null ? this
+        : Count == 0 ? other
+        : new(_items.Concat(other));
 
     public bool Equals(ValueSet<T>? other) => other is not null && (ReferenceEquals(this, other) || _items.SequenceEqual(other._items));
 
@@ -32,10 +35,17 @@ internal sealed class ValueSet<T>(IEnumerable<T> items) : IReadOnlyCollection<T>
 /// <summary>Converts between the forms in which messages and records list partitions.</summary>
 internal static class PartitionLists
 {
-    public static IEnumerable<TopicIdPartition> Of(Uuid topicId, IEnumerable<int> indexes) => indexes.Select(index => new TopicIdPartition(topicId, index));
+    public static IEnumerable<TopicIdPartition> Of(Uuid topicId, IEnumerable<int> indexes) =>
+        indexes.Select(index => new TopicIdPartition(topicId, index));
 
     public static List<T> ByTopic<T>(this IEnumerable<TopicIdPartition> partitions, Func<Uuid, List<int>, T> create) =>
-        [.. partitions.GroupBy(partition => partition.TopicId, partition => partition.Partition, (id, indexes) => create(id, [.. indexes]))];
+        [
+            .. partitions.GroupBy(
+                partition => partition.TopicId,
+                partition => partition.Partition,
+                (id, indexes) => create(id, [.. indexes])
+            ),
+        ];
 
     /// <summary>Leaves out deleted topics.</summary>
     public static IEnumerable<TopicPartition> WithNames(this IEnumerable<TopicIdPartition> partitions, MetadataImage image) =>

@@ -59,6 +59,4 @@ internal static class GroupSubscriptions
 
         return topics;
     }
-
-    
 }

@@ -153,7 +153,8 @@ internal static class Rebalances
     }
 
     /// <summary>The rebalance has ended.</summary>
-    public static void Report(ClassicGroup group, GroupDecisionBuilder decision) => group.EndRebalance(group.Generation, group.Members.Count, decision);
+    public static void Report(ClassicGroup group, GroupDecisionBuilder decision) =>
+        group.EndRebalance(group.Generation, group.Members.Count, decision);
 
     private static void BeginGeneration(ClassicGroup group, GroupDecisionBuilder decision)
     {

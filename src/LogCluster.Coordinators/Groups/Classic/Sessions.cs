@@ -65,5 +65,4 @@ internal static class Sessions
             }
         );
     }
-
 }

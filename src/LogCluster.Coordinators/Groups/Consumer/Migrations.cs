@@ -11,16 +11,21 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Coordinators.Groups.Consumer;
 
 /// <summary>
-/// Converts a running group (KIP-848): to a consumer group for the first member of the new protocol, and back after the last one. Members keep their ids, their generation and their partitions.
+/// Converts a running group (KIP-848): to a consumer group for the first member of the new protocol, and back after the last one. Members
+/// keep their ids, their generation and their partitions.
 /// </summary>
 internal static class Migrations
 {
-    public static MigrationPolicy PolicyOf(NodeConfig config) => Enum.Parse<MigrationPolicy>(config.Text("group.consumer.migration.policy")!, ignoreCase: true);
+    public static MigrationPolicy PolicyOf(NodeConfig config) =>
+        Enum.Parse<MigrationPolicy>(config.Text("group.consumer.migration.policy")!, ignoreCase: true);
 
     /// <summary>Null if the group can become a consumer group.</summary>
     public static Fault? CheckUpgrade(ClassicGroup group, NodeConfig config) =>
         ObstacleOf(group, config) is { } obstacle
-            ? new(ErrorCode.GroupIdNotFound, $"Cannot upgrade classic group {Excerpt.Of(group.Id)}: {obstacle}. Stop its members first, or use group.protocol=classic.")
+            ? new(
+                ErrorCode.GroupIdNotFound,
+                $"Cannot upgrade classic group {Excerpt.Of(group.Id)}: {obstacle}. Stop its members first, or use group.protocol=classic."
+            )
             : null;
 
     private static string? ObstacleOf(ClassicGroup group, NodeConfig config)
@@ -68,8 +73,10 @@ internal static class Migrations
     /// <summary>During a rebalance a cooperative member still reads the partitions that it named when it joined.</summary>
     private static ILookup<ClassicMember, TopicIdPartition> OwnedBy(List<ClassicMember> members, MetadataImage image)
     {
-        return Claims(member => ConsumerProtocol.ReadAssignment(member.Assignment)!.Partitions()).Concat(Claims(member => SubscriptionOf(member)!.Owned()))
-            .DistinctBy(claim => claim.Partition).ToLookup(claim => claim.Member, claim => claim.Partition);
+        return Claims(member => ConsumerProtocol.ReadAssignment(member.Assignment)!.Partitions())
+            .Concat(Claims(member => SubscriptionOf(member)!.Owned()))
+            .DistinctBy(claim => claim.Partition)
+            .ToLookup(claim => claim.Member, claim => claim.Partition);
 
         IEnumerable<(ClassicMember Member, TopicIdPartition Partition)> Claims(Func<ClassicMember, IEnumerable<TopicPartition>> of) =>
             members.SelectMany(member => of(member).WithIds(image), (member, partition) => (member, partition));
@@ -80,16 +87,25 @@ internal static class Migrations
         var subscription = SubscriptionOf(member)!;
         return new()
         {
-            Id = member.Id, InstanceId = member.InstanceId, RackId = subscription.RackId, Client = new(member.ClientId, member.ClientHost), RebalanceTimeoutMs = member.RebalanceTimeoutMs,
-            Epoch = epoch, PreviousEpoch = epoch, Topics = new(subscription.Topics), Classic = new(member.SessionTimeoutMs, member.Protocols),
+            Id = member.Id,
+            InstanceId = member.InstanceId,
+            RackId = subscription.RackId,
+            Client = new(member.ClientId, member.ClientHost),
+            RebalanceTimeoutMs = member.RebalanceTimeoutMs,
+            Epoch = epoch,
+            PreviousEpoch = epoch,
+            Topics = new(subscription.Topics),
+            Classic = new(member.SessionTimeoutMs, member.Protocols),
             Assigned = owned.ToImmutableSortedDictionary(partition => partition, _ => epoch),
         };
     }
 
-    private static ConsumerProtocolSubscription? SubscriptionOf(ClassicMember member) => ConsumerProtocol.ReadSubscription(member.Protocols[0].Metadata);
+    private static ConsumerProtocolSubscription? SubscriptionOf(ClassicMember member) =>
+        ConsumerProtocol.ReadSubscription(member.Protocols[0].Metadata);
 
     /// <summary>
-    /// Converts a group that has only classic members, once all have the same generation. Earlier, some would get ILLEGAL_GENERATION and lose their partitions without a commit.
+    /// Converts a group that has only classic members, once all have the same generation. Earlier, some would get ILLEGAL_GENERATION and
+    /// lose their partitions without a commit.
     /// </summary>
     public static bool TryDowngrade(ConsumerGroup group, GroupDecisionBuilder decision)
     {
@@ -110,14 +126,22 @@ internal static class Migrations
         Rebalances.Prepare(classic, new(RebalanceCause.Downgraded, "only members of the classic protocol are left"), decision);
         return true;
 
-        bool IsSettled(ConsumerMember member) => member.Epoch == generation && member.Revoking.IsEmpty && group.Activity.Find(member.Id, MemberTimeout.Sync) is null;
+        bool IsSettled(ConsumerMember member) =>
+            member.Epoch == generation && member.Revoking.IsEmpty && group.Activity.Find(member.Id, MemberTimeout.Sync) is null;
     }
 
     private static ClassicMember Downgraded(ConsumerMember member, MetadataImage image) =>
         new()
         {
-            Id = member.Id, InstanceId = member.InstanceId, ClientId = member.Client.ClientId, ClientHost = member.Client.Host, SessionTimeoutMs = member.Classic!.TimeoutMs,
-            RebalanceTimeoutMs = member.RebalanceTimeoutMs, ProtocolType = ConsumerProtocol.Type, Protocols = member.Classic.Protocols, Assignment = ClassicMembers.AssignmentOf(member, image),
+            Id = member.Id,
+            InstanceId = member.InstanceId,
+            ClientId = member.Client.ClientId,
+            ClientHost = member.Client.Host,
+            SessionTimeoutMs = member.Classic!.TimeoutMs,
+            RebalanceTimeoutMs = member.RebalanceTimeoutMs,
+            ProtocolType = ConsumerProtocol.Type,
+            Protocols = member.Classic.Protocols,
+            Assignment = ClassicMembers.AssignmentOf(member, image),
         };
 }
 

@@ -8,7 +8,8 @@ using LogCluster.Metadata.Images;
 namespace LogCluster.Coordinators.Groups.Consumer;
 
 /// <summary>
-/// Finds the topics of a group's regular expressions, beside the loop. The heartbeat of a member with the expression starts that, and its permissions limit the result. It happens again when topics or ACLs change. Derived state of one group.
+/// Finds the topics of a group's regular expressions, beside the loop. The heartbeat of a member with the expression starts that, and its
+/// permissions limit the result. It happens again when topics or ACLs change. Derived state of one group.
 /// </summary>
 internal sealed class RegexResolver
 {
@@ -31,13 +32,18 @@ internal sealed class RegexResolver
         }
         catch (FormatException e)
         {
-            return new(ErrorCode.InvalidRegularExpression, $"SubscribedTopicRegex `{Excerpt.Of(regex)}` is not a valid regular expression: {e.Message}");
+            return new(
+                ErrorCode.InvalidRegularExpression,
+                $"SubscribedTopicRegex `{Excerpt.Of(regex)}` is not a valid regular expression: {e.Message}"
+            );
         }
     }
 
     /// <summary>Null unless the last attempt ran out of steps.</summary>
     public Fault? FaultOf(string regex) =>
-        _attempts.GetValueOrDefault(regex)?.IsOutOfSteps == true ? new(ErrorCode.InvalidRegularExpression, "SubscribedTopicRegex takes too long to match. Simplify it, or list the topics.") : null;
+        _attempts.GetValueOrDefault(regex)?.IsOutOfSteps == true
+            ? new(ErrorCode.InvalidRegularExpression, "SubscribedTopicRegex takes too long to match. Simplify it, or list the topics.")
+            : null;
 
     public void Refresh(ConsumerGroup group, string regex, Func<string, bool> mayDescribe, GroupDecisionBuilder decision)
     {
@@ -46,16 +52,34 @@ internal sealed class RegexResolver
         var image = decision.Image;
         var attempt = _attempts[regex] = new Attempt(image.TopicNamesById, image.Acls, decision.Timers.ElapsedMs);
         _isRunning = true;
-        decision.Offload(() => Match(regex, image, mayDescribe), (result, later) =>
-        {
-            _isRunning = false;
-            attempt.IsOutOfSteps = result?.IsOutOfSteps == true;
-            if (result is not { IsOutOfSteps: false } || group.Activity.HasEnded || !group.Uses(regex) || result.Topics.Equals(group.MatchesOf(regex)))
-                return;
-            later.Apply(group.Records.Regex(regex, new() { Topics = [.. result.Topics], Version = image.NextOffset - 1, Timestamp = later.NowMs }));
-            group.BumpEpoch(new(RebalanceCause.TopicsChanged, $"the topics that match {regex} changed"), later);
-            group.OffloadIfLarge(later);
-        });
+        decision.Offload(
+            () => Match(regex, image, mayDescribe),
+            (result, later) =>
+            {
+                _isRunning = false;
+                attempt.IsOutOfSteps = result?.IsOutOfSteps == true;
+                if (
+                    result is not { IsOutOfSteps: false }
+                    || group.Activity.HasEnded
+                    || !group.Uses(regex)
+                    || result.Topics.Equals(group.MatchesOf(regex))
+                )
+                    return;
+                later.Apply(
+                    group.Records.Regex(
+                        regex,
+                        new()
+                        {
+                            Topics = [.. result.Topics],
+                            Version = image.NextOffset - 1,
+                            Timestamp = later.NowMs,
+                        }
+                    )
+                );
+                group.BumpEpoch(new(RebalanceCause.TopicsChanged, $"the topics that match {regex} changed"), later);
+                group.OffloadIfLarge(later);
+            }
+        );
     }
 
     public void DropUnused(ConsumerGroup group, GroupDecisionBuilder decision)
@@ -81,7 +105,8 @@ internal sealed class RegexResolver
         public bool IsOutdated(GroupDecisionBuilder decision)
         {
             var isSame = ReferenceEquals(topics, decision.Image.TopicNamesById) && ReferenceEquals(acls, decision.Image.Acls);
-            return decision.Timers.ElapsedMs - atMs >= (isSame ? decision.Context.Config.Int("group.consumer.regex.refresh.interval.ms") : PauseMs);
+            return decision.Timers.ElapsedMs - atMs
+                >= (isSame ? decision.Context.Config.Int("group.consumer.regex.refresh.interval.ms") : PauseMs);
         }
     }
 }

@@ -24,7 +24,7 @@ internal class MemberRules
     /// <summary>A second client with the same instance id must not get partitions that the first one still reads.</summary>
     public virtual bool HasReleasedInstance(int memberEpoch) => memberEpoch == ModernMember.StaticLeaveEpoch;
 
-    /// <summary>A member that died together with the last coordinator would otherwise keep its partitions for ever.</summary>
+    /// <summary>A member that died together with the last coordinator would otherwise keep its partitions forever.</summary>
     public virtual bool WatchesLoadedMembers => true;
 
     /// <summary>A member that hangs may still send heartbeats, so its session alone is not enough.</summary>

@@ -16,11 +16,20 @@ internal static class OffsetCommits
 
     public static OffsetCommitResponse Decide(GroupEntry? entry, OffsetCommitRequest request, short version, GroupDecisionBuilder decision)
     {
-        var commit = new CommitAttempt(request.MemberId, request.GroupInstanceId, request.GenerationIdOrMemberEpoch, IsTransactional: false, version >= MemberEpochVersion,
-request.Topics.SelectMany(topic => topic.Partitions, (topic, partition) => (topic.Name, new TopicIdPartition(topic.TopicId, partition.PartitionIndex))));
+        var commit = new CommitAttempt(
+            request.MemberId,
+            request.GroupInstanceId,
+            request.GenerationIdOrMemberEpoch,
+            IsTransactional: false,
+            version >= MemberEpochVersion,
+            request.Topics.SelectMany(
+                topic => topic.Partitions,
+                (topic, partition) => (topic.Name, new TopicIdPartition(topic.TopicId, partition.PartitionIndex))
+            )
+        );
         if (commit.Validate(entry?.Group, decision.Settings) is var error and not ErrorCode.None)
             return Rejected(request, error);
-        entry?.Group?.OnCommitted( request.MemberId, decision);
+        entry?.Group?.OnCommitted(request.MemberId, decision);
         return new OffsetCommitResponse { Topics = [.. request.Topics.Select(topic => Commit(request, topic, decision))] };
     }
 
@@ -34,8 +43,6 @@ request.Topics.SelectMany(topic => topic.Partitions, (topic, partition) => (topi
                 ),
             ],
         };
-
-
 
     private static OffsetCommitResponse.OffsetCommitResponseTopic Commit(
         OffsetCommitRequest request,

@@ -31,10 +31,9 @@ internal static class OffsetExpiry
 
     private static bool IsExpired(Group group, string topic, CommittedOffset offset, GroupDecisionBuilder decision)
     {
-        if (!decision.Rules.MayExpire( group.IsSubscribed(topic)))
+        if (!decision.Rules.MayExpire(group.IsSubscribed(topic)))
             return false;
-        return group.RetentionStartMs( offset) is { } sinceMs
+        return group.RetentionStartMs(offset) is { } sinceMs
             && offset.IsExpired(decision.NowMs, sinceMs, decision.Rules.RetentionMs(decision.Settings.OffsetsRetentionMs));
     }
-
 }

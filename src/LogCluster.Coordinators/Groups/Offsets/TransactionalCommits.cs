@@ -16,13 +16,24 @@ internal static class TransactionalCommits
     /// <param name="topicIdOf">The request has only names.</param>
     public static TxnOffsetCommitResponse Decide(
         GroupEntry? entry,
-        TxnOffsetCommitRequest request, short version, ErrorCode refusal,
+        TxnOffsetCommitRequest request,
+        short version,
+        ErrorCode refusal,
         Func<string, Uuid> topicIdOf,
         GroupDecisionBuilder decision
     )
     {
-        var commit = new CommitAttempt(request.MemberId, request.GroupInstanceId, request.GenerationIdOrMemberEpoch, IsTransactional: true, version >= MemberEpochVersion,
-request.Topics.SelectMany(topic => topic.Partitions, (topic, partition) => (topic.Name, new TopicIdPartition(topicIdOf(topic.Name), partition.PartitionIndex))));
+        var commit = new CommitAttempt(
+            request.MemberId,
+            request.GroupInstanceId,
+            request.GenerationIdOrMemberEpoch,
+            IsTransactional: true,
+            version >= MemberEpochVersion,
+            request.Topics.SelectMany(
+                topic => topic.Partitions,
+                (topic, partition) => (topic.Name, new TopicIdPartition(topicIdOf(topic.Name), partition.PartitionIndex))
+            )
+        );
         if (refusal == ErrorCode.None)
             refusal = commit.Validate(entry?.Group, decision.Settings);
         return refusal == ErrorCode.None
@@ -31,7 +42,6 @@ request.Topics.SelectMany(topic => topic.Partitions, (topic, partition) => (topi
     }
 
     public static TxnOffsetCommitResponse Rejected(TxnOffsetCommitRequest request, ErrorCode error) => Respond(request, _ => error);
-
 
     private static ErrorCode Commit(
         TxnOffsetCommitRequest request,

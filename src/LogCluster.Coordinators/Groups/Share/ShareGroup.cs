@@ -40,7 +40,9 @@ internal sealed class ShareGroup(string id) : ModernGroup<ShareMember, ValueSet<
     public override Func<IReadOnlyDictionary<string, ValueSet<TopicIdPartition>>> PlanAssignment(GroupDecisionBuilder decision)
     {
         var (image, initialized) = (decision.Image, Partitions.Initialized);
-        var subscribers = Members.Select(member => new Subscriber(member.Id, null, member.Topics, TargetOf(member.Id) ?? ValueSet<TopicIdPartition>.Empty)).ToList();
+        var subscribers = Members
+            .Select(member => new Subscriber(member.Id, null, member.Topics, TargetOf(member.Id) ?? ValueSet<TopicIdPartition>.Empty))
+            .ToList();
         return () =>
         {
             var draft = new AssignmentDraft(subscribers, image);
@@ -79,7 +81,8 @@ internal sealed class ShareGroup(string id) : ModernGroup<ShareMember, ValueSet<
 
     protected override void OnMemberChanged(ShareMember? before, ShareMember? after) => _topics.Replace(before?.Topics, after?.Topics);
 
-    protected override IEnumerable<StateRecord> OwnTombstones() => [GroupRecords.Of(new ShareGroupStatePartitionMetadataKey { GroupId = Id }, null)];
+    protected override IEnumerable<StateRecord> OwnTombstones() =>
+        [GroupRecords.Of(new ShareGroupStatePartitionMetadataKey { GroupId = Id }, null)];
 }
 
 /// <summary>A member of a share group. Immutable.</summary>
@@ -93,7 +96,11 @@ internal sealed record ShareMember : ModernMember
 /// <summary>The partitions for which a share group has state in <c>__share_group_state</c>. Immutable.</summary>
 /// <param name="Initializing">Their state may or may not exist yet. Members get only initialized partitions.</param>
 /// <param name="Deleting">The topics whose state is being deleted.</param>
-internal sealed record SharedPartitions(ValueSet<TopicIdPartition> Initializing, ValueSet<TopicIdPartition> Initialized, ValueSet<Uuid> Deleting)
+internal sealed record SharedPartitions(
+    ValueSet<TopicIdPartition> Initializing,
+    ValueSet<TopicIdPartition> Initialized,
+    ValueSet<Uuid> Deleting
+)
 {
     public static readonly SharedPartitions None = new(new([]), new([]), new([]));
 }

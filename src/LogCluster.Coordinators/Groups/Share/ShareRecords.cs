@@ -13,35 +13,62 @@ internal sealed class ShareRecords(string groupId) : IModernRecords<ShareMember,
     public static string? GroupIdOf(IGroupRecordKey key) =>
         key switch
         {
-ShareGroupMetadataKey known => known.GroupId,
-ShareGroupMemberMetadataKey known => known.GroupId,
-ShareGroupTargetAssignmentMetadataKey known => known.GroupId,
-ShareGroupTargetAssignmentMemberKey known => known.GroupId,
-ShareGroupCurrentMemberAssignmentKey known => known.GroupId,
-ShareGroupStatePartitionMetadataKey known => known.GroupId,
-_ => null,
+            ShareGroupMetadataKey known => known.GroupId,
+            ShareGroupMemberMetadataKey known => known.GroupId,
+            ShareGroupTargetAssignmentMetadataKey known => known.GroupId,
+            ShareGroupTargetAssignmentMemberKey known => known.GroupId,
+            ShareGroupCurrentMemberAssignmentKey known => known.GroupId,
+            ShareGroupStatePartitionMetadataKey known => known.GroupId,
+            _ => null,
         };
 
     public StateRecord Epoch(int? epoch, long metadataHash) =>
-        GroupRecords.Of(new ShareGroupMetadataKey { GroupId = groupId }, epoch is null ? null : new ShareGroupMetadataValue { Epoch = epoch.Value, MetadataHash = metadataHash });
+        GroupRecords.Of(
+            new ShareGroupMetadataKey { GroupId = groupId },
+            epoch is null ? null : new ShareGroupMetadataValue { Epoch = epoch.Value, MetadataHash = metadataHash }
+        );
 
     public StateRecord Member(string memberId, ShareMember? member) =>
-        GroupRecords.Of(new ShareGroupMemberMetadataKey { GroupId = groupId, MemberId = memberId }, member is null ? null : MetadataOf(member));
+        GroupRecords.Of(
+            new ShareGroupMemberMetadataKey { GroupId = groupId, MemberId = memberId },
+            member is null ? null : MetadataOf(member)
+        );
 
     public StateRecord TargetEpoch(int? epoch, long assignedAtMs) =>
-        GroupRecords.Of(new ShareGroupTargetAssignmentMetadataKey { GroupId = groupId }, epoch is null ? null : new ShareGroupTargetAssignmentMetadataValue { AssignmentEpoch = epoch.Value, AssignmentTimestamp = assignedAtMs });
+        GroupRecords.Of(
+            new ShareGroupTargetAssignmentMetadataKey { GroupId = groupId },
+            epoch is null
+                ? null
+                : new ShareGroupTargetAssignmentMetadataValue { AssignmentEpoch = epoch.Value, AssignmentTimestamp = assignedAtMs }
+        );
 
     public StateRecord Target(string memberId, ValueSet<TopicIdPartition>? target) =>
-        GroupRecords.Of(new ShareGroupTargetAssignmentMemberKey { GroupId = groupId, MemberId = memberId }, target is null ? null : ValueOf(target));
+        GroupRecords.Of(
+            new ShareGroupTargetAssignmentMemberKey { GroupId = groupId, MemberId = memberId },
+            target is null ? null : ValueOf(target)
+        );
 
     public StateRecord CurrentAssignment(string memberId, ShareMember? member) =>
-        GroupRecords.Of(new ShareGroupCurrentMemberAssignmentKey { GroupId = groupId, MemberId = memberId }, member is null ? null : AssignmentOf(member));
+        GroupRecords.Of(
+            new ShareGroupCurrentMemberAssignmentKey { GroupId = groupId, MemberId = memberId },
+            member is null ? null : AssignmentOf(member)
+        );
 
     public static ShareMember Read(ShareMember member, ShareGroupMemberMetadataValue value) =>
-        member with { RackId = value.RackId, Client = new(value.ClientId, value.ClientHost), Topics = new(value.SubscribedTopicNames) };
+        member with
+        {
+            RackId = value.RackId,
+            Client = new(value.ClientId, value.ClientHost),
+            Topics = new(value.SubscribedTopicNames),
+        };
 
     public static ShareMember Read(ShareMember member, ShareGroupCurrentMemberAssignmentValue value) =>
-        member with { Epoch = value.MemberEpoch, PreviousEpoch = value.PreviousMemberEpoch, Assigned = new(value.AssignedPartitions.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions))) };
+        member with
+        {
+            Epoch = value.MemberEpoch,
+            PreviousEpoch = value.PreviousMemberEpoch,
+            Assigned = new(value.AssignedPartitions.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions))),
+        };
 
     public static ValueSet<TopicIdPartition> Read(ShareGroupTargetAssignmentMemberValue value) =>
         new(value.TopicPartitions.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions)));
@@ -53,11 +80,29 @@ _ => null,
         new(topics.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions)));
 
     private static ShareGroupMemberMetadataValue MetadataOf(ShareMember member) =>
-        new() { RackId = member.RackId, ClientId = member.Client.ClientId, ClientHost = member.Client.Host, SubscribedTopicNames = [.. member.Topics] };
+        new()
+        {
+            RackId = member.RackId,
+            ClientId = member.Client.ClientId,
+            ClientHost = member.Client.Host,
+            SubscribedTopicNames = [.. member.Topics],
+        };
 
     private static ShareGroupCurrentMemberAssignmentValue AssignmentOf(ShareMember member) =>
-        new() { MemberEpoch = member.Epoch, PreviousMemberEpoch = member.PreviousEpoch, AssignedPartitions = member.Assigned.ByTopic((id, indexes) => new ShareGroupCurrentMemberAssignmentValue.TopicPartitions { TopicId = id, Partitions = indexes }) };
+        new()
+        {
+            MemberEpoch = member.Epoch,
+            PreviousMemberEpoch = member.PreviousEpoch,
+            AssignedPartitions = member.Assigned.ByTopic(
+                (id, indexes) => new ShareGroupCurrentMemberAssignmentValue.TopicPartitions { TopicId = id, Partitions = indexes }
+            ),
+        };
 
     private static ShareGroupTargetAssignmentMemberValue ValueOf(ValueSet<TopicIdPartition> target) =>
-        new() { TopicPartitions = target.ByTopic((id, indexes) => new ShareGroupTargetAssignmentMemberValue.TopicPartition { TopicId = id, Partitions = indexes }) };
+        new()
+        {
+            TopicPartitions = target.ByTopic(
+                (id, indexes) => new ShareGroupTargetAssignmentMemberValue.TopicPartition { TopicId = id, Partitions = indexes }
+            ),
+        };
 }

@@ -17,7 +17,7 @@ internal sealed class StreamsTopology(StreamsGroupTopologyValue value)
     private readonly ILookup<string, string> _inputs = Edges(value).ToLookup(edge => edge.Id, edge => edge.Topic, StringComparer.Ordinal);
     private readonly ILookup<string, string> _readers = Edges(value).ToLookup(edge => edge.Topic, edge => edge.Id, StringComparer.Ordinal);
 
-    /// <summary>Its record, with the subtopologies in the order of their ids. Nobody may change it.</summary>
+    /// <summary>Its record, with the subtopologies in the order of their ids. Do not change it.</summary>
     public StreamsGroupTopologyValue Value { get; } =
         new() { Epoch = value.Epoch, Subtopologies = [.. value.Subtopologies.OrderBy(part => part.SubtopologyId, StringComparer.Ordinal)] };
 
