@@ -1,5 +1,4 @@
 using LogCluster.Admin.Connections;
-using LogCluster.Core;
 using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Groups;
@@ -109,7 +108,8 @@ internal static class ModernGroups
         List<TopicPartition> Of(StreamsGroupDescribeResponse.Assignment assignment) =>
             Flatten(
                 from tasks in assignment.ActiveTasks
-                join part in topology?.Subtopologies ?? [] on tasks.SubtopologyId equals part.SubtopologyId
+                from part in topology?.Subtopologies ?? []
+                where part.SubtopologyId == tasks.SubtopologyId
                 from topic in part.SourceTopics.Concat(part.RepartitionSourceTopics.Select(topic => topic.Name))
                 select (topic, tasks.Partitions)
             );

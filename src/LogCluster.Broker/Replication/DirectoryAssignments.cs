@@ -3,7 +3,6 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Replication.InSync;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Broker.Replication;

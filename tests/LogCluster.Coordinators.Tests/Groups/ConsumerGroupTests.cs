@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using System.Text;
-using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;

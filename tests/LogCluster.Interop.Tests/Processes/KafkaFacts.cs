@@ -48,3 +48,14 @@ internal sealed class FormerKafkaFactAttribute : FactAttribute
             "kafka"
         );
 }
+
+/// <summary>A test that compiles and runs an application of Kafka Streams. It is skipped if that is not possible.</summary>
+[AttributeUsage(AttributeTargets.Method)]
+internal sealed class KafkaStreamsFactAttribute : FactAttribute
+{
+    public KafkaStreamsFactAttribute() =>
+        Skip =
+            !KafkaTools.OnPath("javac") ? "javac was not found."
+            : KafkaStreams.Libraries is null ? "Kafka Streams was not found: set KAFKA_HOME."
+            : KafkaTools.Missing;
+}

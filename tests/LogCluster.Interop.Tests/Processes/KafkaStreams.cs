@@ -15,14 +15,3 @@ internal static class KafkaStreams
             .Select(home => Path.Combine(home, "libs"))
             .FirstOrDefault(path => Directory.Exists(path) && Directory.EnumerateFiles(path, "kafka-streams-*.jar").Any());
 }
-
-/// <summary>A test that compiles and runs an application of Kafka Streams. It is skipped if that is not possible.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class KafkaStreamsFactAttribute : FactAttribute
-{
-    public KafkaStreamsFactAttribute() =>
-        Skip =
-            !KafkaTools.OnPath("javac") ? "javac was not found."
-            : KafkaStreams.Libraries is null ? "Kafka Streams was not found: set KAFKA_HOME."
-            : KafkaTools.Missing;
-}

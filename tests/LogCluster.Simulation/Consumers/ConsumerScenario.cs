@@ -94,7 +94,7 @@ public static class ConsumerScenario
             var deadline = world.Now + ConvergenceMax;
             while (!IsBalanced([.. owned], PartitionCountOf(workload.Cluster)))
             {
-                runs.Find(run => run.IsFaulted)?.GetAwaiter().GetResult();
+                await Task.WhenAll(runs.Where(run => run.IsFaulted));
                 if (world.Now > deadline)
                     throw world.Fail(
                         "the group is not balanced: " + string.Join("; ", owned.Select(set => set is null ? "?" : string.Join(' ', set)))

@@ -1,4 +1,3 @@
-using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Core;
 using LogCluster.Protocol;

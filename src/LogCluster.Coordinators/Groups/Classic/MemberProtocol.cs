@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using LogCluster.Core.Wire;
 using LogCluster.Protocol;
 
 namespace LogCluster.Coordinators.Groups.Classic;

@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using LogCluster.Coordinators.Groups.Assignors;
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Modern;

@@ -6,7 +6,6 @@ using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Replication.InSync;
 
 namespace LogCluster.Coordinators.Groups.Consumer;
 

@@ -42,10 +42,10 @@ internal static class TaskLists
 
         List<T> ListOf(TaskRole role) =>
             [
-                .. from task in tasks
-                where task.Role == role
-                group task.Partition by task.Subtopology into partitions
-                select create(partitions.Key, [.. partitions]),
+                .. tasks
+                    .Where(task => task.Role == role)
+                    .GroupBy(task => task.Subtopology, task => task.Partition, StringComparer.Ordinal)
+                    .Select(partitions => create(partitions.Key, [.. partitions])),
             ];
     }
 }
