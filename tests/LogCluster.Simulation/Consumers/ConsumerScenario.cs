@@ -94,7 +94,8 @@ public static class ConsumerScenario
             var deadline = world.Now + ConvergenceMax;
             while (!IsBalanced([.. owned], PartitionCountOf(workload.Cluster)))
             {
-                await Task.WhenAll(runs.Where(run => run.IsFaulted));
+                if (runs.Find(run => run.IsFaulted) is { Exception: { } failure })
+                    throw failure;
                 if (world.Now > deadline)
                     throw world.Fail(
                         "the group is not balanced: " + string.Join("; ", owned.Select(set => set is null ? "?" : string.Join(' ', set)))
