@@ -90,7 +90,7 @@ public sealed class SeveralControllersTests
             var update = new UpdateFeaturesRequest.FeatureUpdateKey
             {
                 Feature = "metadata.version",
-                MaxVersionLevel = 30,
+                MaxVersionLevel = 33,
                 AllowDowngrade = version == 0,
             };
             var answer = await connection.CallAsync(new UpdateFeaturesRequest { FeatureUpdates = [update] }, version);

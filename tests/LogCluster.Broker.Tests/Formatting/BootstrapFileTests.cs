@@ -44,7 +44,14 @@ public sealed class BootstrapFileTests
         using var archive = new OpenedArchive(Path.Combine(directory, "dynamic-quorum.tar.gz"), Path.Combine(directory, "expected"));
         var records = BootstrapFile.Read(PosixDisk.Instance, archive[1].Path, new QuorumRecords())!;
         Assert.Equal(
-            ["metadata.version", "eligible.leader.replicas.version", "group.version", "streams.version", "transaction.version"],
+            [
+                "metadata.version",
+                "eligible.leader.replicas.version",
+                "group.version",
+                "share.version",
+                "streams.version",
+                "transaction.version",
+            ],
             records.OfType<FeatureLevelRecord>().Select(level => level.Name)
         );
         Assert.Equal("quorum-user", Assert.Single(records.OfType<UserScramCredentialRecord>()).Name);
