@@ -66,7 +66,8 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
 
     public async Task FormatAsync(string clusterId)
     {
-        var command = KafkaCommand("storage", "format", "-t", clusterId, "-c", PropertiesFile);
+        // LogCluster does not serve share groups: see the compatibility page.
+        var command = KafkaCommand("storage", "format", "-t", clusterId, "-c", PropertiesFile, "--feature", "share.version=0");
         await new Tool(command[0], command[1..]).RunAsync();
     }
 
