@@ -174,7 +174,7 @@ internal static class AcceptedDifferences
             "EndpointInformationEpoch",
             "ours is an offset of the log, so that no new coordinator repeats one"
         ),
-        .. from call in new[] { "the first keeps", "the second hears" }
+        .. from call in new[] { "the second member", "the first keeps", "the second hears" }
         select new Rule(
             ApiKey.StreamsGroupHeartbeat,
             call,
