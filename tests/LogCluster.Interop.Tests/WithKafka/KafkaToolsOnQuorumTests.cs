@@ -48,7 +48,7 @@ public sealed class KafkaToolsOnQuorumTests
         );
         var features = await KafkaTools.Run("features", "--bootstrap-controller", cluster.Controllers, "describe").OutputAsync();
         Assert.Matches(@"kraft\.version\s.*FinalizedVersionLevel: 1\b", features);
-        Assert.Matches(@"metadata\.version\s.*FinalizedVersionLevel: 4\.3", features);
+        Assert.Matches(@"metadata\.version\s.*FinalizedVersionLevel: 4\.4-IV2\b", features);
 
         var snapshot = "";
         using var copies = new TemporaryCopies();
