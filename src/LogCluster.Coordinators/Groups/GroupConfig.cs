@@ -25,7 +25,11 @@ public sealed class GroupConfig(string groupId, NodeConfig node, MetadataImage i
 
     public bool Flag(string key) => bool.Parse(Text(key));
 
-    public int Int(string key) => int.Parse(Text(key), CultureInfo.InvariantCulture);
+    public int Int(string key) => checked((int)Long(key));
 
-    public long Long(string key) => long.Parse(Text(key), CultureInfo.InvariantCulture);
+    public long Long(string key)
+    {
+        var value = long.Parse(Text(key), CultureInfo.InvariantCulture);
+        return _own.ContainsKey(key) ? GroupConfigs.Clamp(node, key, value) : value;
+    }
 }

@@ -32,6 +32,24 @@ public static class GroupConfigs
         return FaultOfHeartbeatInterval(node, values);
     }
 
+    /// <summary>Brings a group's own value within the broker's limits, which may have changed since the value was set.</summary>
+    public static long Clamp(NodeConfig node, string key, long value)
+    {
+        var (least, most) = LimitKeysOf(key);
+        value = most is null ? value : Math.Min(value, node.Long(most));
+        return least is null ? value : Math.Max(value, node.Long(least));
+    }
+
+    private static (string? Least, string? Most) LimitKeysOf(string key)
+    {
+        var dot = key.IndexOf('.', StringComparison.Ordinal);
+        var (kind, name) = (key[..dot], key[dot..].Replace(".num.", ".", StringComparison.Ordinal));
+        return (
+            ConfigTable.Find(ConfigScope.Broker, $"group.{kind}.min{name}")?.Name,
+            ConfigTable.Find(ConfigScope.Broker, $"group.{kind}.max{name}")?.Name
+        );
+    }
+
     private static string? FaultOfText(string key, string value) =>
         key switch
         {
@@ -48,16 +66,10 @@ public static class GroupConfigs
     {
         if (!long.TryParse(value.Trim(), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var number))
             return null;
-        var dot = key.IndexOf('.', StringComparison.Ordinal);
-        var (least, most) = (
-            $"group.{key[..dot]}.min{key[dot..]}",
-            $"group.{key[..dot]}.max{key[dot..].Replace(".num.", ".", StringComparison.Ordinal)}"
-        );
-        if (ConfigTable.Find(ConfigScope.Broker, least) is not null && number < node.Long(least))
+        var (least, most) = LimitKeysOf(key);
+        if (least is not null && number < node.Long(least))
             return $"{key} must be greater than or equal to {least}";
-        return ConfigTable.Find(ConfigScope.Broker, most) is not null && number > node.Long(most)
-            ? $"{key} must be less than or equal to {most}"
-            : null;
+        return most is not null && number > node.Long(most) ? $"{key} must be less than or equal to {most}" : null;
     }
 
     /// <summary>A member whose heartbeats are further apart than its session timeout would lose its session between two of them.</summary>
