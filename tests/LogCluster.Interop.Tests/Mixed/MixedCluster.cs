@@ -193,4 +193,11 @@ internal sealed class MixedCluster : IAsyncDisposable
             await node.DisposeAsync();
         Directory.Delete(_directory, recursive: true);
     }
+
+    /// <summary>Moves all partitions of a coordinator's topic to one node.</summary>
+    public async Task CoordinateOnAsync(MixedNode node, string topic = "__consumer_offsets")
+    {
+        await MoveAsync([.. Enumerable.Range(0, 3).Select(index => (topic, index, new[] { node.Id }))]);
+        await LedByAsync(topic, node);
+    }
 }

@@ -8,8 +8,6 @@ namespace LogCluster.Interop.Mixed;
 /// <summary>Coordinators of Apache Kafka and LogCluster load each other's records of a running consumer group (KIP-848).</summary>
 public sealed class MixedCoordinatorTests
 {
-    private const string Offsets = "__consumer_offsets";
-
     [KafkaToolsFact]
     [Trait("Category", "Long")]
     public async Task Members_keep_their_ids_and_partitions_when_the_other_program_takes_over()
@@ -19,7 +17,7 @@ public sealed class MixedCoordinatorTests
         await using var group = await CheckedGroup.StartAsync(cluster.Bootstrap, replicationFactor: 3);
         await using var classic = group.Confluent("classic");
         await group.UntilReadAsync(null, "classic");
-        await CoordinateOnAsync(cluster.Nodes[1]);
+        await cluster.CoordinateOnAsync(cluster.Nodes[1]);
 
         await using var first = group.Confluent("first", "instance-1", GroupProtocol.Consumer);
         await HandOverAsync(cluster.Nodes[0], "classic", "consumer");
@@ -30,19 +28,13 @@ public sealed class MixedCoordinatorTests
         async Task HandOverAsync(MixedNode node, params string[] types)
         {
             var before = await group.UntilStableAsync(types);
-            await CoordinateOnAsync(node);
+            await cluster.CoordinateOnAsync(node);
             // Every member sends a heartbeat meanwhile, which would begin a rebalance if the coordinator saw a difference.
             await Task.Delay(TimeSpan.FromSeconds(6));
             var after = await group.UntilStableAsync(types);
             Assert.Equal(before.Select(Owner), after.Select(Owner), StringComparer.Ordinal);
             // The programs hash the metadata of topics differently, which costs one epoch.
             Assert.InRange(after[0].GetProperty("groupEpoch").GetInt32() - before[0].GetProperty("groupEpoch").GetInt32(), 0, 1);
-        }
-
-        async Task CoordinateOnAsync(MixedNode node)
-        {
-            await cluster.MoveAsync([.. Enumerable.Range(0, 3).Select(index => (Offsets, index, new[] { node.Id }))]);
-            await cluster.LedByAsync(Offsets, node);
         }
     }
 

@@ -6,8 +6,6 @@ namespace LogCluster.Interop.Mixed;
 /// <summary>Coordinators of Apache Kafka and LogCluster load each other's records of a running streams group (KIP-1071).</summary>
 public sealed class MixedStreamsTests
 {
-    private const string Offsets = "__consumer_offsets";
-
     [KafkaStreamsFact]
     [Trait("Category", "Long")]
     public async Task Members_keep_their_tasks_when_the_other_program_takes_over()
@@ -16,7 +14,7 @@ public sealed class MixedStreamsTests
         await KafkaTools.Run("features", "--bootstrap-server", cluster.Bootstrap, "upgrade", "--feature", "streams.version=1").RunAsync();
         await using var application = new WordCount(cluster.Bootstrap, "streams");
         await application.PrepareAsync();
-        await CoordinateOnAsync(cluster.Nodes[1]);
+        await cluster.CoordinateOnAsync(cluster.Nodes[1]);
         application.Start(1);
         await HandOverAsync(cluster.Nodes[0], WordCount.Alone);
         application.Start(2);
@@ -27,15 +25,9 @@ public sealed class MixedStreamsTests
         {
             await application.RunUntilAsync(state);
             var before = await application.DescribeMembersAsync();
-            await CoordinateOnAsync(node);
+            await cluster.CoordinateOnAsync(node);
             await application.RunUntilAsync(state);
             Assert.Equal(before, await application.DescribeMembersAsync());
-        }
-
-        async Task CoordinateOnAsync(MixedNode node)
-        {
-            await cluster.MoveAsync([.. Enumerable.Range(0, 3).Select(index => (Offsets, index, new[] { node.Id }))]);
-            await cluster.LedByAsync(Offsets, node);
         }
     }
 }
