@@ -99,6 +99,11 @@ public static class EventIds
     public const int OffsetsTopicMissing = 5004;
     public const int GroupWaiting = 5005;
     public const int RequestNotServed = 5006;
+    public const int QueueRecordsLost = 5010;
+    public const int QueueStuck = 5011;
+    public const int ShareStatesLoaded = 5012;
+    public const int ShareStatesMoved = 5013;
+    public const int ShareTopicMissing = 5014;
 
     // 6000: network
     public const int ConnectionClosed = 6001;

@@ -8,7 +8,20 @@ namespace LogCluster.Core;
 public sealed record PartitionLag(TopicPartition Partition, long? Committed, long? EndOffset, long? Records, double? LagSeconds)
 {
     /// <summary>Null if nothing is unread, or the lag is unknown.</summary>
-    public long? FirstUnreadOffset => Records > 0 ? EndOffset - Records : null;
+    public long? FirstUnreadOffset => Records > 0 ? EndOffset - Records - DoneCount : null;
+
+    /// <summary>For a share group, which may be done with records above its start offset.</summary>
+    public PartitionLag Without(long doneCount) =>
+        doneCount > 0 && Records is { } records
+            ? this with
+            {
+                Records = Math.Max(0, records - doneCount),
+                LagSeconds = records > doneCount ? LagSeconds : 0,
+                DoneCount = doneCount,
+            }
+            : this;
+
+    private long DoneCount { get; init; }
 
     /// <summary>The topics that a group reads, in order. Every partition of them counts, also one without a commit.</summary>
     public static IEnumerable<string> TopicsOf(IEnumerable<TopicPartition> committed, IEnumerable<TopicPartition> assigned) =>

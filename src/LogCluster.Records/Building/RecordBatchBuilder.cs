@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using LogCluster.Core;
 using LogCluster.Records.Compression;
 
 namespace LogCluster.Records;
@@ -232,4 +233,10 @@ public sealed class RecordBatchBuilder : IDisposable
 }
 
 /// <summary>A record header to write (KIP-82).</summary>
-public readonly record struct RecordHeader(string Key, ReadOnlyMemory<byte>? Value);
+public readonly record struct RecordHeader(string Key, ReadOnlyMemory<byte>? Value)
+{
+    /// <summary>Keeps null apart from empty, which the conversion of an array does not.</summary>
+    public static RecordHeader Of(string key, byte[]? value) => value is null ? new(key, null) : new(key, value);
+
+    public static RecordHeader OfText(string key, string value) => new(key, Encoding.UTF8.GetBytes(value));
+}
