@@ -341,6 +341,7 @@ public sealed class BrokerNode(
             InterBrokerBudget = runtime.Budgets.InterBroker,
             WaitingBudget = runtime.Budgets.Waiting,
             Groups = replicas.Groups.Coordinator,
+            Queues = replicas.Queues.Parts,
             Transactions = replicas.Transactions.Coordinator,
             Markers = replicas.Transactions.Markers,
             Verifier = replicas.Transactions.Verifier,

@@ -58,7 +58,15 @@ internal sealed class BrokerService : IDisposable
         _server = runtime.Serve(table, runtime.Budgets.ClientLimits(environment.Config) with { Rates = table.Quotas });
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter);
-        Groups = new GroupReports(replicas.Groups.Coordinator, replicas.Partitions, environment.Metadata, ends, runtime.Time);
+        environment.Queues.Services.Topics = environment.TopicCreator;
+        Groups = new GroupReports(
+            replicas.Groups.Coordinator,
+            environment.Queues,
+            replicas.Partitions,
+            environment.Metadata,
+            ends,
+            runtime.Time
+        );
     }
 
     public GroupReports Groups { get; }

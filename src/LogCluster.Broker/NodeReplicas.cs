@@ -50,7 +50,8 @@ internal sealed partial class NodeReplicas : IDisposable
         var node = new PartEnvironment(self, config, Live, runtime, Partitions, Replication, probe, metrics);
         Groups = new NodeGroups(node);
         Transactions = new NodeTransactions(node, Groups.Coordinator);
-        _parts = [Groups, Transactions, new NodeUpkeep(node, changed, Live)];
+        Queues = new NodeQueues(node, Groups.Coordinator, Transactions.ProducerIds);
+        _parts = [Groups, Transactions, Queues, new NodeUpkeep(node, changed, Live)];
     }
 
     public LiveConfig Live { get; }
@@ -62,6 +63,8 @@ internal sealed partial class NodeReplicas : IDisposable
     public NodeGroups Groups { get; }
 
     public NodeTransactions Transactions { get; }
+
+    public NodeQueues Queues { get; }
 
     /// <summary>Brings partitions and groups to the state of the image. Called by the metadata loader.</summary>
     /// <param name="touched">The topics that changed since the last image.</param>

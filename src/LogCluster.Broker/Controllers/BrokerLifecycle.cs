@@ -320,7 +320,7 @@ internal sealed record BrokerIdentity(
             ],
             Features =
             [
-                .. FeatureLevels.Supported.Select(feature => new BrokerRegistrationRequest.Feature
+                .. SupportedFeatures.All.Select(feature => new BrokerRegistrationRequest.Feature
                 {
                     Name = feature.Name,
                     MinSupportedVersion = feature.Min,

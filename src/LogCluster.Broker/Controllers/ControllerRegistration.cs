@@ -70,7 +70,7 @@ internal sealed class ControllerRegistration(
                     ],
                     Features =
                     [
-                        .. FeatureLevels.Supported.Select(feature => new ControllerRegistrationRequest.Feature
+                        .. SupportedFeatures.All.Select(feature => new ControllerRegistrationRequest.Feature
                         {
                             Name = feature.Name,
                             MinSupportedVersion = feature.Min,

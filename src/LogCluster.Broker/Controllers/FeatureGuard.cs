@@ -8,7 +8,7 @@ namespace LogCluster.Broker.Controllers;
 /// Ends a node whose cluster has a feature level that it does not support (KIP-584). A node that catches up passes levels of the past, so
 /// the guard judges only what the leader has committed by now. One loop, from start to stop.
 /// </summary>
-internal sealed class FeatureGuard(MetadataCache metadata, OffsetMonitor applied, ControllerClient controller, bool isBroker)
+internal sealed class FeatureGuard(MetadataCache metadata, OffsetMonitor applied, ControllerClient controller)
 {
     /// <summary>The pause while there is no leader, and the longest wait for its log.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
@@ -16,7 +16,7 @@ internal sealed class FeatureGuard(MetadataCache metadata, OffsetMonitor applied
     /// <summary>True if this node has applied feature levels, and supports them. From any thread.</summary>
     public bool IsSatisfied => !metadata.Features.IsEmpty && Fault is null;
 
-    private FeatureLevelException? Fault => FeatureLevels.FaultOf(metadata.Features, isBroker);
+    private FeatureLevelException? Fault => FeatureLevels.FaultOf(metadata.Features);
 
     public async Task RunAsync(Action<Exception> fail)
     {

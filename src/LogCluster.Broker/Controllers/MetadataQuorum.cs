@@ -239,12 +239,7 @@ internal sealed partial class MetadataQuorum : IDisposable
         _metadataLoader.Start().OnFailure(fail);
         _ = _runtime.Loops.RunAsync("quorum events", _events.RunAsync);
         var timeout = TimeSpan.FromMilliseconds(_settings.Quorum.Timers.RequestTimeoutMs);
-        var guard = new FeatureGuard(
-            _cache,
-            Applied,
-            OpenClient("features", timeout, timeout, waitsUntilApplied: false),
-            _settings.IsBroker
-        );
+        var guard = new FeatureGuard(_cache, Applied, OpenClient("features", timeout, timeout, waitsUntilApplied: false));
         _ = _runtime.Loops.RunAsync("feature levels", () => guard.RunAsync(fail));
         if (_controllerHost is null)
             return;
@@ -270,7 +265,7 @@ internal sealed partial class MetadataQuorum : IDisposable
         var isSoleVoter = Raft.Voters.Count == 1 && Raft.Voters.Find(_settings.Self) is not null;
         var levels = _storedLevels();
         var isFinal = isSoleVoter || levels.GetValueOrDefault(FeatureLevels.MetadataVersionName) > MetadataVersions.Newest;
-        if (isFinal && FeatureLevels.FaultOf(levels, _settings.IsBroker) is { } fault)
+        if (isFinal && FeatureLevels.FaultOf(levels) is { } fault)
             throw fault;
     }
 

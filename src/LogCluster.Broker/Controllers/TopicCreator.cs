@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
@@ -28,6 +29,21 @@ internal sealed class TopicCreator(ControllerClient controller, MetadataCache me
         return call is { } client
             ? controller.CreateTopicsAsync(request, client with { Version = ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion })
             : controller.CreateTopicsAsync(request);
+    }
+
+    /// <summary>For a topic that this broker needs itself. The metadata shows the result.</summary>
+    public async Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic)
+    {
+        try
+        {
+            var response = await controller.CreateTopicsAsync(new() { Topics = [topic] });
+            if (response.Topics is [{ ErrorCode: ErrorCode.None or ErrorCode.TopicAlreadyExists }])
+                await metadata.WaitUntilAsync(image => image.FindTopic(topic.Name) is not null);
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            // The caller tries again later.
+        }
     }
 
     private CreateTopicsRequest Completed(CreateTopicsRequest request)

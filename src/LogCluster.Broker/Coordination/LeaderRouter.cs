@@ -65,6 +65,27 @@ internal sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout
         return results;
     }
 
+    /// <summary>The same for one partition.</summary>
+    /// <param name="unreachable">The result if the leader is unknown or does not respond.</param>
+    public async Task<TResult> CallAsync<TResult>(
+        TopicPartition? partition,
+        Func<Task<TResult>> here,
+        Func<NodeId, Task<TResult>> there,
+        TResult unreachable
+    )
+    {
+        if (partition is null || LeaderOf(partition.Value) is not { } leader || leader == NodeId.None || IsStopped)
+            return unreachable;
+        try
+        {
+            return await (leader == self ? here() : there(leader));
+        }
+        catch (IOException)
+        {
+            return unreachable;
+        }
+    }
+
     /// <summary>Throws <see cref="IOException"/> if the leader does not respond in time.</summary>
     public Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(
         NodeId leader,

@@ -73,4 +73,25 @@ internal static partial class GroupEvents
         Message = "Consumer groups have to wait, because __consumer_offsets cannot be created yet: {Reason}"
     )]
     public static partial void LogOffsetsTopicMissing(this ILogger logger, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.ShareStatesLoaded,
+        Level = LogLevel.Information,
+        Message = "This broker stores the share states of {Partitions}. Loaded {Count} states in {Duration}"
+    )]
+    public static partial void LogShareStatesLoaded(this ILogger logger, PartitionList partitions, int count, Duration duration);
+
+    [LoggerMessage(
+        EventId = EventIds.ShareStatesMoved,
+        Level = LogLevel.Information,
+        Message = "This broker no longer stores the share states of {Partitions}"
+    )]
+    public static partial void LogShareStatesMoved(this ILogger logger, PartitionList partitions);
+
+    [LoggerMessage(
+        EventId = EventIds.ShareTopicMissing,
+        Level = LogLevel.Warning,
+        Message = "Share groups have to wait, because __share_group_state cannot be created yet: {Reason}"
+    )]
+    public static partial void LogShareTopicMissing(this ILogger logger, string reason);
 }

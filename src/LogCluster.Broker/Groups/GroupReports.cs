@@ -1,5 +1,6 @@
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Partitions;
+using LogCluster.Broker.Queues;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Protocol;
@@ -13,14 +14,23 @@ namespace LogCluster.Broker.Groups;
 public sealed class GroupReports
 {
     private readonly GroupCoordinator _groups;
+    private readonly Queueing _queues;
     private readonly PartitionTable _partitions;
     private readonly MetadataCache _metadata;
     private readonly EndOffsets _ends;
     private readonly TimeProvider _time;
 
-    internal GroupReports(GroupCoordinator groups, PartitionTable partitions, MetadataCache metadata, EndOffsets ends, TimeProvider time)
+    internal GroupReports(
+        GroupCoordinator groups,
+        Queueing queues,
+        PartitionTable partitions,
+        MetadataCache metadata,
+        EndOffsets ends,
+        TimeProvider time
+    )
     {
         _groups = groups;
+        _queues = queues;
         _partitions = partitions;
         _metadata = metadata;
         _ends = ends;
@@ -40,7 +50,7 @@ public sealed class GroupReports
             return (listed.ErrorCode, []);
         if (listed.Groups.Find(known => known.GroupId == group) is not { } found)
             return (ErrorCode.GroupIdNotFound, []);
-        var (error, positions) = await PositionsAsync(group, HasMembers(found.GroupState));
+        var (error, positions) = await PositionsAsync(found);
         var ends = await _ends.FindAsync(positions.Select(position => position.Id));
         return (error, [.. positions.Select(position => WithAge(LagOf(position, ends)))]);
     }
@@ -59,7 +69,7 @@ public sealed class GroupReports
         foreach (var group in listed.Groups.OrderBy(group => group.GroupId, StringComparer.Ordinal).Take(groupsMax))
         {
             active[group.GroupId] = HasMembers(group.GroupState) ? 1 : 0;
-            var (_, positions) = await PositionsAsync(group.GroupId, HasMembers(group.GroupState));
+            var (_, positions) = await PositionsAsync(group);
             if (positions.Count > 0)
                 offsets[group.GroupId] = positions;
         }
@@ -80,14 +90,27 @@ public sealed class GroupReports
     /// <summary>At most the largest number: clients may commit any offset.</summary>
     private static long SumOf(List<Position> positions) =>
         positions
-            .Select(position => position.Committed ?? 0)
+            .Select(position => (position.Committed ?? 0) + Math.Max(position.DoneCount, 0))
             .Aggregate(0L, (sum, offset) => offset > long.MaxValue - sum ? long.MaxValue : sum + offset);
 
     private static bool HasMembers(string state) => state is not ("Empty" or "Dead");
 
     /// <summary>Every partition of the topics that the group reads, in order; none after an error.</summary>
-    private async Task<(ErrorCode Error, List<Position> Positions)> PositionsAsync(string group, bool hasMembers)
+    private async Task<(ErrorCode Error, List<Position> Positions)> PositionsAsync(ListGroupsResponse.ListedGroup listed)
     {
+        var (group, hasMembers) = (listed.GroupId, HasMembers(listed.GroupState));
+        if (listed.GroupType == "share")
+        {
+            var (error, states) = await _queues.StatesOfAsync(group, asked: null);
+            return (
+                error,
+                states.ConvertAll(one => new Position(
+                    one.Id,
+                    one.State.StartOffset < 0 ? null : one.State.StartOffset,
+                    one.State.DoneCount
+                ))
+            );
+        }
         var fetched = await _groups.FetchOffsetsAsync(group, topics: null, requireStable: false);
         if (fetched.ErrorCode != ErrorCode.None)
             return (fetched.ErrorCode, []);
@@ -116,7 +139,7 @@ public sealed class GroupReports
     private static PartitionLag LagOf(Position position, IReadOnlyDictionary<TopicPartition, ReadableOffsets> ends)
     {
         ReadableOffsets? readable = ends.TryGetValue(position.Id, out var found) ? found : null;
-        return PartitionLag.Of(position.Id, position.Committed, readable?.Start, readable?.End);
+        return PartitionLag.Of(position.Id, position.Committed, readable?.Start, readable?.End).Without(position.DoneCount);
     }
 
     private PartitionLag WithAge(PartitionLag lag)
@@ -146,7 +169,7 @@ public sealed class GroupReports
         return null;
     }
 
-    private readonly record struct Position(TopicPartition Id, long? Committed);
+    private readonly record struct Position(TopicPartition Id, long? Committed, int DoneCount = 0);
 }
 
 /// <summary>

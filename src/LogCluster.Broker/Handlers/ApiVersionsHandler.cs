@@ -34,8 +34,8 @@ internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<Ap
                 ApiKeys = [.. context.Table.Offered.Select(Describe)],
                 SupportedFeatures =
                 [
-                    .. FeatureLevels
-                        .Supported.Where(feature => feature.Max > 0 && (feature.Min > 0 || context.Version >= 4))
+                    .. SupportedFeatures
+                        .All.Where(feature => feature.Max > 0 && (feature.Min > 0 || context.Version >= 4))
                         .Select(Describe),
                 ],
                 FinalizedFeaturesEpoch = image.NextOffset - 1,

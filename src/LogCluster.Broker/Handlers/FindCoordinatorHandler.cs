@@ -1,3 +1,4 @@
+using System.Globalization;
 using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Groups;
 using LogCluster.Broker.Logging;
@@ -14,7 +15,7 @@ namespace LogCluster.Broker.Handlers;
 /// <summary>
 /// FindCoordinator 0-6: the coordinator of a group is the leader of its partition of <c>__consumer_offsets</c>, that of a transactional id
 /// the leader of its partition of <c>__transaction_state</c>. The first request creates the topic. From version 4 on it has several keys.
-/// Share groups are not served; clients get an error that they do not retry.
+/// Brokers find the state of a share partition in <c>__share_group_state</c> the same way (KIP-932).
 /// </summary>
 internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHandler<FindCoordinatorRequest, FindCoordinatorResponse>
 {
@@ -34,6 +35,11 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
         broker,
         broker.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing
     );
+
+    private readonly CoordinatorTopic _shareTopic = ShareTopicOf(broker);
+
+    public static CoordinatorTopic ShareTopicOf(BrokerEnvironment broker) =>
+        TopicOf(InternalTopic.ShareState, broker, broker.Logging.Of(LogArea.Groups).LogShareTopicMissing);
 
     public static CoordinatorTopic OffsetsTopicOf(BrokerEnvironment broker) =>
         TopicOf(InternalTopic.Offsets, broker, broker.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
@@ -83,7 +89,11 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
         {
             GroupType => await FindAsync(_offsetsTopic, key, connection),
             TransactionType => await FindAsync(_transactionTopic, key, connection),
-            ShareType => Rejected(key, ErrorCode.InvalidRequest, "This cluster does not serve share groups."),
+            ShareType
+                when key.Split(':') is [_, .., var topic, var partition]
+                    && Uuid.TryParse(topic, out _)
+                    && int.TryParse(partition, CultureInfo.InvariantCulture, out _) => await FindAsync(_shareTopic, key, connection),
+            ShareType => Rejected(key, ErrorCode.InvalidRequest, "The key of a share partition is GROUP:TOPIC-ID:PARTITION."),
             _ => Rejected(key, ErrorCode.InvalidRequest, $"There is no coordinator of type {type}."),
         };
 

@@ -1,9 +1,12 @@
 using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -41,7 +44,9 @@ internal static class GroupApis
                 ErrorCode.UnsupportedVersion,
                 $"This cluster has {feature} 0, so it serves no {type} groups. Raise it: logctl cluster finalize."
             );
-        return node.Config.List("group.coordinator.rebalance.protocols").Contains(type, StringComparer.OrdinalIgnoreCase)
+        return
+            feature == FeatureLevels.ShareVersionName
+            || node.Config.List("group.coordinator.rebalance.protocols").Contains(type, StringComparer.OrdinalIgnoreCase)
             ? null
             : new(
                 ErrorCode.UnsupportedVersion,
@@ -49,7 +54,7 @@ internal static class GroupApis
             );
     }
 
-    public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, MemoryBudget waiting) =>
+    public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, ShareGroupService shares, MemoryBudget waiting) =>
         [
             new JoinGroupHandler(groups, waiting),
             new SyncGroupHandler(groups, waiting),
@@ -57,7 +62,7 @@ internal static class GroupApis
             new LeaveGroupHandler(groups),
             new ListGroupsHandler(groups),
             new DescribeGroupsHandler(groups),
-            new DeleteGroupsHandler(groups),
+            new DeleteGroupsHandler(groups, shares),
         ];
 }
 
@@ -211,7 +216,8 @@ internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandle
 }
 
 /// <summary>DeleteGroups 0-3: deletes groups without members, together with their committed offsets.</summary>
-internal sealed class DeleteGroupsHandler(GroupCoordinator groups) : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
+internal sealed class DeleteGroupsHandler(GroupCoordinator groups, ShareGroupService shares)
+    : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
 {
     protected override Verdict Authorize(DeleteGroupsRequest request, RequestContext context) =>
         Split(
@@ -223,6 +229,13 @@ internal sealed class DeleteGroupsHandler(GroupCoordinator groups) : ApiHandler<
     protected override IEnumerable<string> ChangesOf(DeleteGroupsRequest request, DeleteGroupsResponse response) =>
         response.Results.Where(group => group.ErrorCode == ErrorCode.None).Select(group => $"deleted group/{group.GroupId}");
 
-    protected override async ValueTask<DeleteGroupsResponse?> HandleAsync(DeleteGroupsRequest request, RequestContext context) =>
-        await groups.DeleteGroupsAsync(request);
+    protected override async ValueTask<DeleteGroupsResponse?> HandleAsync(DeleteGroupsRequest request, RequestContext context)
+    {
+        // A share group first loses its states. If that fails, the coordinator refuses to delete it.
+        await request
+            .GroupsNames.Distinct(StringComparer.Ordinal)
+            .Select(id => shares.DeleteOffsetsAsync(id, topicIds: null))
+            .InOrderAsync();
+        return await groups.DeleteGroupsAsync(request);
+    }
 }

@@ -11,11 +11,12 @@ internal static class HandlerSet
     public static IReadOnlyList<IApiHandler> ForBroker(BrokerEnvironment node, Random random) =>
         [
             .. OfEveryNode(node),
-            .. GroupApis.Of(node.Groups, node.WaitingBudget),
+            .. GroupApis.Of(node.Groups, node.Queues.Groups, node.WaitingBudget),
             .. ConsumerGroupApis.Of(node),
             .. StreamsGroupApis.Of(node),
             .. TransactionApis.Of(node),
-            .. UnservedApis.All,
+            .. ShareGroupApis.Of(node),
+            .. ShareStateApis.Of(node.Queues.Coordinator),
             new ProduceHandler(node),
             new FetchHandler(node, random),
             new ListOffsetsHandler(node),

@@ -12,9 +12,18 @@ internal static class SaslApis
 {
     public static IReadOnlyList<IApiHandler> All { get; } =
     [
-        new UnservedHandler<SaslHandshakeRequest, SaslHandshakeResponse>((_, _) => new() { ErrorCode = ErrorCode.IllegalSaslState }),
-        new UnservedHandler<SaslAuthenticateRequest, SaslAuthenticateResponse>(
-            (_, _) => new() { ErrorCode = ErrorCode.IllegalSaslState, ErrorMessage = "This connection needs no further login." }
+        new NoLoginDue<SaslHandshakeRequest, SaslHandshakeResponse>(() => new() { ErrorCode = ErrorCode.IllegalSaslState }),
+        new NoLoginDue<SaslAuthenticateRequest, SaslAuthenticateResponse>(() =>
+            new() { ErrorCode = ErrorCode.IllegalSaslState, ErrorMessage = "This connection needs no further login." }
         ),
     ];
+
+    private sealed class NoLoginDue<TRequest, TResponse>(Func<TResponse> reject) : ApiHandler<TRequest, TResponse>
+        where TRequest : class, IRequest<TRequest, TResponse>
+        where TResponse : class, IMessage<TResponse>
+    {
+        protected override Verdict Authorize(TRequest request, RequestContext context) => Allowed;
+
+        protected override ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context) => new(reject());
+    }
 }

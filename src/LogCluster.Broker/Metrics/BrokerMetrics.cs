@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using LogCluster.Broker.Groups;
 using LogCluster.Broker.Partitions;
+using LogCluster.Broker.Queues;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core.Buffers;
@@ -141,6 +142,8 @@ public sealed class BrokerMetrics
         _endedTransactions.Add(count, new KeyValuePair<string, object?>("result", result.ToString()));
 
     internal void Observe(TransactionCoordinator transactions) => _transactions = new TransactionMetrics(_meter, transactions);
+
+    internal QueueMetrics Observe(SharePartitions queues, int groupsMax) => new(_meter, queues, groupsMax);
 
     internal void Observe(GroupReports groups, int groupsMax) => _groups = new GroupMetrics(_meter, groups, groupsMax);
 

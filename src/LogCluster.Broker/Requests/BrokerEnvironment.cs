@@ -4,6 +4,7 @@ using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Logging;
 using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Partitions;
+using LogCluster.Broker.Queues;
 using LogCluster.Broker.Replication;
 using LogCluster.Broker.Settings;
 using LogCluster.Broker.Transactions;
@@ -64,6 +65,8 @@ internal sealed record BrokerEnvironment
     public required MemoryBudget WaitingBudget { get; init; }
 
     public required GroupCoordinator Groups { get; init; }
+
+    public required Queueing Queues { get; init; }
 
     public required TransactionCoordinator Transactions { get; init; }
 

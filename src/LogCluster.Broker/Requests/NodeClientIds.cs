@@ -18,6 +18,8 @@ internal static class NodeClientIds
         "markers-",
         "transactions-",
         "group-lag-",
+        "share-state-",
+        "queues-",
         "stop check-",
     ];
 

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Delivery;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Metadata.Images;
@@ -42,4 +43,7 @@ internal sealed record NodeProbe
 
     /// <summary>Replaces the log that a group coordinator writes to.</summary>
     public Func<IReplicatedLog, IReplicatedLog> CoordinatorLog { get; init; } = log => log;
+
+    /// <summary>Replaces the rules of share partitions.</summary>
+    public QueueRules Queues { get; init; } = QueueRules.Right;
 }

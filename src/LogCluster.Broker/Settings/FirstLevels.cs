@@ -1,4 +1,5 @@
 using System.Globalization;
+using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 
@@ -45,11 +46,10 @@ internal static class FirstLevels
     {
         if (name == FeatureLevels.KRaftVersionName)
             return level == kraftVersion ? null : "it is 0 with controller.quorum.voters, and 1 with controller.quorum.bootstrap.servers";
-        if (name == FeatureLevels.ShareVersionName)
-            return level == 0 ? null : "this node supports only level 0";
-        var (known, min, max) = FeatureLevels.Supported.FirstOrDefault(feature => feature.Name == name);
-        return known is null ? $"the features are {string.Join(", ", FeatureLevels.Supported.Select(feature => feature.Name))}"
-            : FeatureLevels.Supports(name, level) ? null
+
+        var (known, min, max) = SupportedFeatures.All.FirstOrDefault(feature => feature.Name == name);
+        return known is null ? $"the features are {string.Join(", ", SupportedFeatures.All.Select(feature => feature.Name))}"
+            : SupportedFeatures.Contains(name, level) ? null
             : $"this node supports the levels {min} to {max}";
     }
 

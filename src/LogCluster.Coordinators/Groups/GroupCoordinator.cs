@@ -5,6 +5,7 @@ using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.Streams;
 using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
+using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
 using LogCluster.Replication;
 using LogCluster.StateMachines;
@@ -271,21 +272,15 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// Describes each group, in the order of the request. A repeated group is described once: its name takes a few bytes of the request,
     /// but its members may take megabytes of the response.
     /// </summary>
-    private async Task<List<T>> DescribeAsync<T>(
+    private Task<List<T>> DescribeAsync<T>(
         IEnumerable<string> groupIds,
         Func<string, Group?, GroupDecisionBuilder, T> describe,
         Func<string, ErrorCode, T> reject
-    )
-    {
-        var running = groupIds
+    ) =>
+        groupIds
             .Distinct(StringComparer.Ordinal)
             .Select(id => RunAsync(id, (group, decision) => describe(id, group, decision), error => reject(id, error)))
-            .ToList();
-        var described = new List<T>();
-        foreach (var group in running)
-            described.Add(await group);
-        return described;
-    }
+            .InOrderAsync();
 
     /// <summary>The same for the groups of one type; others get GROUP_ID_NOT_FOUND.</summary>
     internal Task<List<T>> DescribeAsync<TGroup, T>(

@@ -19,6 +19,8 @@ public static class GroupConfigs
         {
             if (ConfigTable.Find(ConfigScope.Group, key) is not { } definition)
                 return $"Unknown group config name: {Excerpt.Of(key)}";
+            if (key == "share.auto.offset.reset" && DurationOfReset(value) is not null)
+                continue;
             if ((definition.Validate(value) ?? FaultOfText(key, value.Trim())) is { } fault)
                 return fault;
         }
@@ -55,6 +57,8 @@ public static class GroupConfigs
         {
             "streams.assignor.name" when value != "sticky" => $"{key} must be sticky, the only assignor of streams groups.",
             "streams.rack.aware.assignment.tags" when HasDuplicates(ConfigDefinition.SplitList(value)) => $"{key} names a tag twice.",
+            "share.auto.offset.reset" when value is not ("earliest" or "latest") =>
+                $"{key} must be earliest, latest, or a time such as by_duration:PT1H.",
             "errors.deadletterqueue.topic.name" when value.StartsWith("__", StringComparison.Ordinal) =>
                 $"{key} must not begin with two underscores.",
             _ => null,
@@ -89,5 +93,20 @@ public static class GroupConfigs
 
         long Effective(string key) =>
             long.Parse((given.GetValueOrDefault(key) ?? node.Text($"group.{key}"))!.Trim(), CultureInfo.InvariantCulture);
+    }
+
+    /// <summary>The time of a <c>share.auto.offset.reset</c> such as <c>by_duration:PT1H</c> (ISO 8601); null for any other text.</summary>
+    public static TimeSpan? DurationOfReset(string reset)
+    {
+        try
+        {
+            return reset.Trim().Split(':') is ["by_duration", ['P' or 'p', ..] text]
+                ? System.Xml.XmlConvert.ToTimeSpan(text.ToUpperInvariant())
+                : null;
+        }
+        catch (Exception e) when (e is FormatException or OverflowException)
+        {
+            return null;
+        }
     }
 }

@@ -63,7 +63,7 @@ public sealed class ClusterController : IStateMachine
     /// <exception cref="FeatureLevelException">This controller must not write to the log of such a cluster.</exception>
     public Decision<NoReply> OnLeading(HostTimers timers)
     {
-        if (FeatureLevels.FaultOf(Image.Features, isBroker: false) is { } fault)
+        if (FeatureLevels.FaultOf(Image.Features) is { } fault)
             throw fault;
         _brokers.OnLeading(timers);
         _elections.OnLeading(timers);

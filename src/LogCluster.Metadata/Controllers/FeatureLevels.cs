@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol.MetadataRecords;
@@ -27,31 +28,17 @@ public static class FeatureLevels
     /// <summary>Level 1 has the streams groups of KIP-1071.</summary>
     public const string StreamsVersionName = "streams.version";
 
-    /// <summary>The share groups of KIP-932, which are not served yet. A controller only keeps the level.</summary>
+    /// <summary>Level 1 has the share groups of KIP-932, level 2 also their dead letters (KIP-1191).</summary>
     public const string ShareVersionName = "share.version";
 
-    private const short ShareVersionMax = 2;
+    public const short DeadLettersShareVersion = 2;
 
     public const short KRaftVersionMax = 1;
 
-    /// <summary>In the order of their names.</summary>
-    public static IReadOnlyList<(string Name, short Min, short Max)> Supported { get; } =
-    [
-        (ClusterView.EligibleLeaderReplicas, 0, 1),
-        (GroupVersionName, 0, 1),
-        (KRaftVersionName, 0, KRaftVersionMax),
-        (MetadataVersionName, MetadataVersions.Oldest, MetadataVersions.Newest),
-        (StreamsVersionName, 0, 1),
-        (TransactionVersionName, 0, TransactionVersionMax),
-    ];
-
-    public static bool Supports(string feature, short level) =>
-        Supported.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
-
     /// <summary>Null if a node can work in a cluster with these levels; otherwise the failure that ends the node.</summary>
-    public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels, bool isBroker)
+    public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels)
     {
-        var unsupported = levels.Where(level => !IsUsable(level.Key, level.Value, isBroker)).ToList();
+        var unsupported = levels.Where(level => level.Value != 0 && !SupportedFeatures.Contains(level.Key, level.Value)).ToList();
         if (unsupported.Count == 0)
             return null;
         var version = unsupported.Find(level => level.Key == MetadataVersionName).Value;
@@ -75,18 +62,15 @@ public static class FeatureLevels
     /// </summary>
     public static IMetadataRecord Readable(IMetadataRecord record) =>
         record is FeatureLevelRecord { Name: MetadataVersionName, FeatureLevel: > MetadataVersions.Newest } newer
-            ? throw FaultOf([new(newer.Name, newer.FeatureLevel)], isBroker: false)!
+            ? throw FaultOf([new(newer.Name, newer.FeatureLevel)])!
             : record;
 
-    private static bool IsUsable(string feature, short level, bool isBroker) =>
-        level == 0 || Supports(feature, level) || (!isBroker && feature == ShareVersionName && level <= ShareVersionMax);
-
-    private static short HighestOf(string feature) => Supported.FirstOrDefault(known => known.Name == feature).Max;
+    private static short HighestOf(string feature) => SupportedFeatures.All.FirstOrDefault(known => known.Name == feature).Max;
 
     /// <summary>The levels of a new cluster whose directory specifies none.</summary>
     public static IReadOnlyList<(string Name, short Level)> Finalized { get; } = DefaultsOf(MetadataVersions.Newest);
 
-    /// <summary>The supported levels that Kafka gives a new cluster of this metadata.version, including those at 0.</summary>
+    /// <summary>The levels that Kafka gives a new cluster of this metadata.version, including those at 0.</summary>
     public static IReadOnlyList<(string Name, short Level)> DefaultsOf(short metadataVersion)
     {
         return
@@ -94,6 +78,10 @@ public static class FeatureLevels
             (MetadataVersionName, metadataVersion),
             (ClusterView.EligibleLeaderReplicas, From(MetadataVersions.EligibleLeadersByDefault, 1)),
             (GroupVersionName, From(MetadataVersions.ConsumerGroups, 1)),
+            (
+                ShareVersionName,
+                Math.Max(From(MetadataVersions.ShareGroups, 1), From(MetadataVersions.DeadLetters, DeadLettersShareVersion))
+            ),
             (StreamsVersionName, From(MetadataVersions.StreamsGroups, 1)),
             (TransactionVersionName, From(MetadataVersions.TransactionEpochs, TransactionVersionMax)),
         ];
@@ -124,7 +112,7 @@ internal static class BootstrapRecords
         var levels = given.OfType<FeatureLevelRecord>().ToList();
         if (levels.TrueForAll(level => level.Name != FeatureLevels.MetadataVersionName))
             throw new FeatureLevelException($"The bootstrap records of this cluster do not specify {FeatureLevels.MetadataVersionName}.");
-        var unsupported = levels.FindAll(level => level.FeatureLevel != 0 && !FeatureLevels.Supports(level.Name, level.FeatureLevel));
+        var unsupported = levels.FindAll(level => level.FeatureLevel != 0 && !SupportedFeatures.Contains(level.Name, level.FeatureLevel));
         if (unsupported.Count > 0)
         {
             var formatted = string.Join(", ", unsupported.Select(level => $"{level.Name} {level.FeatureLevel}"));

@@ -49,7 +49,7 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
             return invalid + "The controller does not support the given upgrade type.";
         if (level < 0)
             return invalid + "A feature version cannot be less than 0.";
-        var supported = FeatureLevels.Supported.FirstOrDefault(known => known.Name == feature);
+        var supported = SupportedFeatures.All.FirstOrDefault(known => known.Name == feature);
         if (supported.Name is null)
             return invalid + $"Local controller {Controller} does not support this feature.";
         if (level < supported.Min || level > supported.Max)

@@ -7,7 +7,7 @@ public static class MetadataVersions
 {
     public const string FeatureName = "metadata.version";
 
-    public const short Oldest = 7;
+    public const short Oldest = SupportedFeatures.OldestMetadataVersion;
     public const short ZooKeeperMigration = 8;
     public const short Scram = 11;
     public const short DelegationTokens = 14;
@@ -17,11 +17,13 @@ public static class MetadataVersions
     public const short EligibleLeaders = 23;
     public const short TransactionEpochs = 24;
     public const short EligibleLeadersByDefault = 26;
+    public const short ShareGroups = 28;
     public const short StreamsGroups = 29;
     public const short CordonedDirectories = 30;
+    public const short DeadLetters = 31;
     public const short NetworksInAcls = 32;
     public const short ControllerRemoval = 33;
-    public const short Newest = 33;
+    public const short Newest = SupportedFeatures.NewestMetadataVersion;
 
     private static readonly string[] Names = (
         "3.3-IV3 3.4-IV0 3.5-IV0 3.5-IV1 3.5-IV2 3.6-IV0 3.6-IV1 3.6-IV2 3.7-IV0 3.7-IV1 3.7-IV2 3.7-IV3 3.7-IV4 3.8-IV0 "

@@ -382,7 +382,7 @@ public sealed class Partition
     /// replicas; the monitor is null when no other replica has to follow.
     /// </summary>
     /// <param name="offset"><see cref="RecordDeletion.UpToHighWatermark"/> deletes everything that is committed.</param>
-    internal (ErrorCode Error, long Offset, OffsetMonitor? LowWatermark) DeleteBelow(long offset)
+    public (ErrorCode Error, long Offset, OffsetMonitor? LowWatermark) DeleteBelow(long offset)
     {
         lock (_lock)
         {

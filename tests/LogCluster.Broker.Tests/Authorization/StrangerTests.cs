@@ -16,14 +16,8 @@ public sealed class StrangerTests
     private const string Secret = "secret";
     private const string Absent = "absent";
 
-    /// <summary>Those before a login, and those that refuse everybody.</summary>
-    private static readonly ApiKey[] WithoutRule =
-    [
-        ApiKey.ApiVersions,
-        ApiKey.SaslHandshake,
-        ApiKey.SaslAuthenticate,
-        .. Handlers.UnservedApis.All.Select(handler => handler.Key),
-    ];
+    /// <summary>Those before a login.</summary>
+    private static readonly ApiKey[] WithoutRule = [ApiKey.ApiVersions, ApiKey.SaslHandshake, ApiKey.SaslAuthenticate];
 
     /// <summary>These succeed, and list only what the caller may see. So do requests for all topics.</summary>
     private static readonly ApiKey[] Lists = [ApiKey.ListGroups, ApiKey.ListTransactions, ApiKey.DescribeCluster];

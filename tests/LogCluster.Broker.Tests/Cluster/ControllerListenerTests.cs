@@ -77,7 +77,14 @@ public sealed class ControllerListenerTests
         {
             var answer = await connection.CallAsync(new ApiVersionsRequest { ClientSoftwareName = "test", ClientSoftwareVersion = "1" }, 4);
             Assert.Equal(
-                ["eligible.leader.replicas.version", "group.version", "metadata.version", "streams.version", "transaction.version"],
+                [
+                    "eligible.leader.replicas.version",
+                    "group.version",
+                    "metadata.version",
+                    "share.version",
+                    "streams.version",
+                    "transaction.version",
+                ],
                 answer.FinalizedFeatures.Select(feature => feature.Name)
             );
         });

@@ -5,7 +5,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Effects;
 
-/// <summary>The effects of the keys for consumer groups or for streams groups.</summary>
+/// <summary>The effects of the keys for consumer, streams or share groups.</summary>
 internal sealed class ModernGroupEffects(string type)
 {
     private const string NoDelay = "group.streams.initial.rebalance.delay.ms=0";
@@ -15,9 +15,17 @@ internal sealed class ModernGroupEffects(string type)
         get
         {
             var (consumer, streams) = (new ModernGroupEffects("consumer"), new ModernGroupEffects("streams"));
+            var share = new ModernGroupEffects("share");
             return
             [
                 .. consumer.Common,
+                .. share.Common,
+                new("group.share.min.delivery.count.limit", "4", share.Accepts("delivery.count.limit", "3"), false),
+                new("group.share.max.delivery.count.limit", "20", share.Accepts("delivery.count.limit", "20"), true),
+                new("group.share.min.partition.max.record.locks", "500", share.Accepts("partition.max.record.locks", "499"), false),
+                new("group.share.max.partition.max.record.locks", "9000", share.Accepts("partition.max.record.locks", "9000"), true),
+                new("group.share.min.record.lock.duration.ms", "1000", share.Accepts("record.lock.duration.ms", "1000"), true),
+                new("group.share.max.record.lock.duration.ms", "90000", share.Accepts("record.lock.duration.ms", "90000"), true),
                 .. streams.Common,
                 new(
                     "group.coordinator.rebalance.protocols",
@@ -130,6 +138,21 @@ internal sealed class ModernGroupEffects(string type)
 
     private async Task<Joined> JoinAsync(TestConnection connection, string group, string member)
     {
+        if (type == "share")
+        {
+            var share = await connection.CallAsync(
+                new ShareGroupHeartbeatRequest
+                {
+                    GroupId = group,
+                    MemberId = member,
+                    SubscribedTopicNames = [group],
+                },
+                version: 1
+            );
+            // The states of its partitions cost a share group one more epoch.
+            return new(share.ErrorCode, share.MemberEpoch - 1, share.HeartbeatIntervalMs, null);
+        }
+
         if (type == "consumer")
         {
             var consumer = await connection.CallAsync(

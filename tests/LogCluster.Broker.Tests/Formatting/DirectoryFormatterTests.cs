@@ -60,7 +60,7 @@ public sealed class DirectoryFormatterTests
         Format(new FormatRequest(Cluster, IsStandalone: true) { ReleaseVersion = "4.3-IV0", Features = features });
         var levels = BootstrapFile.Read(_disk, "/d", new QuorumRecords())!.Cast<FeatureLevelRecord>();
         Assert.Equal(
-            ["metadata.version=30", "streams.version=1", "transaction.version=1"],
+            ["metadata.version=30", "share.version=1", "streams.version=1", "transaction.version=1"],
             levels.Select(level => $"{level.Name}={level.FeatureLevel}")
         );
     }

@@ -21,7 +21,7 @@ public sealed class UnsupportedLevelTests
     [InlineData(1, "metadata.version", 34, "metadata.version 34 (this node: 33)")]
     [InlineData(3, "metadata.version", 34, "metadata.version 34 (this node: 33)")]
     [InlineData(1, "metadata.version", 6, "metadata.version 6 (this node: 33)")]
-    [InlineData(1, "share.version", 1, "share.version 1 (this node: 0)")]
+    [InlineData(1, "share.version", 3, "share.version 3 (this node: 2)")]
     public void A_voter_stops_before_it_writes(int count, string feature, short level, string named)
     {
         using var cluster = StoppedCluster(count, (feature, level));

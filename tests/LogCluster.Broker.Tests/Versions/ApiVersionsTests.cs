@@ -106,6 +106,7 @@ public sealed class ApiVersionsTests
                         "group.version",
                         "kraft.version",
                         "metadata.version",
+                        "share.version",
                         "streams.version",
                         "transaction.version",
                     ]
@@ -118,6 +119,7 @@ public sealed class ApiVersionsTests
                     ("group.version", 1),
                     ("kraft.version", 1),
                     ("metadata.version", 33),
+                    ("share.version", 2),
                     ("streams.version", 1),
                     ("transaction.version", 2),
                 ],

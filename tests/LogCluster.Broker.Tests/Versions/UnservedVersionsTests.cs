@@ -42,11 +42,16 @@ public sealed class UnservedVersionsTests
     }
 
     [Fact]
-    public void Share_groups_are_rejected()
+    public void Share_groups_are_rejected_at_level_0()
     {
         using var broker = new TestBroker();
         broker.Run(async connection =>
         {
+            await connection.CallAsync(
+                new UpdateFeaturesRequest { FeatureUpdates = [new() { Feature = "share.version", UpgradeType = 2 }] },
+                version: 2
+            );
+            await broker.Delay(TimeSpan.FromSeconds(1));
             Assert.Equal(
                 ErrorCode.UnsupportedVersion,
                 (await connection.CallAsync(new ShareGroupHeartbeatRequest { GroupId = "g", MemberId = "m" }, version: 1)).ErrorCode

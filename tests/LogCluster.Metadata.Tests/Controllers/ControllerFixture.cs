@@ -107,7 +107,7 @@ internal sealed class ControllerFixture
             ],
             Features =
             [
-                .. FeatureLevels.Supported.Select(feature => new BrokerRegistrationRequest.Feature
+                .. SupportedFeatures.All.Select(feature => new BrokerRegistrationRequest.Feature
                 {
                     Name = feature.Name,
                     MinSupportedVersion = feature.Min,

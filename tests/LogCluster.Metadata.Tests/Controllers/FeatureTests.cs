@@ -84,7 +84,14 @@ public sealed class FeatureTests
         var fixture = new ControllerFixture(Defaults((MinInSyncReplicas, "2")));
         fixture.Run(fixture.Controller.Bootstrap());
         Assert.Equal(
-            ["eligible.leader.replicas.version", "group.version", "metadata.version", "streams.version", "transaction.version"],
+            [
+                "eligible.leader.replicas.version",
+                "group.version",
+                "metadata.version",
+                "share.version",
+                "streams.version",
+                "transaction.version",
+            ],
             fixture.Image.Features.Keys
         );
         Assert.Equal("2", fixture.Image.ConfigsOf(ConfigResource.AllBrokers)[MinInSyncReplicas]);
@@ -122,7 +129,7 @@ public sealed class FeatureTests
 
     [Theory]
     [InlineData("metadata.version", 6, "metadata.version 6 (this node: 33)", "upgrade --release-version 3.3")]
-    [InlineData("share.version", 3, "share.version 3 (this node: 0)", "downgrade --feature share.version=0")]
+    [InlineData("share.version", 3, "share.version 3 (this node: 2)", "downgrade --feature share.version=2")]
     [InlineData("transaction.version", 3, "transaction.version 3 (this node: 2)", "downgrade --feature transaction.version=2")]
     [InlineData("later.version", 1, "later.version 1 (this node: 0)", "downgrade --feature later.version=0")]
     public void A_controller_does_not_lead_at_a_level_that_it_does_not_know(string feature, short level, string named, string wayOut)

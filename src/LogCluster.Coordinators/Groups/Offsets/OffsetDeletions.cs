@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
 using LogCluster.Protocol;
 
@@ -107,6 +108,8 @@ internal static class GroupDeletions
         var error = entry?.Group switch
         {
             null => ErrorCode.GroupIdNotFound,
+            // Its states have to be deleted first, so the client retries.
+            ShareGroup { IsEmpty: true } share when share.Partitions.TopicIds.Any() => ErrorCode.CoordinatorNotAvailable,
             { } group => decision.Rules.MayDeleteGroup(group.IsEmpty) ? ErrorCode.None : ErrorCode.NonEmptyGroup,
         };
         if (error == ErrorCode.None)

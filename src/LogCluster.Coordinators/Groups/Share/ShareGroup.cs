@@ -24,6 +24,8 @@ internal sealed class ShareGroup(string id) : ModernGroup<ShareMember, ValueSet<
 
     public SharedPartitions Partitions { get; private set; } = SharedPartitions.None;
 
+    public ShareStateChanges Changes { get; } = new();
+
     /// <summary>A queue keeps its state until somebody deletes it.</summary>
     public override bool MayExpire => false;
 
@@ -103,4 +105,6 @@ internal sealed record SharedPartitions(
 )
 {
     public static readonly SharedPartitions None = new(new([]), new([]), new([]));
+
+    public IEnumerable<Uuid> TopicIds => Initializing.Concat(Initialized).Select(partition => partition.TopicId).Union(Deleting);
 }

@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups.Assignors;
 using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
 
@@ -53,6 +54,39 @@ internal sealed class ShareRecords(string groupId) : IModernRecords<ShareMember,
             new ShareGroupCurrentMemberAssignmentKey { GroupId = groupId, MemberId = memberId },
             member is null ? null : AssignmentOf(member)
         );
+
+    /// <summary>Leaves out deleted topics, whose states their coordinators remove.</summary>
+    public StateRecord Partitions(SharedPartitions shared, MetadataImage image)
+    {
+        var names = image.TopicNamesById;
+        return GroupRecords.Of(
+            new ShareGroupStatePartitionMetadataKey { GroupId = groupId },
+            new ShareGroupStatePartitionMetadataValue
+            {
+                InitializingTopics = InfosOf(shared.Initializing),
+                InitializedTopics = InfosOf(shared.Initialized),
+                DeletingTopics =
+                [
+                    .. shared
+                        .Deleting.Where(names.ContainsKey)
+                        .Select(id => new ShareGroupStatePartitionMetadataValue.TopicInfo { TopicId = id, TopicName = names[id] }),
+                ],
+            }
+        );
+
+        List<ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo> InfosOf(IEnumerable<TopicIdPartition> partitions) =>
+            partitions
+                .Where(partition => names.ContainsKey(partition.TopicId))
+                .ByTopic(
+                    (id, indexes) =>
+                        new ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo
+                        {
+                            TopicId = id,
+                            TopicName = names[id],
+                            Partitions = indexes,
+                        }
+                );
+    }
 
     public static ShareMember Read(ShareMember member, ShareGroupMemberMetadataValue value) =>
         member with

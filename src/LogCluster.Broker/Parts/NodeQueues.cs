@@ -1,0 +1,94 @@
+using LogCluster.Broker.Coordination;
+using LogCluster.Broker.Groups;
+using LogCluster.Broker.Logging;
+using LogCluster.Broker.Queues;
+using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>Share groups on a node: the coordinator of their states, and the queues on the partitions that it leads.</summary>
+internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart, IDisposable
+{
+    /// <summary>Longer than another broker waits for its replicas, so that its response says what happened.</summary>
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
+
+    private readonly PartEnvironment _node;
+    private readonly ILogger _logger;
+    private readonly LeaderRouter _stateRouter;
+    private readonly LeaderRouter _router;
+    private readonly CoordinatorLeadership _leadership;
+
+    public NodeQueues(PartEnvironment node, GroupCoordinator groups, ProducerIdPool producerIds)
+        : base(InternalTopic.ShareState, node.Self, node.Replication, node.Runtime.Failures)
+    {
+        var runtime = node.Runtime;
+        (_node, _logger) = (node, runtime.Logging.Of(LogArea.Groups));
+        _stateRouter = new LeaderRouter(node.Self, "share-state", RequestTimeout, node.Replication, runtime);
+        _router = new LeaderRouter(node.Self, "queues", RequestTimeout, node.Replication, runtime);
+        var coordinator = new ShareCoordinator(this, runtime.Time);
+        var states = new ShareStateRouter(coordinator, _stateRouter, runtime.Time);
+        var producer = new InternalProducer(node.Partitions, _router, producerIds, node.Replication, runtime);
+        var services = new QueueServices(
+            node.Self,
+            runtime,
+            node.Replication,
+            node.Live,
+            states,
+            new(groups, states),
+            producer,
+            _router,
+            node.Probe.Queues
+        );
+        var queues = new SharePartitions(node.Partitions, services);
+        services.Metrics = node.Metrics?.Observe(queues, node.Config.Int("logcluster.metrics.groups.max"));
+        Parts = new(services, coordinator, queues, new(queues, node.Config.Int("group.share.max.share.sessions")));
+        _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
+    }
+
+    public Queueing Parts { get; }
+
+    public NodeConfig Config => _node.Config;
+
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) => _leadership.Apply(image, touched);
+
+    public void OnLogRecovered() => _leadership.Refresh();
+
+    public Task AbortWaitsAsync()
+    {
+        Parts.Partitions.Stop();
+        Dispose();
+        return Parts.Coordinator.StopAsync();
+    }
+
+    public void DeleteBelow(int partition, long offset)
+    {
+        if (_node.Partitions.Find(TopicName, partition) is not { } led || led.Log.LogStartOffset >= offset)
+            return;
+        try
+        {
+            led.Log.Flush(_node.Runtime.NowMs);
+            _ = led.DeleteBelow(offset);
+        }
+        catch (IOException)
+        {
+            // The log directory deals with its fault, and the next round tries again.
+        }
+    }
+
+    public override void OnMoved(PartitionList partitions) => _logger.LogShareStatesMoved(partitions);
+
+    public override void OnLoaded(PartitionList partitions, int count, Duration duration) =>
+        _logger.LogShareStatesLoaded(partitions, count, duration);
+
+    public void Dispose()
+    {
+        _stateRouter.Dispose();
+        _router.Dispose();
+    }
+}

@@ -1,0 +1,150 @@
+using System.Collections.Immutable;
+using LogCluster.Coordinators.Groups.Assignors;
+using LogCluster.Coordinators.Groups.Modern;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+
+namespace LogCluster.Coordinators.Groups.Share;
+
+/// <summary>The requests of share groups (KIP-932) on a <see cref="GroupCoordinator"/>. Thread-safe. Errors are in the results.</summary>
+/// <param name="states">Reaches the share coordinators of the whole cluster.</param>
+public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates states)
+{
+    /// <summary>Waits for the states of new partitions, so that the first member gets its partitions with its first response.</summary>
+    public async Task<ShareGroupHeartbeatResponse> HeartbeatAsync(ShareGroupHeartbeatRequest request, ClientIdentity client)
+    {
+        var flaw = Membership.FlawOf(request.GroupId, request.MemberId, request.MemberEpoch, null, request.RackId);
+        if (request is { MemberEpoch: ModernMember.JoinEpoch, SubscribedTopicNames: null or [] })
+            flaw ??= "SubscribedTopicNames must be set in first request.";
+        if (flaw is not null)
+            return ShareHeartbeats.Rejected(new(ErrorCode.InvalidRequest, flaw));
+        var (response, change) = await coordinator.RunAsync(
+            request.GroupId,
+            (group, decision) => ShareHeartbeats.Decide(group, request, client, decision),
+            error => (new() { ErrorCode = error }, null)
+        );
+        return response
+            ?? await CompleteAsync(
+                change!,
+                (group, _, decision) => ShareHeartbeats.Respond(group, request, decision),
+                error => new() { ErrorCode = error }
+            );
+    }
+
+    public async Task<ShareGroupDescribeResponse> DescribeAsync(ShareGroupDescribeRequest request) =>
+        new()
+        {
+            Groups = await coordinator.DescribeAsync(
+                request.GroupIds,
+                ShareGroup.TypeName,
+                (ShareGroup group, GroupDecisionBuilder decision) => Describe(group, decision.Image),
+                (id, fault) =>
+                    new()
+                    {
+                        GroupId = id,
+                        ErrorCode = fault.Code,
+                        ErrorMessage = fault.Message,
+                    }
+            ),
+        };
+
+    /// <summary>The partitions that have a state; none for a group that is no share group.</summary>
+    public Task<(ErrorCode Error, IReadOnlyCollection<TopicIdPartition> Partitions)> PartitionsOfAsync(string groupId) =>
+        coordinator.RunAsync<(ErrorCode, IReadOnlyCollection<TopicIdPartition>)>(
+            groupId,
+            (group, _) => (ErrorCode.None, ((group as ShareGroup)?.Partitions ?? SharedPartitions.None).Initialized),
+            error => (error, [])
+        );
+
+    /// <summary>Sets start offsets, and forgets all deliveries there. Creates the group if needed. Errors: NON_EMPTY_GROUP.</summary>
+    public Task<Fault?> AlterOffsetsAsync(string groupId, IReadOnlyDictionary<TopicIdPartition, long> startOffsets) =>
+        ChangeAsync(groupId, creates: true, (group, decision) =>
+        {
+            // The new epoch fences partition leaders that still have the old state.
+            decision.Apply(group.EpochRecord(group.Epoch + 1, decision));
+            return group.Changes.Begin(group, startOffsets, [], decision);
+        });
+
+    /// <summary>Errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND.</summary>
+    /// <param name="topicIds">Null for all topics, before the group itself is deleted.</param>
+    public Task<Fault?> DeleteOffsetsAsync(string groupId, IReadOnlyList<Uuid>? topicIds) =>
+        ChangeAsync(groupId, creates: false, (group, decision) =>
+            group.Changes.Begin(group, new Dictionary<TopicIdPartition, long>(), topicIds ?? group.Partitions.TopicIds, decision)
+        );
+
+    private async Task<Fault?> ChangeAsync(string groupId, bool creates, Func<ShareGroup, GroupDecisionBuilder, StateChange> begin)
+    {
+        if (groupId.Length == 0)
+            return FaultOf(ErrorCode.InvalidGroupId);
+        var (fault, change) = await coordinator.RunAsync(groupId, Begin, error => (FaultOf(error), null));
+        return fault ?? await CompleteAsync(change!, (_, error, _) => FaultOf(error), FaultOf);
+
+        (Fault?, StateChange?) Begin(Group? found, GroupDecisionBuilder decision)
+        {
+            if (creates)
+                found ??= ShareHeartbeats.Create(groupId, decision);
+            if (found is not ShareGroup group)
+                return (GroupDescriptions.NotOfType(groupId, found, ShareGroup.TypeName), null);
+            if (!group.IsEmpty)
+                return (new(ErrorCode.NonEmptyGroup, "The group is not empty."), null);
+            return group.Changes.IsBusy(decision) ? (FaultOf(ErrorCode.CoordinatorLoadInProgress), null) : (null, begin(group, decision));
+        }
+
+        static Fault? FaultOf(ErrorCode error) => error == ErrorCode.None ? null : new(error, null);
+    }
+
+    private async Task<T> CompleteAsync<T>(
+        StateChange change,
+        Func<ShareGroup, ErrorCode, GroupDecisionBuilder, T> respond,
+        Func<ErrorCode, T> reject
+    )
+    {
+        var error = await change.RunAsync(states);
+        return await coordinator.RunAsync(
+            change.GroupId,
+            (found, decision) =>
+                found is ShareGroup group
+                    ? respond(group, group.Changes.End(group, change, error, decision), decision)
+                    : reject(ErrorCode.CoordinatorNotAvailable),
+            reject
+        );
+    }
+
+    private static ShareGroupDescribeResponse.DescribedGroup Describe(ShareGroup group, MetadataImage image) =>
+        new()
+        {
+            GroupId = group.Id,
+            GroupState = group.StateName,
+            GroupEpoch = group.Epoch,
+            AssignmentEpoch = group.AssignmentEpoch,
+            AssignorName = SimpleAssignor.Name,
+            Members = [.. group.Members.Select(member => Describe(member, image.TopicNamesById))],
+        };
+
+    private static ShareGroupDescribeResponse.Member Describe(ShareMember member, ImmutableSortedDictionary<Uuid, string> names) =>
+        new()
+        {
+            MemberId = member.Id,
+            RackId = member.RackId,
+            MemberEpoch = member.Epoch,
+            ClientId = member.Client.ClientId,
+            ClientHost = member.Client.Host,
+            SubscribedTopicNames = [.. member.Topics],
+            Assignment = new()
+            {
+                TopicPartitions = member
+                    .Assigned.Where(partition => names.ContainsKey(partition.TopicId))
+                    .ByTopic(
+                        (id, indexes) =>
+                            new ShareGroupDescribeResponse.TopicPartitions
+                            {
+                                TopicId = id,
+                                TopicName = names[id],
+                                Partitions = indexes,
+                            }
+                    ),
+            },
+        };
+}

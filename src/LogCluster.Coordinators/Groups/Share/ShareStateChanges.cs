@@ -1,0 +1,118 @@
+using LogCluster.Coordinators.Groups.Assignors;
+using LogCluster.Coordinators.Groups.Modern;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Coordinators.Groups.Share;
+
+/// <summary>
+/// Creates and deletes the states of a share group in three steps: the group records its intent, the share coordinators do the work, and
+/// the group records the result. One change runs at a time. Derived state of one group.
+/// </summary>
+internal sealed class ShareStateChanges
+{
+    /// <summary>Longer than the calls of a change can take. It matters if the last step never comes.</summary>
+    private const int LeaseMs = 20_000;
+
+    private StateChange? _running;
+    private long _leaseEndMs;
+
+    /// <summary>The last time at which nothing was missing.</summary>
+    private (int Epoch, SharedPartitions? Partitions) _complete;
+
+    public bool IsBusy(GroupDecisionBuilder decision) => _running is not null && decision.Timers.ElapsedMs < _leaseEndMs;
+
+    /// <summary>Begins to create the states that the subscriptions need. Null if there is nothing to do now.</summary>
+    public StateChange? BeginMissing(ShareGroup group, GroupDecisionBuilder decision)
+    {
+        if (IsBusy(decision) || _complete == (group.Epoch, group.Partitions))
+            return null;
+        var initialized = group.Partitions.Initialized;
+        var known = initialized.Select(partition => partition.TopicId).ToHashSet();
+        // A new partition of a topic that the group reads starts at its first record, whatever share.auto.offset.reset says.
+        var missing = group
+            .Topics.Select(decision.Image.FindTopic)
+            .SelectMany(PartitionsOf)
+            .Where(partition => !initialized.Contains(partition))
+            .ToDictionary(partition => partition, partition => known.Contains(partition.TopicId) ? 0 : ShareState.NoOffset);
+        if (missing.Count > 0)
+            return Begin(group, missing, [], decision);
+        _complete = (group.Epoch, group.Partitions);
+        return null;
+    }
+
+    /// <summary>The change also completes an earlier deletion that failed.</summary>
+    public StateChange Begin(
+        ShareGroup group,
+        IReadOnlyDictionary<TopicIdPartition, long> startOffsets,
+        IEnumerable<Uuid> deletedTopics,
+        GroupDecisionBuilder decision
+    )
+    {
+        var (initializing, initialized, deleting) = group.Partitions;
+        deleting = deleting.Union(new(deletedTopics));
+        var intent = new SharedPartitions(
+            new(initializing.Where(Stays).Concat(startOffsets.Keys.Except(initialized))),
+            new(initialized.Where(Stays)),
+            deleting
+        );
+        if (intent != group.Partitions || deleting.Count > 0)
+            decision.Apply(group.Records.Partitions(intent, decision.Image));
+        _leaseEndMs = decision.Timers.ElapsedMs + LeaseMs;
+        return _running = new StateChange(
+            group.Id,
+            group.Epoch,
+            startOffsets,
+            [.. deleting.Select(decision.Image.FindTopic).SelectMany(PartitionsOf)]
+        );
+
+        bool Stays(TopicIdPartition partition) => !deleting.Contains(partition.TopicId);
+    }
+
+    /// <summary>Returns the error of the whole change.</summary>
+    public ErrorCode End(ShareGroup group, StateChange change, ErrorCode error, GroupDecisionBuilder decision)
+    {
+        if (!ReferenceEquals(change, _running))
+            return ErrorCode.CoordinatorNotAvailable;
+        _running = null;
+        if (error != ErrorCode.None)
+            return error;
+        var (initializing, initialized, _) = group.Partitions;
+        var created = change.StartOffsets.Keys;
+        decision.Apply(
+            group.Records.Partitions(new(new(initializing.Except(created)), initialized.Union(new(created)), new([])), decision.Image)
+        );
+        if (!group.IsEmpty)
+            group.BumpEpoch(new(RebalanceCause.TopicsChanged, "more of its partitions are ready"), decision);
+        return ErrorCode.None;
+    }
+
+    private static IEnumerable<TopicIdPartition> PartitionsOf(TopicImage? topic) =>
+        topic is null ? [] : PartitionLists.Of(topic.Id, topic.Partitions.Keys);
+}
+
+/// <summary>The work of the share coordinators for one change of a group. Immutable.</summary>
+internal sealed record StateChange(
+    string GroupId,
+    int Epoch,
+    IReadOnlyDictionary<TopicIdPartition, long> StartOffsets,
+    IReadOnlyList<TopicIdPartition> Deleted
+)
+{
+    public async Task<ErrorCode> RunAsync(IShareStates states)
+    {
+        var error = await AllAsync(Deleted.Select(partition => states.DeleteAsync(new(GroupId, partition))));
+        return error != ErrorCode.None
+            ? error
+            : await AllAsync(StartOffsets.Select(start => states.InitializeAsync(new(GroupId, start.Key), Epoch, start.Value)));
+    }
+
+    private static async Task<ErrorCode> AllAsync(IEnumerable<Task<ErrorCode>> calls)
+    {
+        var errors = await calls.InOrderAsync();
+        var error = errors.Find(code => code != ErrorCode.None);
+        return error.IsRetriable() ? ErrorCode.CoordinatorNotAvailable : error;
+    }
+}

@@ -1,0 +1,82 @@
+using LogCluster.Coordinators.Shards;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Replication;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Coordinators.ShareStates;
+
+/// <summary>The share coordinator of a node (KIP-932): the states in the partitions of <c>__share_group_state</c> that it leads.</summary>
+public sealed class ShareCoordinator(IShareContext context, TimeProvider time) : ICoordinator, IShareStates
+{
+    private readonly TimeSpan _timeout = context.Config.Milliseconds("share.coordinator.write.timeout.ms");
+
+    private readonly CoordinatorShards<ShareStateMachine> _shards = new(context, log => new(
+            log,
+            new ShareStateMachine(log.TopicPartition.Partition, context),
+            time
+        )
+        {
+            FailureReport = reason => context.OnFailure(log.TopicPartition.Partition, reason),
+            SkipsDamage = true,
+            BaseSequence = 0,
+        });
+
+    public int PartitionCount
+    {
+        get => _shards.PartitionCount;
+        set => _shards.PartitionCount = value;
+    }
+
+    /// <summary>For the simulator.</summary>
+    internal IEnumerable<Shard<ShareStateMachine>> Shards => _shards.All;
+
+    public void Lead(int partition, IReplicatedLog log) => _shards.Lead(partition, log);
+
+    public void Resign(int partition) => _shards.Resign(partition);
+
+    public Task<int?> CountLoadedAsync(int partition) => _shards.CountLoadedAsync(partition, machine => machine.States.Count);
+
+    public Task StopAsync() => _shards.StopAsync();
+
+    public Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset) =>
+        RunAsync(key, stateEpoch, machine => machine.Initialize(key, stateEpoch, startOffset), error => error);
+
+    public Task<(ErrorCode Error, ShareState State)> ReadAsync(ShareKey key, int leaderEpoch) =>
+        RunAsync(key, leaderEpoch, machine => machine.Read(key, leaderEpoch), error => (error, ShareState.None));
+
+    public Task<ErrorCode> WriteAsync(ShareKey key, ShareState change) =>
+        RunAsync(key, Math.Min(change.LeaderEpoch, change.StateEpoch), machine => machine.Write(key, change), error => error);
+
+    public Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key) =>
+        RunAsync(key, epoch: 0, machine => machine.Summarize(key), error => (error, ShareState.None), mayWrite: false);
+
+    public Task<ErrorCode> DeleteAsync(ShareKey key) => RunAsync(key, epoch: 0, machine => machine.Delete(key), error => error);
+
+    private Task<T> RunAsync<T>(
+        ShareKey key,
+        int epoch,
+        Func<ShareStateMachine, Decision<T>> command,
+        Func<ErrorCode, T> reject,
+        bool mayWrite = true
+    )
+    {
+        if (epoch < 0 || key.Partition.Partition < 0 || key.GroupId.Length == 0)
+            return Task.FromResult(reject(ErrorCode.InvalidRequest));
+        return key.Partition.Partition < context.Image.FindTopic(key.Partition.TopicId)?.Partitions.Count
+            ? _shards.RunAsync(key.ToString(), command, reject, _timeout, mayWrite)
+            : Task.FromResult(reject(ErrorCode.UnknownTopicOrPartition));
+    }
+}
+
+/// <summary>The node, as its share coordinator sees it. Thread-safe.</summary>
+public interface IShareContext : ICoordinatorContext
+{
+    MetadataImage Image { get; }
+
+    NodeConfig Config { get; }
+
+    /// <summary>Deletes the records of a partition of <c>__share_group_state</c> below an offset, if it can.</summary>
+    void DeleteBelow(int partition, long offset);
+}

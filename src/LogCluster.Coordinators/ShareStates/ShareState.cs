@@ -1,0 +1,48 @@
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.Coordinators.ShareStates;
+
+/// <summary>The stored state of one partition in one share group (KIP-932), or a change of it. Immutable.</summary>
+/// <param name="StateEpoch">Grows when somebody sets the start offset, which fences a leader that has the old state.</param>
+/// <param name="LeaderEpoch">Of the last partition leader that has read the state; -1 before the first.</param>
+/// <param name="StartOffset">All records below are done; -1 while it is not chosen, or has not changed.</param>
+/// <param name="DoneCount">The records above the start offset that are done; -1 if unknown.</param>
+public sealed record ShareState(int StateEpoch, int LeaderEpoch, long StartOffset, int DoneCount)
+{
+    public const long NoOffset = -1;
+
+    public static ShareState None { get; } = new(0, 0, NoOffset, -1);
+
+    /// <summary>An offset outside of these has not been delivered.</summary>
+    public IReadOnlyList<StateRange> Ranges { get; init; } = [];
+
+    public QueueNotes? Notes { get; init; }
+}
+
+/// <summary>Identifies a share partition.</summary>
+public readonly record struct ShareKey(string GroupId, TopicIdPartition Partition)
+{
+    /// <summary>The key of FindCoordinator, which selects the partition of <c>__share_group_state</c>.</summary>
+    public override string ToString() => $"{GroupId}:{Partition}";
+}
+
+/// <summary>The states of share partitions, on this node or anywhere in the cluster. Thread-safe. Failures are error codes.</summary>
+public interface IShareStates
+{
+    /// <summary>Creates the state, or replaces it. Errors: FENCED_STATE_EPOCH.</summary>
+    /// <param name="startOffset">With -1 the partition leader chooses it, and an existing state stays.</param>
+    Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset);
+
+    /// <summary>Fences earlier leaders. Errors: FENCED_LEADER_EPOCH; INVALID_REQUEST if there is no state.</summary>
+    Task<(ErrorCode Error, ShareState State)> ReadAsync(ShareKey key, int leaderEpoch);
+
+    /// <summary>A write may be repeated. Errors: those of a read, and FENCED_STATE_EPOCH.</summary>
+    Task<ErrorCode> WriteAsync(ShareKey key, ShareState change);
+
+    /// <summary>The state without its ranges; <see cref="ShareState.None"/> if there is none.</summary>
+    Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key);
+
+    Task<ErrorCode> DeleteAsync(ShareKey key);
+}

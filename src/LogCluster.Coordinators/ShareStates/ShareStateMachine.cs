@@ -1,0 +1,197 @@
+using LogCluster.Core;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Coordinators.ShareStates;
+
+/// <summary>
+/// The share partitions of one partition of <c>__share_group_state</c>. The topic is not compacted: in each round the machine writes new
+/// snapshots, and in the next one it deletes the records before them.
+/// </summary>
+internal sealed class ShareStateMachine(int shard, IShareContext context) : IStateMachine
+{
+    /// <summary>No partition leader has read the state yet, so a write can only come from one that has an earlier state.</summary>
+    private const int Unread = -1;
+
+    private static int SnapshotBytesPerTurnMax => Knob.Of(256 << 10);
+
+    private readonly Dictionary<ShareKey, StoredShareState> _states = [];
+    private readonly int _updatesPerSnapshot = context.Config.Int("share.coordinator.snapshot.update.records.per.snapshot");
+    private HostTimers _timers = null!;
+    private long _nextOffset;
+
+    public IReadOnlyDictionary<ShareKey, StoredShareState> States => _states;
+
+    public void Apply(AppliedRecord record)
+    {
+        _nextOffset = record.Offset + 1;
+        try
+        {
+            var (key, state, snapshotEpoch) = ShareStateRecords.Read(record);
+            if (state is null)
+                _states.Remove(key);
+            else if (snapshotEpoch is { } epoch)
+                _states[key] = new StoredShareState(state, epoch, record.Offset);
+            else
+                _states.GetValueOrDefault(key)?.Update(state);
+        }
+        catch (InvalidDataException e)
+        {
+            context.OnFailure(shard, new InvalidDataException($"The record at offset {record.Offset} was skipped: {e.Message}", e));
+        }
+    }
+
+    public void OnApplied(long nextOffset) { }
+
+    public void Reset() => _states.Clear();
+
+    public Decision<NoReply> OnLeading(HostTimers timers)
+    {
+        _timers = timers;
+        ScheduleRound();
+        return default(NoReply);
+    }
+
+    public Decision<ErrorCode> Initialize(ShareKey key, int stateEpoch, long startOffset)
+    {
+        var known = _states.GetValueOrDefault(key);
+        // A repeated request must not reset a state that is in use.
+        if (
+            known?.Summary is { } old
+            && (startOffset == ShareState.NoOffset || (startOffset == 0 && old.StateEpoch == stateEpoch && old.Notes is not null))
+        )
+            return ErrorCode.None;
+        if (known?.Summary.StateEpoch > stateEpoch)
+            return ErrorCode.FencedStateEpoch;
+        var state = new ShareState(stateEpoch, Unread, startOffset, startOffset == ShareState.NoOffset ? -1 : 0);
+        return new([ShareStateRecords.Snapshot(key, (known?.SnapshotEpoch ?? -1) + 1, state, _timers.NowMs)], ErrorCode.None);
+    }
+
+    /// <summary>Always writes, because only a committed record proves that this node still coordinates the state.</summary>
+    public Decision<(ErrorCode, ShareState)> Read(ShareKey key, int leaderEpoch)
+    {
+        if (!_states.TryGetValue(key, out var stored))
+            return (ErrorCode.InvalidRequest, ShareState.None);
+        if (stored.Summary.LeaderEpoch > leaderEpoch)
+            return (ErrorCode.FencedLeaderEpoch, ShareState.None);
+        return new(
+            [ShareStateRecords.Update(key, stored.SnapshotEpoch, stored.Summary with { LeaderEpoch = leaderEpoch, Notes = null })],
+            (ErrorCode.None, stored.Whole)
+        );
+    }
+
+    public Decision<ErrorCode> Write(ShareKey key, ShareState change)
+    {
+        if (!_states.TryGetValue(key, out var stored))
+            return ErrorCode.InvalidRequest;
+        var old = stored.Summary;
+        if (old.LeaderEpoch > change.LeaderEpoch)
+            return ErrorCode.FencedLeaderEpoch;
+        if (old.StateEpoch != change.StateEpoch || old.LeaderEpoch == Unread)
+            return ErrorCode.FencedStateEpoch;
+        if (change is { StartOffset: ShareState.NoOffset, Ranges: [], Notes: null })
+            return ErrorCode.None;
+        var newest = (change.StartOffset, change.DoneCount).CompareTo((old.StartOffset, old.DoneCount)) > 0 ? change : old;
+        var update = ShareStateRecords.Update(
+            key,
+            stored.SnapshotEpoch + (stored.UpdateCount < _updatesPerSnapshot ? 0 : 1),
+            change with
+            {
+                StartOffset = newest.StartOffset,
+                DoneCount = newest.DoneCount,
+            }
+        );
+        return new(stored.UpdateCount < _updatesPerSnapshot ? [update] : [SnapshotOf(key, stored), update], ErrorCode.None);
+    }
+
+    public Decision<(ErrorCode, ShareState)> Summarize(ShareKey key) =>
+        (
+            ErrorCode.None,
+            _states.GetValueOrDefault(key)?.Summary is { } state
+                ? state with
+                {
+                    LeaderEpoch = Math.Max(state.LeaderEpoch, 0),
+                }
+                : ShareState.None
+        );
+
+    public Decision<ErrorCode> Delete(ShareKey key) =>
+        new(_states.ContainsKey(key) ? [ShareStateRecords.Tombstone(key)] : [], ErrorCode.None);
+
+    private StateRecord SnapshotOf(ShareKey key, StoredShareState stored) =>
+        ShareStateRecords.Snapshot(key, stored.SnapshotEpoch + 1, stored.Whole, _timers.NowMs);
+
+    /// <summary>Deletes only records that were redundant a whole round ago, so their snapshots have reached the disks.</summary>
+    private void ScheduleRound()
+    {
+        var neededFrom = _states.Values.Select(stored => stored.SnapshotOffset).DefaultIfEmpty(_nextOffset).Min();
+        _timers.Schedule(context.Config.Int("share.coordinator.state.topic.prune.interval.ms"), () =>
+        {
+            var isIdle = _nextOffset - neededFrom <= _states.Count;
+            var due = _states.Keys.Where(key => !isIdle || !Exists(key));
+            return Renew(new(due)) with { Committed = () => context.DeleteBelow(shard, neededFrom) };
+        });
+    }
+
+    private Decision<NoReply> Renew(Queue<ShareKey> due)
+    {
+        var records = new List<StateRecord>();
+        for (var bytes = 0L; bytes < SnapshotBytesPerTurnMax && due.Count > 0; )
+        {
+            var key = due.Dequeue();
+            if (!_states.TryGetValue(key, out var stored))
+                continue;
+            records.Add(Exists(key) ? SnapshotOf(key, stored) : ShareStateRecords.Tombstone(key));
+            bytes += records[^1].SizeBytesMax;
+        }
+        if (records.Count > 0)
+            _timers.Schedule(1, () => Renew(due));
+        else
+            ScheduleRound();
+        return new(records, default);
+    }
+
+    private bool Exists(ShareKey key) => context.Image.TopicNamesById.ContainsKey(key.Partition.TopicId);
+}
+
+/// <summary>The last snapshot of a share partition, with the updates since.</summary>
+internal sealed class StoredShareState
+{
+    private readonly StateRanges _ranges = new();
+
+    public StoredShareState(ShareState snapshot, int snapshotEpoch, long snapshotOffset)
+    {
+        (Summary, SnapshotEpoch, SnapshotOffset) = (snapshot with { Ranges = [] }, snapshotEpoch, snapshotOffset);
+        Merge(snapshot.Ranges);
+    }
+
+    /// <summary>Without the ranges.</summary>
+    public ShareState Summary { get; private set; }
+
+    public ShareState Whole => Summary with { Ranges = [.. _ranges.All] };
+
+    public int SnapshotEpoch { get; }
+
+    public long SnapshotOffset { get; }
+
+    public int UpdateCount { get; private set; }
+
+    public void Update(ShareState change)
+    {
+        Summary = Summary with
+        {
+            LeaderEpoch = Math.Max(Summary.LeaderEpoch, change.LeaderEpoch),
+            StartOffset = Math.Max(Summary.StartOffset, change.StartOffset),
+            DoneCount = change.DoneCount,
+            Notes = change.Notes?.Serial > (Summary.Notes?.Serial ?? 0) ? change.Notes : Summary.Notes,
+        };
+        Merge(change.Ranges);
+        UpdateCount++;
+    }
+
+    private void Merge(IReadOnlyList<StateRange> ranges)
+    {
+        foreach (var range in ranges.Where(range => range.First >= 0 && range.Count > 0 && range.Last < long.MaxValue))
+            _ranges.Merge(range);
+        _ranges.RemoveBelow(Summary.StartOffset);
+    }
+}

@@ -1,0 +1,144 @@
+using LogCluster.Core.Wire;
+using LogCluster.Protocol;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Coordinators.ShareStates;
+
+/// <summary>The records of <c>__share_group_state</c>: a snapshot of a share partition, and updates after it.</summary>
+internal static class ShareStateRecords
+{
+    private const short SnapshotType = 0;
+    private const short UpdateType = 1;
+
+    public static StateRecord Snapshot(ShareKey key, int snapshotEpoch, ShareState state, long nowMs) =>
+        new(
+            KeyOf(SnapshotType, key),
+            Encode(
+                0,
+                new ShareSnapshotValue
+                {
+                    SnapshotEpoch = snapshotEpoch,
+                    StateEpoch = state.StateEpoch,
+                    LeaderEpoch = state.LeaderEpoch,
+                    StartOffset = state.StartOffset,
+                    DeliveryCompleteCount = state.DoneCount,
+                    CreateTimestamp = nowMs,
+                    WriteTimestamp = nowMs,
+                    Notes = QueueNotesCodec.Write(state.Notes),
+                    StateBatches =
+                    [
+                        .. state.Ranges.Select(range => new ShareSnapshotValue.StateBatch
+                        {
+                            FirstOffset = range.First,
+                            LastOffset = range.Last,
+                            DeliveryState = (sbyte)range.State,
+                            DeliveryCount = range.DeliveryCount,
+                        }),
+                    ],
+                }
+            )
+        );
+
+    public static StateRecord Update(ShareKey key, int snapshotEpoch, ShareState change) =>
+        new(
+            KeyOf(UpdateType, key),
+            Encode(
+                0,
+                new ShareUpdateValue
+                {
+                    SnapshotEpoch = snapshotEpoch,
+                    LeaderEpoch = change.LeaderEpoch,
+                    StartOffset = change.StartOffset,
+                    DeliveryCompleteCount = change.DoneCount,
+                    Notes = QueueNotesCodec.Write(change.Notes),
+                    StateBatches =
+                    [
+                        .. change.Ranges.Select(range => new ShareUpdateValue.StateBatch
+                        {
+                            FirstOffset = range.First,
+                            LastOffset = range.Last,
+                            DeliveryState = (sbyte)range.State,
+                            DeliveryCount = range.DeliveryCount,
+                        }),
+                    ],
+                }
+            )
+        );
+
+    public static StateRecord Tombstone(ShareKey key) => new(KeyOf(SnapshotType, key), null);
+
+    /// <summary>
+    /// The state is null for a tombstone, and the snapshot epoch for an update. Throws <see cref="InvalidDataException"/>.
+    /// </summary>
+    public static (ShareKey Key, ShareState? State, int? SnapshotEpoch) Read(AppliedRecord record)
+    {
+        var read = Decode<ShareSnapshotKey>(record.Key ?? default, out var type);
+        var key = new ShareKey(read.GroupId, new(read.TopicId, read.Partition));
+        switch (type, record.Value)
+        {
+            case (SnapshotType, null):
+                return (key, null, null);
+            case (SnapshotType, { } bytes):
+                var snapshot = Decode<ShareSnapshotValue>(bytes, out _);
+                return (key, StateOf(snapshot), snapshot.SnapshotEpoch);
+            case (UpdateType, { } bytes):
+                return (key, ChangeOf(Decode<ShareUpdateValue>(bytes, out _)), null);
+            default:
+                throw new InvalidDataException($"The record has the unknown type {type}.");
+        }
+    }
+
+    private static ShareState StateOf(ShareSnapshotValue value) =>
+        new(value.StateEpoch, value.LeaderEpoch, value.StartOffset, value.DeliveryCompleteCount)
+        {
+            Notes = QueueNotesCodec.Read(value.Notes),
+            Ranges = value.StateBatches.ConvertAll(batch => new StateRange(
+                batch.FirstOffset,
+                batch.LastOffset,
+                (DeliveryState)batch.DeliveryState,
+                batch.DeliveryCount
+            )),
+        };
+
+    private static ShareState ChangeOf(ShareUpdateValue value) =>
+        new(StateEpoch: -1, value.LeaderEpoch, value.StartOffset, value.DeliveryCompleteCount)
+        {
+            Notes = QueueNotesCodec.Read(value.Notes),
+            Ranges = value.StateBatches.ConvertAll(batch => new StateRange(
+                batch.FirstOffset,
+                batch.LastOffset,
+                (DeliveryState)batch.DeliveryState,
+                batch.DeliveryCount
+            )),
+        };
+
+    /// <summary>The keys of both types have the same fields.</summary>
+    private static byte[] KeyOf(short type, ShareKey key) =>
+        Encode(
+            type,
+            new ShareSnapshotKey
+            {
+                GroupId = key.GroupId,
+                TopicId = key.Partition.TopicId,
+                Partition = key.Partition.Partition,
+            }
+        );
+
+    /// <param name="prefix">The type of a key, or the version of a value.</param>
+    private static byte[] Encode<T>(short prefix, T message)
+        where T : IMessage<T>
+    {
+        using var writer = new WireWriter();
+        writer.WriteInt16(prefix);
+        message.Write(writer, version: 0);
+        return writer.WrittenSpan.ToArray();
+    }
+
+    private static T Decode<T>(ReadOnlyMemory<byte> bytes, out short prefix)
+        where T : IMessage<T>
+    {
+        var reader = new WireReader(bytes);
+        var message = VersionPrefix.Read<T>(ref reader, out prefix);
+        return reader.Failed ? throw new InvalidDataException($"The record cannot be read: {reader.Error}.") : message;
+    }
+}

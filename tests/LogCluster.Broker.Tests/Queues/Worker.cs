@@ -1,0 +1,90 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Simulation.Queues;
+
+namespace LogCluster.Broker.Tests.Queues;
+
+/// <summary>A member of the share group "workers" on partition 0 of the topic "jobs".</summary>
+internal sealed class Worker
+{
+    public const string Group = "workers";
+    public const string Topic = "jobs";
+
+    private readonly MessageBroker _node;
+    private readonly string _name;
+    private readonly Uuid _topicId;
+    private int _epoch;
+
+    public Worker(MessageBroker node, string name = "a")
+    {
+        (_node, _name) = (node, name);
+        node.Broker.Run(connection => connection.FindCoordinatorAsync(Group));
+        node.Wait(1);
+        _topicId = Assert.Single(Heartbeat(epoch: 0).Assignment!.TopicPartitions).TopicId;
+    }
+
+    public ShareFetchResponse Request(int recordsMax) =>
+        _node.Call(
+            new ShareFetchRequest
+            {
+                GroupId = Group,
+                MemberId = _name,
+                ShareSessionEpoch = _epoch++,
+                MaxWaitMs = 200,
+                MaxRecords = recordsMax,
+                ShareAcquireMode = 1,
+                Topics = [new() { TopicId = _topicId, Partitions = [new()] }],
+            },
+            version: 2
+        );
+
+    /// <summary>The acquired records, as value#attempt.</summary>
+    public string[] Fetch(int recordsMax = 500)
+    {
+        var data = Request(recordsMax).Responses[0].Partitions[0];
+        Assert.Equal(ErrorCode.None, data.ErrorCode);
+        var records = TextRecord.Read(data.Records.Memory.Span).ToDictionary(record => record.Offset);
+        return
+        [
+            .. data.AcquiredRecords.SelectMany(
+                range => Enumerable.Sequence(range.FirstOffset, range.LastOffset, 1),
+                (range, offset) => $"{records[offset].Value}#{range.DeliveryCount}"
+            ),
+        ];
+    }
+
+    public ErrorCode Try(AcknowledgeType type, long first, long? last = null)
+    {
+        var batch = new ShareAcknowledgeRequest.AcknowledgementBatch
+        {
+            FirstOffset = first,
+            LastOffset = last ?? first,
+            AcknowledgeTypes = [(sbyte)type],
+        };
+        var request = new ShareAcknowledgeRequest
+        {
+            GroupId = Group,
+            MemberId = _name,
+            ShareSessionEpoch = _epoch++,
+            IsRenewAck = type == AcknowledgeType.Renew,
+            Topics = [new() { TopicId = _topicId, Partitions = [new() { AcknowledgementBatches = [batch] }] }],
+        };
+        return _node.Call(request, version: 2).Responses[0].Partitions[0].ErrorCode;
+    }
+
+    public void Send(AcknowledgeType type, long first, long? last = null) => Assert.Equal(ErrorCode.None, Try(type, first, last));
+
+    public ShareGroupHeartbeatResponse Heartbeat(int epoch) =>
+        _node.Call(
+            new ShareGroupHeartbeatRequest
+            {
+                GroupId = Group,
+                MemberId = _name,
+                MemberEpoch = epoch,
+                SubscribedTopicNames = [Topic],
+            },
+            version: 1
+        );
+}
