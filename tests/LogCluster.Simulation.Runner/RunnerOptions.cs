@@ -16,7 +16,7 @@ internal sealed record RunnerOptions(
 {
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
-        + "them all; [--scenario NAME] is node, groups, transactions, durability, cluster, reassignments, unreplicated, "
+        + "them all; [--scenario NAME] is node, groups, consumers, queues, transactions, durability, cluster, reassignments, unreplicated, "
         + "journal or quorum";
 
     private const int DefaultSeedCount = 2_000;
@@ -30,6 +30,7 @@ internal sealed record RunnerOptions(
         ("transactions", 5),
         ("durability", 10),
         ("consumers", 20),
+        ("queues", 20),
         ("cluster", 20),
         ("reassignments", 40),
     ];

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Coordinators.Groups.Modern;
+using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Storage;
 using LogCluster.Storage.Producers;
@@ -27,6 +28,7 @@ internal static class LoggedState
         "PendingMembers",
         nameof(ModernGroup.Activity),
         nameof(ConsumerGroup.Resolver),
+        nameof(ShareGroup.Changes),
     ];
 
     /// <param name="live">Says which groups are in a rebalance, which the log gets only when it ends.</param>

@@ -4,6 +4,7 @@ using LogCluster.Simulation.Consumers;
 using LogCluster.Simulation.Durability;
 using LogCluster.Simulation.Groups;
 using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Quorum;
 using LogCluster.Simulation.Transactions;
 
@@ -21,6 +22,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         ),
         new("groups", GroupScenario.Run, [.. GroupMistakeList.Names]),
         new("consumers", ConsumerScenario.Run, [.. MistakenMemberRules.Names]),
+        new("queues", QueueScenario.Run, [.. MistakenQueueRules.Names]),
         new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),

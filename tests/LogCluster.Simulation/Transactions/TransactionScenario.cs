@@ -153,9 +153,10 @@ internal sealed record TransactionPlan(
         ClusterFault.NoRoomForPartitions,
     ];
 
-    public static TransactionPlan Of(Random random)
+    public static TransactionPlan Of(Random random) => Of(random, nodes: random.Next(5) == 0 ? 3 : 1);
+
+    public static TransactionPlan Of(Random random, int nodes)
     {
-        var nodes = random.Next(5) == 0 ? 3 : 1;
         var topic = new TopicPlan(
             Topic,
             PartitionCount: random.Next(2, 4),

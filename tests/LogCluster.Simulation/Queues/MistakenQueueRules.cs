@@ -1,0 +1,83 @@
+using LogCluster.Broker.Delivery;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+
+namespace LogCluster.Simulation.Queues;
+
+/// <summary>All mistakes that can be planted into share partitions, by name. A test asserts that the simulator catches each.</summary>
+public static class MistakenQueueRules
+{
+    private static readonly SortedDictionary<string, QueueRules> All = new(StringComparer.Ordinal)
+    {
+        ["anybody-may-acknowledge"] = new AnybodyMayAcknowledge(),
+        ["locks-end-early"] = new LocksEndEarly(),
+        ["one-attempt-too-many"] = new OneAttemptTooMany(),
+        ["start-passes-open-records"] = new StartPassesOpenRecords(),
+        ["deliveries-not-stored"] = new DeliveriesNotStored(),
+        ["accepts-not-stored"] = new AcceptsNotStored(),
+        ["archiving-not-stored"] = new ArchivingNotStored(),
+        ["keys-overtake"] = new KeysOvertake(),
+        ["new-leader-does-not-wait"] = new NewLeaderDoesNotWait(),
+        ["forgets-pending-dead-letters"] = new ForgetsPendingDeadLetters(),
+        ["archives-before-the-dead-letter"] = new ArchivesBeforeTheDeadLetter(),
+    };
+
+    public static IEnumerable<string> Names => All.Keys;
+
+    internal static QueueRules Find(string? name) => name is null ? QueueRules.Right : All[name];
+
+    private sealed class AnybodyMayAcknowledge : QueueRules
+    {
+        public override bool MayAcknowledge(string holder, string member) => true;
+    }
+
+    private sealed class LocksEndEarly : QueueRules
+    {
+        public override long LockEndMs(long nowMs, int lockMs) => nowMs + (lockMs / 2);
+    }
+
+    private sealed class OneAttemptTooMany : QueueRules
+    {
+        public override bool HasAttemptsLeft(int deliveryCount, int limit) => deliveryCount <= limit;
+    }
+
+    private sealed class StartPassesOpenRecords : QueueRules
+    {
+        public override long StartOffset(long? firstOpen, long endOffset) => endOffset;
+    }
+
+    private sealed class DeliveriesNotStored : QueueRules
+    {
+        public override bool StoresDeliveries => false;
+    }
+
+    private sealed class AcceptsNotStored : QueueRules
+    {
+        public override bool Stores(DeliveryState state) => state != DeliveryState.Acknowledged;
+    }
+
+    private sealed class ArchivingNotStored : QueueRules
+    {
+        public override bool Stores(DeliveryState state) => state != DeliveryState.Archived;
+    }
+
+    private sealed class KeysOvertake : QueueRules
+    {
+        public override bool WaitsForEarlierOfKey => false;
+    }
+
+    private sealed class NewLeaderDoesNotWait : QueueRules
+    {
+        public override long WaitAfterLoadingMs(long wholeMs) => 0;
+    }
+
+    private sealed class ForgetsPendingDeadLetters : QueueRules
+    {
+        public override bool RepeatsPendingShipment => false;
+    }
+
+    private sealed class ArchivesBeforeTheDeadLetter : QueueRules
+    {
+        public override bool IsShipped(ErrorCode result) => true;
+    }
+}
