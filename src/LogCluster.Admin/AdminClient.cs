@@ -31,6 +31,7 @@ public sealed class AdminClient : IDisposable
         Offsets = new(Cluster);
         Reassignments = new(Cluster);
         Batches = new(Cluster);
+        Records = new(Cluster, Offsets);
         Commits = new(Cluster);
         Groups = new(Cluster, Commits);
         Transactions = new(Cluster, Offsets, Commits, Groups);
@@ -61,6 +62,8 @@ public sealed class AdminClient : IDisposable
     public ReassignmentClient Reassignments { get; }
 
     public BatchSamples Batches { get; }
+
+    public RecordClient Records { get; }
 
     public CommitClient Commits { get; }
 

@@ -1,4 +1,5 @@
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests;
@@ -55,5 +56,26 @@ public sealed class OnKafkaTests(KafkaNode kafka) : IClassFixture<KafkaNode>
         Assert.Equal(["1", "2", "3"], (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines.Order(StringComparer.Ordinal));
         Assert.Single((await Logctl.RunAsync("cluster describe -o jsonl")).Succeeded().Objects);
         (await Logctl.RunAsync($"topics delete {topic} --execute")).Succeeded();
+    }
+
+    [KafkaToolsFact]
+    public Task A_rejected_record_is_found_and_sent_back_once() =>
+        QueueScenarios.A_rejected_record_is_found_and_sent_back_once(Logctl, kafka.NewName("queue"));
+
+    [KafkaToolsFact]
+    public async Task Only_a_plug_in_stands_in_the_way_of_a_migration()
+    {
+        using var directory = new TemporaryDirectory();
+        var logctl = new Logctl(kafka.Bootstrap).With(
+            "PATH",
+            $"{Path.GetDirectoryName(Executables.Server)}:{Environment.GetEnvironmentVariable("PATH")}"
+        );
+        Assert.EndsWith(
+            "without effect: num.io.threads",
+            (await logctl.LinesAsync($"migrate check {directory.Write("good.properties", "num.io.threads=4")}"))[^1],
+            StringComparison.Ordinal
+        );
+        var refused = await logctl.RunAsync($"migrate check {directory.Write("bad.properties", "authorizer.class.name=com.example.Own")}");
+        Assert.Contains("com.example.Own", refused.EndedWith(1).Lines[^1], StringComparison.Ordinal);
     }
 }

@@ -152,6 +152,8 @@ public sealed record ResourceName(sbyte Type, string Name)
 
     public bool IsBroker => Type == BrokerType;
 
+    public static ResourceName Group(string name) => Find("group", name)!;
+
     public static ResourceName Topic(string name) => new(TopicType, name);
 
     public static ResourceName Broker(NodeId id) => new(BrokerType, id.ToString());

@@ -80,6 +80,8 @@ public sealed record TopicInfo(string Name, Uuid Id, bool IsInternal, IReadOnlyL
 {
     public PartitionInfo? Find(int partition) => Partitions.FirstOrDefault(candidate => candidate.Partition == partition);
 
+    public List<TopicPartition> Ids => [.. Places.Select(place => place.Id)];
+
     public IEnumerable<PartitionPlace> Places =>
         Partitions.Select(partition => new PartitionPlace(new TopicPartition(Name, partition.Partition), partition));
 }

@@ -17,6 +17,10 @@ public sealed class CoordinatorCalls(Cluster cluster)
     public Task<(ErrorCode Error, T? Result)> CallAsync<T>(string group, Func<BrokerConnection, Task<(ErrorCode Error, T? Result)>> call) =>
         CallAsync(CoordinatorKind.Group, group, call);
 
+    /// <summary>For a call whose only result is its error.</summary>
+    public async Task<ErrorCode> CallAsync(string group, Func<BrokerConnection, Task<ErrorCode>> call) =>
+        (await CallAsync<object>(group, async coordinator => (await call(coordinator), null))).Error;
+
     /// <summary>
     /// Runs <paramref name="call"/> until it succeeds or its error is permanent. The caller handles that error. Fails with
     /// <see cref="NoCoordinatorException"/> if there is no coordinator.

@@ -9,10 +9,10 @@ namespace LogCluster.Admin.Consumers;
 /// One member of a classic consumer group. It joins, assigns partitions as the leader, sends heartbeats, commits and leaves. Used by one
 /// caller at a time, except for heartbeats.
 /// </summary>
-internal sealed class GroupMembership(AdminClient admin, string group, IReadOnlyList<string> topics)
+internal sealed class GroupMembership(AdminClient admin, string group, IReadOnlyList<string> topics, int sessionTimeoutMs = 30_000)
 {
     private const string ProtocolType = "consumer";
-    private const int SessionTimeoutMs = 30_000;
+
     private const int RebalanceTimeoutMs = 60_000;
     private const short SubscriptionVersion = 1;
 
@@ -78,7 +78,7 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
         {
             GroupId = group,
             MemberId = _memberId,
-            SessionTimeoutMs = SessionTimeoutMs,
+            SessionTimeoutMs = sessionTimeoutMs,
             RebalanceTimeoutMs = RebalanceTimeoutMs,
             ProtocolType = ProtocolType,
             Protocols =
@@ -199,7 +199,10 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
 
     /// <summary>False when the group has rebalanced without this member. Another member may then read the printed records again.</summary>
     public async Task<bool> TryCommitAsync(IReadOnlyDictionary<TopicPartition, GroupOffset> offsets) =>
-        await admin.Commits.TryCommitAsync(group, offsets, _memberId, _generation) is ErrorCode.None;
+        await CommitAsync(offsets) is ErrorCode.None;
+
+    public Task<ErrorCode> CommitAsync(IReadOnlyDictionary<TopicPartition, GroupOffset> offsets) =>
+        admin.Commits.TryCommitAsync(group, offsets, _memberId, _generation);
 
     /// <summary>Leaves the group, so that the others need not wait for the session timeout.</summary>
     public async Task LeaveAsync()

@@ -5,7 +5,7 @@ using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.Admin.Groups;
 
-/// <summary>Reads, commits and deletes the offsets of groups.</summary>
+/// <summary>Reads, commits and deletes the offsets of groups. Those of a share group are its start offsets.</summary>
 public sealed class CommitClient(Cluster cluster)
 {
     /// <summary>The last version that identifies topics by name.</summary>
@@ -13,6 +13,8 @@ public sealed class CommitClient(Cluster cluster)
 
     /// <summary>The first version that requests several groups at once. Every broker of Kafka 4 supports it.</summary>
     private const short BatchedVersion = 8;
+
+    private readonly QueueClient _queues = new(cluster);
 
     /// <summary>Returns the committed offsets of a group, without those of open transactions. Empty for a group that has none.</summary>
     /// <param name="isStable">Waits for the end of transactions that commit offsets of the group.</param>
@@ -38,8 +40,9 @@ public sealed class CommitClient(Cluster cluster)
                 return OffsetsOf(response.Body.Groups[0]);
             }
         );
-        error.ThrowIfError($"Offsets of group {group}");
-        return offsets ?? [];
+        if (error != ErrorCode.GroupIdNotFound)
+            error.ThrowIfError($"Offsets of group {group}");
+        return offsets is { Count: > 0 } ? offsets : await _queues.FetchAsync(group);
     }
 
     /// <summary>The committed offsets of groups by their names, with one request to each coordinator.</summary>
@@ -54,7 +57,11 @@ public sealed class CommitClient(Cluster cluster)
     /// <summary>The same for described groups, in their order. A group without a coordinator brings the offsets of a replica.</summary>
     public async Task<List<SortedDictionary<TopicPartition, GroupOffset>>> OfAsync(IReadOnlyList<GroupDescription> groups)
     {
-        var fetched = await FetchManyAsync([.. groups.Where(group => group.CopiedOffsets is null).Select(group => group.Group)]);
+        var fetched = await FetchManyAsync([
+            .. groups.Where(group => group is { CopiedOffsets: null, IsQueue: false }).Select(group => group.Group),
+        ]);
+        foreach (var queue in groups.Where(group => group.IsQueue))
+            fetched[queue.Group] = await _queues.FetchAsync(queue.Group);
         return [.. groups.Select(group => group.CopiedOffsets ?? fetched[group.Group])];
     }
 
@@ -154,6 +161,8 @@ public sealed class CommitClient(Cluster cluster)
             offsets.ToDictionary(entry => entry.Key, entry => new GroupOffset(entry.Value, -1, null))
         );
         var error = await TryCommitAsync(group, commits);
+        if (error == ErrorCode.GroupIdNotFound)
+            error = await _queues.TryAlterAsync(group, offsets);
         if (error == ErrorCode.UnknownMemberId)
             throw new AdminException($"Group {group} has a member again, so nothing was committed ({error.Name()}).");
         error.ThrowIfError($"Offsets of group {group}");
@@ -191,6 +200,8 @@ public sealed class CommitClient(Cluster cluster)
                 null
             );
         });
+        if (error == ErrorCode.GroupIdNotFound)
+            error = await _queues.TryDeleteAsync(group, partitions);
         error.ThrowIfError($"Offsets of group {group}");
     }
 
@@ -225,4 +236,8 @@ public sealed class CommitClient(Cluster cluster)
 }
 
 /// <summary>A committed offset of a group; the epoch is -1 if there is none.</summary>
-public readonly record struct GroupOffset(long Offset, int LeaderEpoch, string? Metadata);
+public readonly record struct GroupOffset(long Offset, int LeaderEpoch, string? Metadata)
+{
+    /// <summary>Null unless this is the start offset of a share group.</summary>
+    public QueueState? Queue { get; init; }
+}

@@ -210,6 +210,8 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     /// <summary>Members of the newer protocols go on reading during a rebalance.</summary>
     public bool IsRebalancing => State is "PreparingRebalance" or "CompletingRebalance" or "Assigning" or "Reconciling";
 
+    public bool IsQueue => Type == "share";
+
     public bool IsActive => Members.Count > 0 || State is not ("Empty" or "Dead");
 
     /// <summary>Throws <see cref="AdminException"/> and names the members, if there are any: they would overwrite the change.</summary>

@@ -39,13 +39,19 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
                         ends.TryGetValue(place.Id, out var end) ? end.Offset : null
                     )
                 );
-            return new GroupLag(group, [.. lags]);
+            return new GroupLag(
+                group,
+                [.. lags.Select(lag => lag.Without(lag.Records - committed.GetValueOrDefault(lag.Partition).Queue?.Open ?? 0))]
+            )
+            {
+                Offsets = committed,
+            };
         }
     }
 
-    /// <summary>A share group commits no offsets, so they say nothing about its lag.</summary>
+    /// <summary>A share group has a start offset for each partition that it reads.</summary>
     private static IEnumerable<TopicPartition> Assigned(GroupDescription group) =>
-        group.Type == "share" ? [] : group.Members.SelectMany(member => member.Partitions ?? []);
+        group.IsQueue ? [] : group.Members.SelectMany(member => member.Partitions ?? []);
 
     private async Task<List<GroupLag>> WithAgesAsync(List<GroupLag> groups, CancellationToken cancellation)
     {
@@ -92,4 +98,7 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
 public sealed record LagReport(IReadOnlyList<GroupLag> Groups, ClusterGaps Gaps);
 
 /// <summary>A group with its lag in every partition of the topics that it reads, in their order.</summary>
-public sealed record GroupLag(GroupDescription Description, IReadOnlyList<PartitionLag> Partitions);
+public sealed record GroupLag(GroupDescription Description, IReadOnlyList<PartitionLag> Partitions)
+{
+    public required IReadOnlyDictionary<TopicPartition, GroupOffset> Offsets { get; init; }
+}

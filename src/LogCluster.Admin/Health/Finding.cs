@@ -1,5 +1,8 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Nodes;
+using LogCluster.Core;
+using LogCluster.Core.Security;
 
 namespace LogCluster.Admin.Health;
 
@@ -93,4 +96,24 @@ public abstract record Finding
     public sealed record EndlessRebalance(string Group, double Seconds, NodeId Coordinator) : Finding;
 
     public sealed record GroupStuck(string Group, IReadOnlyList<PartitionLag> Late) : Finding;
+
+    public sealed record DeadLetterTopicUnusable(string Group, string Topic, bool Exists) : Finding;
+
+    public sealed record NoObstacle : Finding;
+
+    public sealed record NoKRaft : Finding;
+
+    public sealed record FeatureUnsupported(string Name, short Level) : Finding;
+
+    public sealed record NeedsJava(string Key, string Value) : Finding;
+
+    public sealed record Tiered(string Topic) : Finding;
+
+    public sealed record RollPauses(IReadOnlyList<string> Topics, int Voters) : Finding;
+
+    public sealed record OwnSetting(ResourceName Resource, string Key) : Finding;
+
+    public sealed record FileAccepted(IReadOnlyList<string> KeysWithoutEffect) : Finding;
+
+    public sealed record FileRefused(string Reason) : Finding;
 }

@@ -1,4 +1,7 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.DeadLetters;
+using LogCluster.Core;
 
 namespace LogCluster.Admin.Health;
 
@@ -23,6 +26,12 @@ internal static class GroupChecks
         var suspects = await FindSuspectsAsync(admin, active.ConvertAll(group => group.Group), cancellation);
 
         var problems = await PartitionChecks.UncheckedAsync(admin, CoordinatorKind.Group);
+        foreach (var queue in groups.Where(group => group.Type == "share"))
+        {
+            if (await CheckDeadLettersAsync(admin, queue.Group) is { } problem)
+                problems.Add(problem);
+        }
+
         // A sound rebalance of the newer protocols takes up to three heartbeat intervals.
         var observation = active.Exists(group => group.State is "Assigning" or "Reconciling") ? 2 * Observation : Observation;
         if (suspects.Count > 0)
@@ -37,6 +46,18 @@ internal static class GroupChecks
         return (new Finding.GroupsCounted(groups.Count, active.Count), problems);
     }
 
+    private static async Task<Finding?> CheckDeadLettersAsync(AdminClient admin, string group)
+    {
+        if (await admin.Configs.ReadAsync(ResourceName.Group(group), "errors.deadletterqueue.topic.name") is not { Length: > 0 } topic)
+            return null;
+        if (await admin.Configs.ReadTopicsAsync([topic], DeadLetterClient.EnableKey) is [var enabled])
+            return enabled.Value == "true" ? null : new Finding.DeadLetterTopicUnusable(group, topic, Exists: true);
+        // A broker may create the topic when it first needs it.
+        return (await admin.Commits.FetchAsync(group)).Values.Any(offset => offset.Queue?.Waiting > 0)
+            ? new Finding.DeadLetterTopicUnusable(group, topic, Exists: false)
+            : null;
+    }
+
     private static async Task<List<Suspect>> FindSuspectsAsync(AdminClient admin, List<string> names, CancellationToken cancellation)
     {
         var groups = (await admin.Groups.FindManyAsync(names)).ToLookup(group => group.IsRebalancing);
@@ -45,7 +66,8 @@ internal static class GroupChecks
         {
             // A member that reads only new records has no commit until the first one arrives.
             var late = lags.Where(lag => lag.Committed is not null && lag.LagSeconds >= LateSeconds).ToList();
-            if (late.Count > 0)
+            // The start offset of a queue stays at a record that waits for its retry.
+            if (late.Count > 0 && !group.IsQueue)
                 suspects.Add(new Suspect(group.Group, IsRebalancing: false, late));
         }
 

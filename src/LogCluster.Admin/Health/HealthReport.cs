@@ -51,7 +51,7 @@ public static class HealthReport
     public static async Task<IReadOnlyList<HealthCheck>> BeforeStopAsync(AdminClient admin, int node) =>
         [await CheckAsync($"stop of {node}", () => StopCheck.RunAsync(admin, new NodeId(node)))];
 
-    private static async Task<HealthCheck> CheckAsync(string area, Func<Task<(Finding? Summary, List<Finding> Problems)>> check)
+    internal static async Task<HealthCheck> CheckAsync(string area, Func<Task<(Finding? Summary, List<Finding> Problems)>> check)
     {
         try
         {

@@ -1,3 +1,5 @@
+using System.Text;
+using LogCluster.Core;
 using LogCluster.Records;
 
 namespace LogCluster.Admin.Logs;
@@ -30,4 +32,10 @@ public sealed record ConsumedRecord(
             headers
         );
     }
+
+    /// <summary>The value of the last header of this name; null without one.</summary>
+    public byte[]? Header(string name) => Headers.LastOrDefault(header => header.Key == name).Value;
+
+    /// <inheritdoc cref="Header"/>
+    public string? HeaderText(string name) => Header(name) is { } bytes ? Encoding.UTF8.GetString(bytes) : null;
 }

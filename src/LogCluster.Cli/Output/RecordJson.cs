@@ -1,10 +1,11 @@
 using System.Text;
 using System.Text.Json;
 using LogCluster.Admin.Logs;
+using LogCluster.Records;
 
 namespace LogCluster.Cli.Output;
 
-/// <summary>Writes a record as a JSON object.</summary>
+/// <summary>Writes a record as a JSON object, and reads it again.</summary>
 internal static class RecordJson
 {
     private static readonly UTF8Encoding Strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
@@ -35,6 +36,36 @@ internal static class RecordJson
         more?.Invoke(json);
         json.WriteEndObject();
     }
+
+    /// <summary>Only "value" is required. Throws <see cref="FormatException"/> with the end of a sentence about the line.</summary>
+    public static InputRecord Read(byte[] line, BytesInJson bytes)
+    {
+        try
+        {
+            using var document = JsonDocument.Parse(line);
+            var record = document.RootElement;
+            IEnumerable<JsonElement> headers = record.TryGetProperty("headers", out var list) ? list.EnumerateArray().ToList() : [];
+            return new(
+                record.TryGetProperty("key", out var key) ? ReadBytes(key, bytes) : null,
+                ReadBytes(record.GetProperty("value"), bytes),
+                [.. headers.Select(header => RecordHeader.Of(header[0].GetString() ?? "", ReadBytes(header[1], bytes)))],
+                record.TryGetProperty("timestamp", out var time) ? time.GetInt64() : null
+            );
+        }
+        catch (Exception e)
+            when (e is JsonException or InvalidOperationException or KeyNotFoundException or FormatException or IndexOutOfRangeException)
+        {
+            throw new FormatException("""is not a record such as {"key":"k","value":"v","headers":[["name","value"]]}""", e);
+        }
+    }
+
+    private static byte[]? ReadBytes(JsonElement value, BytesInJson bytes) =>
+        value.ValueKind switch
+        {
+            JsonValueKind.Null => null,
+            JsonValueKind.String => bytes == BytesInJson.Base64 ? value.GetBytesFromBase64() : Encoding.UTF8.GetBytes(value.GetString()!),
+            _ => value.GetProperty("base64").GetBytesFromBase64(),
+        };
 
     private static void WriteBytes(Utf8JsonWriter json, byte[]? value, BytesInJson bytes)
     {
@@ -74,6 +105,9 @@ internal static class RecordJson
         }
     }
 }
+
+/// <summary>A record from the input of a command. Without a timestamp it gets the current time.</summary>
+internal sealed record InputRecord(byte[]? Key, byte[]? Value, IReadOnlyList<RecordHeader> Headers, long? TimestampMs);
 
 /// <summary>How keys and values, which are bytes, appear in JSON.</summary>
 internal enum BytesInJson

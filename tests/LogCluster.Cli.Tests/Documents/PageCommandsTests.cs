@@ -31,8 +31,6 @@ public sealed partial class PageCommandsTests : IDisposable
         "helm rollback mine",
         "helm uninstall mine",
         "kubectl delete pvc -l app.kubernetes.io/instance=mine",
-        // It needs a cluster of Kafka.
-        "kafka-features.sh --bootstrap-server HOST:PORT downgrade --feature share.version=0",
     ];
 
     private static readonly string[] Clients = ["logctl", "kcat", "curl"];
@@ -53,7 +51,9 @@ public sealed partial class PageCommandsTests : IDisposable
     {
         var http = $"127.0.0.1:{BrokerProcess.FreePort()}";
         await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener={http}");
+        _directory.Write("server.properties", "log.dirs=./data\n");
         var logctl = new Logctl(broker.Bootstrap)
+            .With("PATH", $"{Path.GetDirectoryName(Executables.Server)}:{Environment.GetEnvironmentVariable("PATH")}")
             .In(_directory.Path)
             .With("XDG_CONFIG_HOME", _directory.Path)
             .With("LOGCLUSTER_CONTEXT", "");

@@ -39,6 +39,9 @@ public sealed class KafkaNode : IAsyncLifetime
             offsets.topic.replication.factor=1
             transaction.state.log.replication.factor=1
             transaction.state.log.min.isr=1
+            share.coordinator.state.topic.replication.factor=1
+            share.coordinator.state.topic.min.isr=1
+            share.coordinator.state.topic.num.partitions=2
             group.initial.rebalance.delay.ms=0
             """
         );

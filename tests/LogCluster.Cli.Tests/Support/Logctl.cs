@@ -130,6 +130,29 @@ internal sealed class Logctl
         if (word.Length > 0 || isOpen)
             yield return word.ToString();
     }
+
+    /// <summary>Runs a command that must succeed, and returns its lines.</summary>
+    public async Task<string[]> LinesAsync(string typed, string? input = null) => (await RunAsync(typed, input)).Succeeded().Lines;
+
+    /// <summary>Some columns of each row, with spaces between them.</summary>
+    public async Task<string[]> ColumnsAsync(string typed, params string[] columns) =>
+        [
+            .. (await RunAsync($"{typed} -o jsonl")).Objects.Select(row =>
+                string.Join(' ', columns.Select(column => row.GetProperty(column)))
+            ),
+        ];
+
+    /// <summary>Repeats a command until the columns of its rows are as expected; a semicolon separates rows.</summary>
+    public async Task UntilAsync(string expected, string typed, params string[] columns)
+    {
+        for (var watch = Stopwatch.StartNew(); ; await Task.Delay(200))
+        {
+            var seen = string.Join("; ", await ColumnsAsync(typed, columns));
+            if (seen == expected)
+                return;
+            Assert.True(watch.Elapsed < Timeout / 2, $"{typed}: {seen} instead of {expected}");
+        }
+    }
 }
 
 /// <summary>The exit code and output of a logctl run.</summary>

@@ -1,8 +1,10 @@
 using System.Diagnostics;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
 using LogCluster.Cli.Output;
+using LogCluster.Core;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
@@ -71,6 +73,22 @@ internal static class FindingText
                 + $"the log of broker {f.Coordinator} names the members that it waits for",
             Finding.GroupStuck f => $"{f.Group} has members but commits nothing: {PartitionLag.TotalOf(f.Late)} unread records, "
                 + $"{Shown.Duration(f.Late.Max(lag => lag.LagSeconds) ?? 0)} behind",
+            Finding.DeadLetterTopicUnusable f => $"the dead letters of {f.Group} wait for their topic. Run: "
+                + (f.Exists ? $"logctl config alter topic/{f.Topic} --set" : $"logctl topics create {f.Topic} --config")
+                + $" {DeadLetterClient.EnableKey}=true",
+            Finding.NoObstacle => "nothing stands in the way",
+            Finding.NoKRaft => "this cluster uses ZooKeeper: move it to KRaft first, or copy it with MirrorMaker",
+            Finding.FeatureUnsupported f =>
+                $"LogCluster does not support {f.Name} {f.Level}: change the level, or copy the cluster with MirrorMaker",
+            Finding.NeedsJava f => $"{f.Key}={f.Value} needs Java, so LogCluster cannot run it",
+            Finding.Tiered f => $"topic {f.Topic} uses tiered storage, which LogCluster cannot read",
+            Finding.RollPauses f => "while a node restarts, "
+                + (f.Topics.Count == 0 ? "every topic stays writable" : $"these topics take no writes: {Excerpt.OfNames([.. f.Topics])}")
+                + (f.Voters < 3 ? "; the controllers have no majority meanwhile" : ""),
+            Finding.OwnSetting f => $"Kafka does not know {f.Key}. Before you go back: logctl config alter {f.Resource} --unset {f.Key}",
+            Finding.FileAccepted f => "a node accepts it"
+                + (f.KeysWithoutEffect.Count == 0 ? "" : $"; without effect: {string.Join(", ", f.KeysWithoutEffect)}"),
+            Finding.FileRefused f => f.Reason,
             _ => throw new UnreachableException($"{finding} has no sentence."),
         };
 

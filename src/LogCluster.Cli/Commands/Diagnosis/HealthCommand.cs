@@ -116,7 +116,7 @@ internal static class HealthCommand
         }
     }
 
-    private static int Show(CommandContext context, IReadOnlyList<HealthCheck> checks)
+    public static int Show(CommandContext context, IReadOnlyList<HealthCheck> checks)
     {
         using (var rows = context.Rows("area", "healthy|state", "details"))
         {

@@ -112,7 +112,7 @@ internal static class GroupsDescribeCommand
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "describe",
-            "Describes groups: which member reads which partition, and how far behind.",
+            "Describes groups: which member reads which partition, and how far behind. Shows the records of a share group by state.",
             "logctl groups describe billing",
             "logctl groups describe billing --members -o json"
         )
@@ -133,6 +133,11 @@ internal static class GroupsDescribeCommand
     {
         var (lags, gaps) = await context.Admin.Lag.ReportAsync(names, context.Cancellation);
         context.ShowAfterOutput(gaps);
+        if (lags.Count > 0 && lags.All(lag => lag.Description.IsQueue))
+        {
+            ShowQueues(context, lags);
+            return;
+        }
 
         using var rows = context.List(
             "No groups.",
@@ -172,6 +177,46 @@ internal static class GroupsDescribeCommand
                 rows.Write(group.Group, Tinted(group), null, null, null, null, null, null, idle.MemberId, idle.ClientId, idle.Host);
             if (partitions.Count == 0 && group.Members.Count == 0)
                 rows.Write(group.Group, Tinted(group), null, null, null, null, null, null, null, null, null);
+        }
+    }
+
+    private static void ShowQueues(CommandContext context, IReadOnlyList<GroupLag> queues)
+    {
+        using var rows = context.List(
+            "No member has fetched yet.",
+            "group",
+            "state",
+            "topic",
+            "partition",
+            "start",
+            "end",
+            "available",
+            "acquired",
+            "waiting",
+            "dead",
+            "oldestSeconds|oldest",
+            "members"
+        );
+        foreach (var queue in queues)
+        {
+            foreach (var lag in queue.Partitions)
+            {
+                var (group, state) = (queue.Description, queue.Offsets.GetValueOrDefault(lag.Partition).Queue);
+                rows.Write(
+                    group.Group,
+                    Tinted(group),
+                    lag.Partition.Topic,
+                    lag.Partition.Partition,
+                    lag.Committed,
+                    lag.EndOffset,
+                    state?.Available,
+                    state?.Acquired,
+                    state?.Waiting,
+                    state?.Dead,
+                    LagCell.ShowSeconds(lag.LagSeconds),
+                    group.Members.Count(member => member.Partitions!.Contains(lag.Partition))
+                );
+            }
         }
     }
 

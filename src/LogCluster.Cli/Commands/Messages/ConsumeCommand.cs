@@ -24,7 +24,8 @@ internal static class ConsumeCommand
             "logctl consume orders --from 2h --to 1h --output jsonl",
             "logctl consume orders --partition 0 --from -10 --follow --keys",
             "logctl consume orders -f '%p %o %k %v\\n'",
-            "logctl consume orders --group billing --count 100"
+            "logctl consume orders --group billing --count 100",
+            "logctl consume orders --share-group workers --count 1 --ack reject"
         );
         options.AddTo(command);
         command.Hint = "To wait for new records: --follow";
@@ -48,6 +49,14 @@ internal static class ConsumeCommand
         var to = TypedPosition.Parse("--to", context.Get(options.To) ?? "latest");
         var committedOnly = context.Get(options.Committed);
         options.CheckFormat(context);
+        if (context.Get(options.ShareGroup) is { } queue)
+        {
+            await QueueReader.RunAsync(context, options, queue, from);
+            return;
+        }
+
+        if (context.IsGiven(options.Ack))
+            throw new WrongCommandLineException("--ack needs --share-group.");
         if (context.Get(options.Group) is { } group)
         {
             await ReadAsMemberAsync(context, options, group, from);
@@ -173,6 +182,19 @@ internal sealed class ConsumeOptions
             HelpName = "NAME",
         };
 
+    public Option<string?> ShareGroup { get; } =
+        new("--share-group")
+        {
+            Description = "Takes records from the queue of this share group. A group without members begins a new topic at --from.",
+            HelpName = "NAME",
+        };
+
+    public Option<string?> Ack { get; } =
+        new Option<string?>("--ack")
+        {
+            Description = "How the --share-group acknowledges printed records. Default: accept. A release costs them one attempt.",
+        }.AcceptOnlyFromAmong("accept", "release", "reject");
+
     public Option<bool> Committed { get; } = new("--committed") { Description = "Omits records of aborted and open transactions." };
 
     public Option<bool> Keys { get; } = new("--keys") { Description = "In text, prints the key and a tab before the value." };
@@ -193,7 +215,24 @@ internal sealed class ConsumeOptions
     {
         Format.CompletionSources.Add(FormatNames.Split('|'));
         command.Arguments.Add(Topics);
-        foreach (var option in new Option[] { Partitions, From, To, Count, Follow, Group, Committed, Keys, Strings, Base64, Format })
+        foreach (
+            var option in new Option[]
+            {
+                Partitions,
+                From,
+                To,
+                Count,
+                Follow,
+                Group,
+                ShareGroup,
+                Ack,
+                Committed,
+                Keys,
+                Strings,
+                Base64,
+                Format,
+            }
+        )
             command.Options.Add(option);
     }
 

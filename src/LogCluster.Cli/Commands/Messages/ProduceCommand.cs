@@ -66,19 +66,29 @@ internal static class ProduceCommand
             await foreach (var line in ReadRecordsAsync(input, context.Get(options.Whole), producer.FlushAsync, context.Cancellation))
             {
                 number++;
-                if (!layout.TrySplit(line, out var key, out var value))
+                try
+                {
+                    var (key, value, headers, timestampMs) = layout.Read(line);
+                    await producer.AppendAsync(
+                        partition,
+                        timestampMs ?? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
+                        key,
+                        value,
+                        headers
+                    );
+                }
+                catch (FormatException e)
                 {
                     // The records before it arrive, so that the user knows where to go on.
                     await producer.FlushAsync();
                     throw new LogctlException(
-                        $"{(file == "-" ? "Line" : $"{file}, line")} {number} has no key separator "
-                            + $"\"{context.Get(options.KeySeparator)}\". The {written} record{(written == 1 ? "" : "s")} before it "
-                            + $"{(written == 1 ? "was" : "were")} written. Add --key-optional to write such lines without a key."
+                        $"{(file == "-" ? "Line" : $"{file}, line")} {number} {e.Message}. "
+                            + $"The {written} {(written == 1 ? "record before it was" : "records before it were")} written."
+                            + (layout.KeySeparator is null ? "" : " Add --key-optional to write such lines without a key.")
                     );
                 }
 
                 written++;
-                await producer.AppendAsync(partition, layout.TimestampMs, key, value, layout.Headers);
                 progress.Add(1);
             }
         }
@@ -150,6 +160,14 @@ internal sealed class ProduceOptions
             DefaultValueFactory = _ => [],
         };
 
+    public Option<string?> Format { get; } =
+        new Option<string?>("--format")
+        {
+            Description = "With jsonl each line has the key, value, headers and timestamp of a record, as consume -o jsonl prints them.",
+        }.AcceptOnlyFromAmong("text", "jsonl");
+
+    public Option<bool> Base64 { get; } = new("--base64") { Description = "In jsonl, reads every key and value as base64." };
+
     public Option<bool> Whole { get; } = new("--whole") { Description = "Writes each file (or all of stdin) as one record." };
 
     public Option<string?> KeySeparator { get; } =
@@ -188,6 +206,8 @@ internal sealed class ProduceOptions
             var option in new Option[]
             {
                 Files,
+                Format,
+                Base64,
                 Whole,
                 KeySeparator,
                 KeyOptional,

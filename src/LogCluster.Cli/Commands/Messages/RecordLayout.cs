@@ -1,3 +1,4 @@
+using System.CommandLine;
 using System.Globalization;
 using System.Text;
 using LogCluster.Cli.Commands.Common;
@@ -16,7 +17,10 @@ internal sealed record RecordLayout(
     long? FixedTimestampMs
 )
 {
-    public long TimestampMs => FixedTimestampMs ?? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+    /// <summary>Null unless each line is a record in JSON.</summary>
+    private BytesInJson? Json { get; init; }
+
+    private string? SeparatorText { get; init; }
 
     public static RecordLayout From(CommandContext context, ProduceOptions options)
     {
@@ -26,6 +30,12 @@ internal sealed record RecordLayout(
             throw new WrongCommandLineException("Use --key or --key-separator, not both.");
         if (separator is not null && context.Get(options.Whole))
             throw new WrongCommandLineException("--whole does not split records: use --key instead of --key-separator.");
+        var isJson = context.Get(options.Format) == "jsonl";
+        if (isJson && Array.Find<Option>([options.KeySeparator, options.Whole, options.NullText], context.IsGiven) is { } other)
+            throw new WrongCommandLineException($"With --format jsonl each line has its key and its value: omit {other.Name}.");
+        if (!isJson && context.Get(options.Base64))
+            throw new WrongCommandLineException("--base64 needs --format jsonl.");
+        var bytes = context.Get(options.Base64) ? BytesInJson.Base64 : BytesInJson.TextIfPossible;
         long? timestampMs = null;
         if (context.Get(options.Timestamp) is { } text)
             timestampMs = TimeText.TryParseTimeMs(text)
@@ -38,18 +48,30 @@ internal sealed record RecordLayout(
             [
                 .. NamedValues
                     .Parse("--header", context.Get(options.Headers))
-                    .Select(header => new RecordHeader(header.Key, Encoding.UTF8.GetBytes(header.Value))),
+                    .Select(header => RecordHeader.OfText(header.Key, header.Value)),
             ],
             timestampMs
-        );
+        )
+        {
+            SeparatorText = separator,
+            Json = isJson ? bytes : null,
+        };
     }
 
-    /// <summary>False for a line without the separator, unless the key is optional.</summary>
-    public bool TrySplit(byte[] line, out byte[]? key, out byte[]? value)
+    /// <summary>The options win over the line. Throws <see cref="FormatException"/> with the end of a sentence about the line.</summary>
+    public InputRecord Read(byte[] line)
     {
+        if (Json is { } bytes)
+        {
+            var read = RecordJson.Read(line, bytes);
+            return new(Key ?? read.Key, read.Value, [.. read.Headers, .. Headers], FixedTimestampMs ?? read.TimestampMs);
+        }
+
         var at = KeySeparator is null ? -1 : line.AsSpan().IndexOf(KeySeparator);
-        (key, value) = at < 0 ? (Key, OrNull(line)) : (OrNull(line[..at]), OrNull(line[(at + KeySeparator!.Length)..]));
-        return at >= 0 || KeySeparator is null || IsKeyOptional;
+        if (at < 0 && KeySeparator is not null && !IsKeyOptional)
+            throw new FormatException($"has no key separator \"{SeparatorText}\"");
+        var (key, value) = at < 0 ? (Key, OrNull(line)) : (OrNull(line[..at]), OrNull(line[(at + KeySeparator!.Length)..]));
+        return new(key, value, Headers, FixedTimestampMs);
     }
 
     private byte[]? OrNull(byte[] bytes) => NullText is not null && bytes.AsSpan().SequenceEqual(NullText) ? null : bytes;

@@ -78,7 +78,7 @@ internal sealed class RecordPrinter : IDisposable
             _stream.WriteByte((byte)'\n');
     }
 
-    private static string? Text(byte[]? bytes) => bytes is null ? null : Encoding.UTF8.GetString(bytes);
+    public static string? Text(byte[]? bytes) => bytes is null ? null : Encoding.UTF8.GetString(bytes);
 
     /// <summary>Flushes the output. A table only appears at the end.</summary>
     public void Flush() => _stream.Flush();

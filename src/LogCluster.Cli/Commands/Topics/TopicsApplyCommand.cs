@@ -21,7 +21,7 @@ internal static class TopicsApplyCommand
         {
             Description =
                 "JSON: [{\"name\": \"orders\", \"partitions\": 12, \"replicas\": 3, \"config\": {\"retention.ms\": 86400000}}]. "
-                + "Only the name is required.",
+                + "Only the name is required. An entry {\"group\": \"workers\", \"config\": {...}} configures a group.",
         };
         var wait = new Option<string?>("--wait")
         {
@@ -49,21 +49,22 @@ internal static class TopicsApplyCommand
                     () => ApplyAsync(context.Admin, topic),
                     fault => fault is TooFewBrokersException
                 );
-                rows.Write(topic.Name, action, changes);
+                rows.Write(topic.IsGroup ? $"group/{topic.Name}" : topic.Name, action, changes);
             }
         });
     }
 
     private static async Task<(string Action, List<string> Changes)> ApplyAsync(AdminClient admin, WantedTopic topic)
     {
+        if (topic.IsGroup)
+            return OutcomeOf(await ConfigureAsync(admin, ResourceName.Group(topic.Name), topic.Config));
         if ((await admin.Cluster.DescribeAsync([topic.Name])).Topics.TryGetValue(topic.Name, out var found))
-        {
-            var changes = await ChangeAsync(admin, topic, found);
-            return (changes.Count > 0 ? "changed" : "unchanged", changes);
-        }
+            return OutcomeOf(await ChangeAsync(admin, topic, found));
 
         await CreateAsync(admin, topic);
         return ("created", []);
+
+        static (string, List<string>) OutcomeOf(List<string> changes) => (changes.Count > 0 ? "changed" : "unchanged", changes);
     }
 
     private static async Task CreateAsync(AdminClient admin, WantedTopic topic)
@@ -124,12 +125,6 @@ internal static class TopicsApplyCommand
                     + "logctl partitions move --help"
             );
         var changes = new List<string>();
-        var settings = new List<ConfigChange>();
-        foreach (var (key, value) in topic.Config)
-        {
-            if (await admin.Configs.ReadAsync(ResourceName.Topic(topic.Name), key) != value)
-                settings.Add(new ConfigChange(key, ConfigChange.SetOperation, value));
-        }
 
         if (topic.Partitions is { } count && count > found.Partitions.Count)
         {
@@ -137,10 +132,25 @@ internal static class TopicsApplyCommand
             changes.Add($"partitions={count}");
         }
 
+        return [.. changes, .. await ConfigureAsync(admin, ResourceName.Topic(topic.Name), topic.Config)];
+    }
+
+    private static async Task<List<string>> ConfigureAsync(
+        AdminClient admin,
+        ResourceName resource,
+        SortedDictionary<string, string> wanted
+    )
+    {
+        var settings = new List<ConfigChange>();
+        foreach (var (key, value) in wanted)
+        {
+            if (await admin.Configs.ReadAsync(resource, key) != value)
+                settings.Add(new ConfigChange(key, ConfigChange.SetOperation, value));
+        }
+
         if (settings.Count > 0)
-            await admin.Configs.ApplyAsync(ResourceName.Topic(topic.Name), settings, validateOnly: false);
-        changes.AddRange(settings.Select(setting => $"{setting.Name}={setting.Value}"));
-        return changes;
+            await admin.Configs.ApplyAsync(resource, settings, validateOnly: false);
+        return settings.ConvertAll(setting => $"{setting.Name}={setting.Value}");
     }
 }
 
@@ -150,6 +160,9 @@ internal sealed class TooFewBrokersException(string message) : LogctlException(m
 /// <summary>A topic as a file describes it. Null stands for the default of the cluster.</summary>
 internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas, SortedDictionary<string, string> Config)
 {
+    /// <summary>The entry has the settings of a group instead.</summary>
+    public bool IsGroup { get; private init; }
+
     /// <summary>Throws <see cref="LogctlException"/> with one plain sentence.</summary>
     public static IReadOnlyList<WantedTopic> Read(FileInfo file)
     {
@@ -176,7 +189,7 @@ internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas
         {
             switch (field.Name)
             {
-                case "name":
+                case "name" or "group":
                     name = field.Value.GetString();
                     break;
                 case "partitions":
@@ -196,6 +209,6 @@ internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas
 
         return string.IsNullOrEmpty(name)
             ? throw new FormatException("a topic has no name.")
-            : new WantedTopic(name, partitions, replicas, config);
+            : new WantedTopic(name, partitions, replicas, config) { IsGroup = topic.TryGetProperty("group", out _) };
     }
 }

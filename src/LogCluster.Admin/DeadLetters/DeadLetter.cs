@@ -1,0 +1,48 @@
+using LogCluster.Admin.Logs;
+
+namespace LogCluster.Admin.DeadLetters;
+
+/// <summary>
+/// A record of a dead-letter topic, with the facts in its headers. Each is null if its writer does not state it. Immutable.
+/// </summary>
+/// <param name="Writer">Kafka, or a framework.</param>
+/// <param name="Reason">The type of the exception if there is one, so that equal failures have equal reasons.</param>
+public sealed record DeadLetter(
+    ConsumedRecord Record,
+    string? Writer,
+    string? Topic,
+    int? Partition,
+    long? Offset,
+    string? Group,
+    long? Attempts,
+    string? Reason,
+    string? Message
+)
+{
+    /// <summary>The headers that the record had before it failed.</summary>
+    public IEnumerable<KeyValuePair<string, byte[]?>> OwnHeaders =>
+        Record.Headers.Where(header => DeadLetterFormat.Find(Writer)?.IsBookkeeping(header.Key) != true);
+
+    /// <summary>Kafka's dead letters lack the headers of their records, and by default also key and value (KIP-1191).</summary>
+    internal bool MayBeIncomplete =>
+        Writer == DeadLetterFormat.Kafka && this is { Topic: not null, Partition: not null, Offset: not null } && !OwnHeaders.Any();
+
+    /// <summary>It only says where its record is.</summary>
+    public bool IsPointer => MayBeIncomplete && !IsRestored && Record is { Key: null, Value: null };
+
+    /// <summary>Key, value and headers were read from the origin.</summary>
+    public bool IsRestored { get; init; }
+
+    public static DeadLetter Of(ConsumedRecord record) =>
+        DeadLetterFormat.All.Select(format => format.Read(record)).FirstOrDefault(letter => letter is not null)
+        ?? new(record, null, null, null, null, null, null, null, null);
+}
+
+/// <summary>Selects dead letters. Null matches all.</summary>
+/// <param name="Reason">A part of the reason or the message, in any case.</param>
+public sealed record DeadLetterFilter(string? Topic = null, string? Group = null, string? Reason = null)
+{
+    public bool Matches(DeadLetter letter) =>
+        (Topic ?? letter.Topic, Group ?? letter.Group) == (letter.Topic, letter.Group)
+        && $"{letter.Reason} {letter.Message}".Contains(Reason ?? "", StringComparison.OrdinalIgnoreCase);
+}

@@ -1,0 +1,123 @@
+using System.Runtime.CompilerServices;
+using System.Text.RegularExpressions;
+using LogCluster.Admin.Logs;
+using LogCluster.Admin.Topics;
+using LogCluster.Core;
+
+namespace LogCluster.Admin.DeadLetters;
+
+/// <summary>Finds and reads dead letters, those of share groups (KIP-1191) and those of frameworks.</summary>
+public sealed partial class DeadLetterClient(AdminClient admin)
+{
+    public const string EnableKey = "errors.deadletterqueue.group.enable";
+
+    /// <summary>Clocks of producers and brokers differ by less than this.</summary>
+    internal const long ClockSlackMs = 60_000;
+
+    /// <summary>The topics that take the dead letters of share groups, or have a name that frameworks use for theirs.</summary>
+    public async Task<List<string>> FindTopicsAsync()
+    {
+        var names = (await admin.Cluster.DescribeAsync(null)).Topics.Keys;
+        var enabled = (await admin.Configs.ReadTopicsAsync(names, EnableKey))
+            .Where(config => config.Value == "true")
+            .Select(config => config.Topic);
+        return [.. names.Where(name => UsualName().IsMatch(name)).Union(enabled, StringComparer.Ordinal).Order(StringComparer.Ordinal)];
+    }
+
+    /// <summary>In the order of each partition, with the fact whether a redrive has sent it back.</summary>
+    public async IAsyncEnumerable<(DeadLetter Letter, bool IsRedriven)> ReadAsync(
+        DeadLetterQuery query,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        var fetcher = await query.OpenAsync(admin);
+        var ledger = await RedriveLedger.ReadIfAllowedAsync(admin, query.Topic);
+        await foreach (var letter in fetcher.ReadAsync(cancellation).Select(DeadLetter.Of).Where(query.Filter.Matches))
+            yield return (letter, ledger.Covers(letter));
+    }
+
+    /// <summary>Counts by origin, group and reason, the largest first.</summary>
+    public async Task<List<DeadLetterCount>> CountAsync(DeadLetterQuery query, CancellationToken cancellation)
+    {
+        var counts = new Dictionary<DeadLetterFilter, DeadLetterCount>();
+        await foreach (var (letter, isRedriven) in ReadAsync(query, cancellation))
+        {
+            var (kind, timeMs) = (new DeadLetterFilter(letter.Topic, letter.Group, letter.Reason), letter.Record.TimestampMs);
+            var old = counts.GetValueOrDefault(kind) ?? new(kind, 0, 0, timeMs, timeMs);
+            counts[kind] = new(
+                kind,
+                old.Count + 1,
+                old.Redriven + (isRedriven ? 1 : 0),
+                Math.Min(old.FirstMs, timeMs),
+                Math.Max(old.LastMs, timeMs)
+            );
+        }
+
+        return [.. counts.Values.OrderByDescending(count => count.Count)];
+    }
+
+    /// <summary>Completes Kafka's dead letters from their origins, as far as those still have the records.</summary>
+    public async Task<List<DeadLetter>> RestoreAsync(IReadOnlyList<DeadLetter> letters, CancellationToken cancellation)
+    {
+        var originals = new Dictionary<(string?, int?, long?), ConsumedRecord>();
+        foreach (
+            var origin in letters
+                .Where(letter => letter.MayBeIncomplete)
+                .GroupBy(letter => new TopicPartition(letter.Topic!, letter.Partition!.Value), letter => letter.Offset!.Value)
+        )
+        {
+            var (topic, partition) = origin.Key;
+            var metadata = await admin.Cluster.DescribeCachedAsync([topic]);
+            if (
+                metadata.Errors.GetValueOrDefault(topic) == ErrorCode.UnknownTopicOrPartition
+                || metadata.Require(topic).Find(partition) is null
+            )
+                continue;
+            await foreach (var record in admin.Records.ReadAtAsync(origin.Key, origin, cancellation))
+                originals[(topic, partition, record.Offset)] = record;
+        }
+
+        return [.. letters.Select(letter => Restore(letter, originals.GetValueOrDefault((letter.Topic, letter.Partition, letter.Offset))))];
+    }
+
+    /// <summary>A record that is newer than its dead letter, or differs from the copy, belongs to a later topic of the same name.</summary>
+    private static DeadLetter Restore(DeadLetter letter, ConsumedRecord? original)
+    {
+        var isSame = letter.IsPointer
+            ? original?.TimestampMs <= letter.Record.TimestampMs + ClockSlackMs
+            : letter.Record.Value.AsSpan().SequenceEqual(original?.Value);
+        return original is not null && isSame
+            ? letter with
+            {
+                IsRestored = true,
+                Record = letter.Record with { Key = original.Key, Value = original.Value, Headers = original.Headers },
+            }
+            : letter;
+    }
+
+    [GeneratedRegex(
+        @"(^|[._-])(dlq|dlt|dead[._-]?letters?)($|[._-])|\.invalid$|^FAILED_MESSAGES$",
+        RegexOptions.IgnoreCase | RegexOptions.ExplicitCapture
+    )]
+    private static partial Regex UsualName();
+}
+
+/// <summary>Some of the dead letters of a topic. Null means all partitions, their start, or their end.</summary>
+public sealed record DeadLetterQuery(
+    string Topic,
+    DeadLetterFilter Filter,
+    int? Partition = null,
+    OffsetPosition? From = null,
+    OffsetPosition? To = null
+)
+{
+    internal async Task<RecordFetcher> OpenAsync(AdminClient admin) =>
+        await admin.Records.OpenAsync(
+            Partition is { } only ? [new(Topic, only)] : (await admin.Cluster.DescribeAsync([Topic])).Require(Topic).Ids,
+            From,
+            To
+        );
+}
+
+/// <summary>The dead letters of one origin, group and reason, with the timestamps of the first and the last.</summary>
+public sealed record DeadLetterCount(DeadLetterFilter Kind, long Count, long Redriven, long FirstMs, long LastMs);

@@ -1,0 +1,83 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Groups;
+
+/// <summary>Reads and changes the start offsets of share groups (KIP-932), which commit no offsets.</summary>
+internal sealed class QueueClient(Cluster cluster)
+{
+    /// <summary>Empty for a group of another type, and on a cluster without share groups.</summary>
+    public async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchAsync(string group)
+    {
+        var offsets = new SortedDictionary<TopicPartition, GroupOffset>();
+        var error = await cluster.Coordinators.CallAsync(group, async coordinator =>
+        {
+            if (!coordinator.Supports(ApiKey.DescribeShareGroupOffsets))
+                return ErrorCode.UnsupportedVersion;
+            using var response = await coordinator.SendAsync(
+                new DescribeShareGroupOffsetsRequest { Groups = [new() { GroupId = group, Topics = null }] }
+            );
+            foreach (var topic in response.Body.Groups[0].Topics)
+            {
+                foreach (var partition in topic.Partitions.Where(partition => partition.StartOffset >= 0))
+                    offsets[new(topic.TopicName, partition.PartitionIndex)] = new(partition.StartOffset, partition.LeaderEpoch, null)
+                    {
+                        Queue = QueueState.Of(partition.Lag, QueueNotesCodec.Read(partition.Notes)),
+                    };
+            }
+
+            return response.Body.Groups[0].ErrorCode;
+        });
+        if (error is not (ErrorCode.UnsupportedVersion or ErrorCode.GroupIdNotFound))
+            error.ThrowIfError($"Offsets of group {group}");
+        return offsets;
+    }
+
+    /// <summary>Creates the group if needed. The group forgets all deliveries in these partitions.</summary>
+    public Task<ErrorCode> TryAlterAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets) =>
+        cluster.Coordinators.CallAsync(group, async coordinator =>
+        {
+            var request = new AlterShareGroupOffsetsRequest { GroupId = group };
+            foreach (var topic in offsets.GroupBy(entry => entry.Key.Topic, StringComparer.Ordinal))
+            {
+                request.Topics.Add(new() { TopicName = topic.Key });
+                foreach (var (id, offset) in topic)
+                    request.Topics[^1].Partitions.Add(new() { PartitionIndex = id.Partition, StartOffset = offset });
+            }
+
+            using var response = await coordinator.SendAsync(request);
+            return response
+                .Body.Responses.SelectMany(topic => topic.Partitions, (_, partition) => partition.ErrorCode)
+                .FirstOrDefault(code => code != ErrorCode.None, response.Body.ErrorCode);
+        });
+
+    /// <summary>Throws <see cref="AdminException"/> unless the partitions are whole topics.</summary>
+    public async Task<ErrorCode> TryDeleteAsync(string group, IReadOnlyCollection<TopicPartition> partitions)
+    {
+        var topics = partitions.Select(partition => partition.Topic).ToHashSet(StringComparer.Ordinal);
+        if ((await FetchAsync(group)).Keys.Except(partitions).Any(kept => topics.Contains(kept.Topic)))
+            throw new AdminException($"Share group {group} can only delete the offsets of whole topics.");
+        var request = new DeleteShareGroupOffsetsRequest { GroupId = group };
+        foreach (var topic in topics)
+            request.Topics.Add(new() { TopicName = topic });
+        return await cluster.Coordinators.CallAsync(group, async coordinator =>
+        {
+            using var response = await coordinator.SendAsync(request);
+            return response
+                .Body.Responses.Select(topic => topic.ErrorCode)
+                .FirstOrDefault(code => code != ErrorCode.None, response.Body.ErrorCode);
+        });
+    }
+}
+
+/// <summary>The records of one partition in a share group, by state. Apache Kafka reports only the open ones.</summary>
+/// <param name="Open">All that are neither accepted nor dead; null if the leader does not respond.</param>
+/// <param name="Waiting">In a back-off, behind another record of their key, or on their way to the dead letters.</param>
+/// <param name="Dead">Rejected, expired or out of attempts, since the start offset was last set.</param>
+public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long? Dead)
+{
+    public long? Available => Open is { } open ? Math.Max(0, open - (Acquired + Waiting ?? 0)) : null;
+
+    internal static QueueState Of(long lag, QueueNotes? notes) => new(lag < 0 ? null : lag, notes?.Acquired, notes?.Waiting, notes?.Dead);
+}

@@ -1,0 +1,111 @@
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Core;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>Finds the obstacles to a roll of a running cluster from Apache Kafka to LogCluster, or back.</summary>
+public static class MigrationCheck
+{
+    private const sbyte DefaultSource = 5;
+
+    private static readonly string[] OwnGroupKeys =
+    [
+        "share.max.records.per.second",
+        "share.ordering",
+        "share.record.ttl.header.enable",
+        "share.record.ttl.ms",
+        "share.retry.backoff.max.ms",
+        "share.retry.backoff.ms",
+    ];
+
+    public static async Task<List<HealthCheck>> RunAsync(AdminClient admin)
+    {
+        var metadata = await admin.Cluster.DescribeAsync(null);
+        return
+        [
+            await HealthReport.CheckAsync("features", () => FeaturesAsync(admin)),
+            await HealthReport.CheckAsync("plug-ins", () => PluginsAsync(admin, metadata)),
+            await HealthReport.CheckAsync("replicas", () => PartitionChecks.ReplicasAsync(admin)),
+            await HealthReport.CheckAsync("roll", () => RollAsync(admin, metadata)),
+            await HealthReport.CheckAsync("way back", () => WayBackAsync(admin, metadata)),
+        ];
+    }
+
+    private static async Task<(Finding?, List<Finding>)> FeaturesAsync(AdminClient admin)
+    {
+        var levels = (await (await admin.Cluster.AnyAsync()).DescribeFeaturesAsync()).FinalizedFeatures;
+        if (!levels.Exists(level => level.Name == "metadata.version"))
+            return (null, [new Finding.NoKRaft()]);
+        var unsupported = levels.Where(level =>
+            level.MaxVersionLevel > 0 && !SupportedFeatures.Contains(level.Name, level.MaxVersionLevel)
+        );
+        return (
+            new Finding.NoObstacle(),
+            [.. unsupported.Select(level => new Finding.FeatureUnsupported(level.Name, level.MaxVersionLevel))]
+        );
+    }
+
+    private static async Task<(Finding?, List<Finding>)> PluginsAsync(AdminClient admin, ClusterMetadata metadata)
+    {
+        var found = new List<Finding>();
+        foreach (var broker in metadata.Brokers.Values)
+        {
+            var configs = await ConfigClient.ReadAllAsync(await admin.Cluster.ConnectAsync(broker.Id), ResourceName.Broker(broker.Id));
+            found.AddRange(
+                configs
+                    .Where(config => config.ConfigSource != DefaultSource && NeedsJava(config.Name, config.Value ?? ""))
+                    .Select(config => new Finding.NeedsJava(config.Name, config.Value!))
+            );
+        }
+
+        var tiered = (await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "remote.storage.enable")).Where(config =>
+            config.Value == "true"
+        );
+        return (new Finding.NoObstacle(), [.. found.Distinct(), .. tiered.Select(config => new Finding.Tiered(config.Topic))]);
+    }
+
+    private static bool NeedsJava(string key, string value) =>
+        key.Split('.') switch
+        {
+            [.., "class"] or [.., "class", "name"] or [.., "reporters" or "assignors"] => value
+                .Split(',', StringSplitOptions.TrimEntries)
+                .Any(name =>
+                    name.Contains('.', StringComparison.Ordinal) && !name.StartsWith("org.apache.kafka.", StringComparison.Ordinal)
+                ),
+            [.., "enabled", "mechanisms"] => value.Contains("GSSAPI", StringComparison.Ordinal),
+            _ => false,
+        };
+
+    /// <summary>A pause is no obstacle, but the operator has to plan for it.</summary>
+    private static async Task<(Finding?, List<Finding>)> RollAsync(AdminClient admin, ClusterMetadata metadata)
+    {
+        var minima = await admin.Configs.MinInSyncAsync(metadata.Topics.Keys);
+        var paused = metadata.Topics.Values.Where(topic =>
+            topic.Partitions.Any(partition => partition.Replicas.Count <= minima.GetValueOrDefault(topic.Name, 1))
+        );
+        var quorum = await admin.Cluster.DescribeQuorumAsync();
+        return (new Finding.RollPauses([.. paused.Select(topic => topic.Name)], quorum.Partition.CurrentVoters.Count), []);
+    }
+
+    private static async Task<(Finding?, List<Finding>)> WayBackAsync(AdminClient admin, ClusterMetadata metadata)
+    {
+        var journaled = (await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "flush.policy")).Where(config =>
+            config.Value == "group"
+        );
+        List<Finding> found = [.. journaled.Select(config => new Finding.OwnSetting(ResourceName.Topic(config.Topic), config.Key))];
+        foreach (
+            var group in (await admin.Groups.ListAsync())
+                .Where(group => group.Type == "share")
+                .Select(group => ResourceName.Group(group.Group))
+        )
+        {
+            var configs = await ConfigClient.ReadAllAsync(await admin.Cluster.AnyAsync(), group, OwnGroupKeys);
+            found.AddRange(
+                configs.Where(config => config.ConfigSource != DefaultSource).Select(config => new Finding.OwnSetting(group, config.Name))
+            );
+        }
+
+        return (new Finding.NoObstacle(), found);
+    }
+}

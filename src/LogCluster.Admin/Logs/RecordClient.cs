@@ -1,0 +1,58 @@
+using System.Runtime.CompilerServices;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Topics;
+using LogCluster.Core;
+
+namespace LogCluster.Admin.Logs;
+
+/// <summary>Reads ranges of records, and single ones.</summary>
+public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
+{
+    /// <summary>A reader of these partitions between two positions; by default of all that they have now.</summary>
+    public async Task<RecordFetcher> OpenAsync(
+        IReadOnlyCollection<TopicPartition> partitions,
+        OffsetPosition? from = null,
+        OffsetPosition? to = null,
+        bool isCommittedOnly = true
+    )
+    {
+        var fetcher = new RecordFetcher(cluster, new FetchSettings { IsCommittedOnly = isCommittedOnly });
+        foreach (var (partition, end) in await (to ?? new OffsetPosition.Latest()).ResolveAsync(offsetClient, partitions, isCommittedOnly))
+            fetcher.Ends[partition] = end;
+        // An offset beyond the log would make the reader wait for it.
+        foreach (
+            var (partition, last) in to is OffsetPosition.At
+                ? await offsetClient.FindAsync(partitions, OffsetClient.Latest, isCommittedOnly)
+                : []
+        )
+            fetcher.Ends[partition] = Math.Min(fetcher.Ends[partition], last.Offset);
+        foreach (
+            var (partition, start) in await (from ?? new OffsetPosition.Earliest()).ResolveAsync(offsetClient, partitions, isCommittedOnly)
+        )
+            fetcher.Positions[partition] = start;
+        return fetcher;
+    }
+
+    /// <summary>The records at these offsets, as far as the log still has them.</summary>
+    public async IAsyncEnumerable<ConsumedRecord> ReadAtAsync(
+        TopicPartition partition,
+        IEnumerable<long> offsets,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        var fetcher = await OpenAsync([partition], isCommittedOnly: false);
+        var end = fetcher.Ends[partition];
+        var wanted = new Queue<long>(offsets.Where(offset => offset >= fetcher.Positions[partition]).Distinct().Order());
+        fetcher.Positions[partition] = wanted.FirstOrDefault(end);
+        await foreach (var record in fetcher.ReadAsync(cancellation))
+        {
+            while (wanted.Count > 0 && wanted.Peek() <= record.Offset)
+            {
+                if (wanted.Dequeue() == record.Offset)
+                    yield return record;
+            }
+
+            fetcher.Positions[partition] = wanted.FirstOrDefault(end);
+        }
+    }
+}

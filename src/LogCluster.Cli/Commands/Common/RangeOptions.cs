@@ -1,0 +1,25 @@
+using System.CommandLine;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Cli.Commands.Common;
+
+/// <summary>The options that limit a command to a part of a topic.</summary>
+internal sealed class RangeOptions
+{
+    private readonly Option<int?> _partition = new("--partition", "-p") { Description = "Only this partition.", HelpName = "N" };
+    private readonly Option<string?> _from = new("--from") { Description = $"Where to start: {TypedPosition.Help}.", HelpName = "WHERE" };
+    private readonly Option<string?> _to = new("--to")
+    {
+        Description = "Where to stop, exclusive, in the same form as --from.",
+        HelpName = "WHERE",
+    };
+
+    public RangeOptions(Command command) => Array.ForEach<Option>([_partition, _from, _to], command.Options.Add);
+
+    public (int? Partition, OffsetPosition From, OffsetPosition To) Read(CommandContext context) =>
+        (
+            context.Get(_partition),
+            TypedPosition.Parse("--from", context.Get(_from) ?? "earliest"),
+            TypedPosition.Parse("--to", context.Get(_to) ?? "latest")
+        );
+}

@@ -1,0 +1,76 @@
+using System.CommandLine;
+using System.ComponentModel;
+using System.Diagnostics;
+using LogCluster.Admin.Health;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Diagnosis;
+
+/// <summary><c>logctl migrate check</c>. The node's own program judges the files, so its rules exist once.</summary>
+internal static class MigrateCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var files = new Argument<string[]>("file")
+        {
+            Description = "The server.properties of nodes. Run this where their key stores are.",
+            Arity = ArgumentArity.ZeroOrMore,
+            DefaultValueFactory = _ => [],
+        };
+        var check = new LogctlCommand(
+            "check",
+            "Says what stands in the way of a roll from Apache Kafka to LogCluster, or back. Changes nothing.",
+            "logctl migrate check server.properties"
+        )
+        {
+            files,
+        }.WithAction(common, async context =>
+        {
+            var checks = await MigrationCheck.RunAsync(context.Admin);
+            foreach (var file in context.Get(files))
+                checks.Add(await CheckFileAsync(file, context.Cancellation));
+            return HealthCommand.Show(context, checks);
+        });
+        return new("migrate", "Helps to move a cluster from Apache Kafka, and back.", "logctl migrate check") { check };
+    }
+
+    private static async Task<HealthCheck> CheckFileAsync(string file, CancellationToken cancellation)
+    {
+        var beside = Path.Combine(AppContext.BaseDirectory, "logcluster");
+        var start = new ProcessStartInfo(File.Exists(beside) ? beside : "logcluster", ["config", "--config", file])
+        {
+            UseShellExecute = false,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        foreach (var name in new[] { CommonOptions.BootstrapVariable, CommonOptions.ContextVariable, CommonOptions.ClientFileVariable })
+            start.Environment.Remove(name);
+        try
+        {
+            using var node = Process.Start(start)!;
+            var printed = await Task.WhenAll(
+                node.StandardOutput.ReadToEndAsync(cancellation),
+                node.StandardError.ReadToEndAsync(cancellation)
+            );
+            await node.WaitForExitAsync(cancellation);
+            var ignored = printed[0]
+                .Split('\n')
+                .Where(line =>
+                    line.StartsWith('#')
+                    || (line.Contains(file, StringComparison.Ordinal) && line.EndsWith("without effect here", StringComparison.Ordinal))
+                );
+            return node.ExitCode == 0
+                ? new(file, new Finding.FileAccepted([.. ignored.Select(line => line.TrimStart('#', ' ').Split('=', ' ')[0])]), [])
+                : new(file, null, [new Finding.FileRefused(printed[1].Trim())]);
+        }
+        catch (Win32Exception)
+        {
+            return new(
+                file,
+                null,
+                [new Finding.CheckFailed(new LogctlException("the program logcluster is neither beside logctl nor on the PATH"))]
+            );
+        }
+    }
+}

@@ -1,0 +1,46 @@
+using System.CommandLine;
+using LogCluster.Admin.Consumers;
+using LogCluster.Admin.Topics;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Protocol;
+
+namespace LogCluster.Cli.Commands.Messages;
+
+/// <summary><c>logctl consume --share-group</c>: prints records, and acknowledges them once they have left the buffer.</summary>
+internal static class QueueReader
+{
+    private const int RecordsPerPoll = 500;
+
+    public static async Task RunAsync(CommandContext context, ConsumeOptions options, string group, OffsetPosition start)
+    {
+        if (Array.Find<Option>([options.Group, options.Partitions, options.To, options.Committed], context.IsGiven) is { } other)
+            throw new WrongCommandLineException($"With --share-group the group and its settings choose the records: omit {other.Name}.");
+        var verdict = Enum.Parse<AcknowledgeType>(context.Get(options.Ack) ?? "accept", ignoreCase: true);
+        await using var consumer = new ShareConsumer(context.Admin, group, context.Get(options.Topics));
+        await consumer.StartAtAsync(start);
+        using var printer = options.CreatePrinter(context);
+        var (printed, count) = (0L, context.Get(options.Count) ?? long.MaxValue);
+        while (printed < count && !context.Cancellation.IsCancellationRequested)
+        {
+            var records = await consumer.PollAsync((int)Math.Min(count - printed, RecordsPerPoll));
+            records?.ForEach(printer.Print);
+            printer.Flush();
+            printed += records?.Count ?? 0;
+            // A record that is released before the end would come back here at once, until it has no attempts left.
+            if (verdict != AcknowledgeType.Release)
+                await AcknowledgeAsync(consumer, verdict);
+            if (records is [] && !context.Get(options.Follow))
+                break;
+        }
+
+        if (printed == 0)
+            CommandContext.Errors.WriteLine("No records.");
+    }
+
+    private static async Task AcknowledgeAsync(ShareConsumer consumer, AcknowledgeType verdict)
+    {
+        if (!await consumer.TryAcknowledgeAsync(verdict))
+            CommandContext.Errors.WriteLine("The leader did not confirm the last records, so they may come again.");
+    }
+}

@@ -1,0 +1,107 @@
+using System.Text;
+using LogCluster.Admin.DeadLetters;
+using LogCluster.Cli.Tests.Support;
+
+namespace LogCluster.Cli.Tests.Live;
+
+public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
+{
+    private Logctl Logctl => live.Logctl;
+
+    [Fact]
+    public Task A_rejected_record_is_found_and_sent_back_once() =>
+        QueueScenarios.A_rejected_record_is_found_and_sent_back_once(Logctl, live.NewName("queue"));
+
+    [Theory]
+    [InlineData("__connect.errors.topic=T __connect.errors.exception.class.name=E", null, "E")]
+    [InlineData(
+        "kafka_dlt-original-topic=T kafka_dlt-original-topic=T-retry retry_topic-attempts=\0\0\0\u0003 kafka_dlt-exception-fqcn=E",
+        3,
+        "E"
+    )]
+    [InlineData("original-destination=kafka://topic/T attempts=3 exception-type=E", 3, "E")]
+    [InlineData("original-destination=kafka://topic/T.retry.5m wolverine-kafka-retry-source=T exception-type=E", null, "E")]
+    [InlineData("x-source-topic=T x-failed-attempts=3 x-failure-reason=E", 3, "E")]
+    [InlineData("dlq.source.topic=T dlq.failure.count=3 dlq.error.type=E retry.due.timestamp.ms=1", 3, "E")]
+    [InlineData("OriginalTopic=T HandledCount=3 RejectionReason=E", 3, "E")]
+    [InlineData("delayed-retry-topic=T delayed-retry-count=3 delayed-retry-reason=E", 3, "E")]
+    [InlineData("x-original-channel=T x-redelivered-count=3", 3, null)]
+    public void The_headers_of_frameworks_are_understood_and_removed(string headers, int? attempts, string? reason)
+    {
+        var pairs = $"{headers} own=1"
+            .Split(' ')
+            .Select(header => header.Split('='))
+            .Select(pair => KeyValuePair.Create(pair[0], (byte[]?)Encoding.UTF8.GetBytes(pair[1])));
+        var letter = DeadLetter.Of(new(new("dead", 0), 0, 0, 0, default, null, null, [.. pairs]));
+        Assert.Equal(
+            ("T", attempts, reason, "own"),
+            (letter.Topic, (int?)letter.Attempts, letter.Reason, Assert.Single(letter.OwnHeaders).Key)
+        );
+    }
+
+    [Fact]
+    public async Task A_queue_is_shown_by_state_and_health_names_its_missing_topic()
+    {
+        using var directory = new TemporaryDirectory();
+        await Logctl.LinesAsync(
+            $"topics apply {directory.Write("t.json", """[{"name":"s"},{"group":"s","config":{"share.retry.backoff.ms":600000}}]""")}"
+        );
+        await Logctl.LinesAsync("produce s", "1\n2\n3\n4\n5\n6");
+        await Logctl.LinesAsync("consume s --share-group s -n 2 --ack release");
+        await Logctl.LinesAsync("consume s --share-group s -n 1 --ack reject");
+        await Logctl.UntilAsync("3 0 2 1", "groups describe s", "available", "acquired", "waiting", "dead");
+        await Logctl.LinesAsync("config alter group/s --set errors.deadletterqueue.topic.name=dlq.s");
+        Assert.Equal(["4", "5", "6"], await Logctl.LinesAsync("consume s --share-group s --ack reject"));
+        Assert.Contains("logctl topics create dlq.s", (await Logctl.RunAsync("health")).Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "group/s --unset share.retry.backoff.ms",
+            (await Logctl.RunAsync("migrate check")).EndedWith(1).Output,
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
+    public async Task A_redrive_that_is_killed_goes_on_without_doubles()
+    {
+        var (origin, dead) = (await live.NewTopicAsync(3), await live.NewTopicAsync());
+        var values = Enumerable.Range(100_000, 200_000).Select(number => $"{number}").ToList();
+        await Logctl.LinesAsync($"produce {dead} --header x-source-topic={origin}", string.Join('\n', values));
+        using (var first = Logctl.Start($"deadletters redrive {dead} --execute"))
+        {
+            await Logctl.LinesAsync($"consume {origin} --partition 0 --follow --count 1");
+            first.Kill();
+        }
+
+        await Logctl.LinesAsync($"deadletters redrive {dead} --execute");
+        Assert.Equal(values, (await Logctl.LinesAsync($"consume {origin}")).Order(StringComparer.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_redrive_finds_the_records_that_arrived_unnoted()
+    {
+        var (origin, dead) = (await live.NewTopicAsync(), await live.NewTopicAsync());
+        await Logctl.LinesAsync($"config alter topic/{origin} --set max.message.bytes=1000");
+        await Logctl.LinesAsync($"produce {dead} --header x-source-topic={origin}", $"small\n{new string('x', 600_000)}");
+        (await Logctl.RunAsync($"deadletters redrive {dead} --execute")).Failed(1, "MESSAGE_TOO_LARGE");
+        Assert.Equal(["small"], await Logctl.LinesAsync($"consume {origin}"));
+        await Logctl.LinesAsync($"config alter topic/{origin} --unset max.message.bytes");
+        await Logctl.LinesAsync($"deadletters redrive {dead} --origin {origin} --execute");
+        Assert.Equal([5, 600_000], (await Logctl.LinesAsync($"consume {origin}")).Select(line => line.Length));
+    }
+
+    [Fact]
+    public async Task Produce_reads_the_lines_that_consume_writes()
+    {
+        var (source, copy) = (await live.NewTopicAsync(), await live.NewTopicAsync());
+        await Logctl.LinesAsync(
+            $"produce {source} --format jsonl",
+            """{"key":{"base64":"AP8="},"value":null,"headers":[["a",null],["a",""]],"timestamp":5}"""
+        );
+        var printed = Assert.Single(await Logctl.LinesAsync($"consume {source} -o jsonl"));
+        (await Logctl.RunAsync($"produce {copy} --format jsonl", $"{printed}\nplain")).Failed(1, "Line 2 is not a record");
+        Assert.Equal(
+            ["""5 {"base64":"AP8="} [["a",null],["a",""]]"""],
+            await Logctl.ColumnsAsync($"consume {copy}", "timestamp", "key", "headers")
+        );
+    }
+}
