@@ -8,7 +8,6 @@ namespace LogCluster.Comparison;
 /// </summary>
 internal static class AcceptedDifferences
 {
-    private const string NoShareGroups = "we do not support share groups, and the message says so";
     private const string NoAnonymousTokens = "our controllers refuse tokens to anonymous callers as brokers do";
     private const string OwnMessage = "our message names the exact fault";
     private const string OwnWords = "we word the same error differently";
@@ -56,8 +55,6 @@ internal static class AcceptedDifferences
         new(ApiKey.DescribeClientQuotas, "a name with", "ErrorMessage", OwnMessage),
         new(ApiKey.Fetch, "no replica", "CurrentLeader", "we name the leader from version 12 on, and Kafka from version 16 on"),
         new(ApiKey.FindCoordinator, "a coordinator of no known type", "ErrorMessage", OwnMessage),
-        new(ApiKey.FindCoordinator, "a coordinator of a share group", "Error", NoShareGroups),
-        new(ApiKey.FindCoordinator, "a coordinator of share groups", "Error", NoShareGroups),
         new(
             ApiKey.JoinGroup,
             "an id that is not known yet, with an instance",

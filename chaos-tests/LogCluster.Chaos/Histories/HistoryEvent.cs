@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using LogCluster.Interop.Queues;
 
 namespace LogCluster.Chaos.Histories;
 
@@ -16,6 +17,8 @@ namespace LogCluster.Chaos.Histories;
 [JsonDerivedType(typeof(RecordRead), "read")]
 [JsonDerivedType(typeof(OffsetCommit), "commit")]
 [JsonDerivedType(typeof(CommittedOffset), "committed")]
+[JsonDerivedType(typeof(Delivered), "delivered")]
+[JsonDerivedType(typeof(QueueDrained), "drained")]
 [JsonDerivedType(typeof(FaultInjected), "fault")]
 [JsonDerivedType(typeof(ReplicasInSync), "inSync")]
 [JsonDerivedType(typeof(ClientEnded), "clientEnded")]
@@ -97,6 +100,12 @@ internal sealed record RecordRead(
     [JsonIgnore]
     public string Reader => Group ?? Client;
 }
+
+/// <summary>A worker of the queue got a record, and sent its verdict.</summary>
+internal sealed record Delivered(QueuedRecord Record, bool IsConfirmed) : HistoryEvent;
+
+/// <summary>The acknowledged records of the queue, and its dead letters at the end.</summary>
+internal sealed record QueueDrained(string[] Values, string[] DeadLetters) : HistoryEvent;
 
 /// <summary>A consumer committed an offset.</summary>
 internal sealed record OffsetCommit(string Group, string Partition, long Offset, long StartMs, long EndMs, Outcome Outcome) : HistoryEvent;

@@ -33,6 +33,8 @@ internal sealed class Cluster : IAsyncDisposable
         "group.consumer.session.timeout.ms=10000",
         "log.cleaner.backoff.ms=500",
         "log.initial.task.delay.ms=1000",
+        "group.share.min.record.lock.duration.ms=5000",
+        "share.coordinator.state.topic.num.partitions=3",
     ];
 
     private static readonly string[] SecurityKeys = ["listener", "inter.", "sasl.", "ssl.", "authorizer.", "super.", "logcluster.initial."];

@@ -43,7 +43,7 @@ internal static class TrialRun
             );
             try
             {
-                await RunAsync(scenario, cluster, new Random(seed), history);
+                await RunAsync(scenario, product, cluster, new Random(seed), history);
                 if (product is OwnProduct)
                     await FinalState.VerifyFilesAsync(cluster, history);
             }
@@ -62,9 +62,10 @@ internal static class TrialRun
         return path;
     }
 
-    private static async Task RunAsync(Scenario scenario, Cluster cluster, Random random, HistoryWriter history)
+    private static async Task RunAsync(Scenario scenario, Product product, Cluster cluster, Random random, HistoryWriter history)
     {
         await using var workload = await Workload.StartAsync(cluster, history);
+        await using var queue = product is OwnProduct ? await QueueClients.StartAsync(cluster.Bootstrap) : null;
         using var plan = scenario.Plan(cluster, random).GetEnumerator();
         while (await cluster.BecomesInSyncAsync(ConvergencePatience))
         {
@@ -75,7 +76,10 @@ internal static class TrialRun
             await plan.Current.InjectAsync(history);
         }
 
-        await workload.StopAsync(1.2 * scenario.SilenceMax);
+        await Task.WhenAll(
+            workload.StopAsync(1.2 * scenario.SilenceMax),
+            queue?.StopAsync(history, 2 * scenario.SilenceMax) ?? Task.CompletedTask
+        );
         FinalState.Read(cluster, history);
         await FinalState.CompareReplicasAsync(cluster, history);
     }

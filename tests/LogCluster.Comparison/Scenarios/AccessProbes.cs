@@ -18,7 +18,7 @@ internal sealed class AccessProbes(string name, Uuid topicId)
     private const int TimeoutMs = 5_000;
 
     public IEnumerable<AccessProbe> All =>
-        [.. OfRecords, .. OfGroups, .. OfTransactions, .. OfCluster, .. OfUsers, .. OfNodes, .. OfTopics];
+        [.. OfRecords, .. OfGroups, .. OfQueues, .. OfTransactions, .. OfCluster, .. OfUsers, .. OfNodes, .. OfTopics];
 
     /// <summary>With a topic, these make the name exist.</summary>
     public AccessProbe Commit => Of(9, new OffsetCommitRequest { GroupId = name, Topics = [new() { Name = name, Partitions = [new()] }] });
@@ -43,6 +43,82 @@ internal sealed class AccessProbes(string name, Uuid topicId)
             Of(4, new OffsetForLeaderEpochRequest { Topics = [new() { Topic = name, Partitions = [new()] }] }),
             Of(0, new DescribeProducersRequest { Topics = [new() { Name = name, PartitionIndexes = [0] }] }),
             Of(2, new DeleteRecordsRequest { Topics = [new() { Name = name, Partitions = [new()] }], TimeoutMs = TimeoutMs }),
+        ];
+
+    private AccessProbe[] OfQueues =>
+        [
+            Of(
+                1,
+                new ShareGroupHeartbeatRequest
+                {
+                    GroupId = name,
+                    MemberId = "none",
+                    MemberEpoch = -1,
+                    SubscribedTopicNames = [name],
+                }
+            ),
+            Of(1, new ShareGroupDescribeRequest { GroupIds = [name] }),
+            Of(
+                2,
+                new ShareFetchRequest
+                {
+                    GroupId = name,
+                    MemberId = "none",
+                    ShareSessionEpoch = 1,
+                }
+            ),
+            Of(
+                2,
+                new ShareAcknowledgeRequest
+                {
+                    GroupId = name,
+                    MemberId = "none",
+                    ShareSessionEpoch = 1,
+                }
+            ),
+            Of(1, new DescribeShareGroupOffsetsRequest { Groups = [new() { GroupId = name, Topics = null }] }),
+            Of(0, new AlterShareGroupOffsetsRequest { GroupId = name }),
+            Of(0, new DeleteShareGroupOffsetsRequest { GroupId = name, Topics = [new() { TopicName = name }] }),
+            Of(
+                0,
+                new InitializeShareGroupStateRequest
+                {
+                    GroupId = name,
+                    Topics = [new() { TopicId = topicId, Partitions = [new() { Partition = -1 }] }],
+                }
+            ),
+            Of(
+                0,
+                new ReadShareGroupStateRequest
+                {
+                    GroupId = name,
+                    Topics = [new() { TopicId = topicId, Partitions = [new() { Partition = -1 }] }],
+                }
+            ),
+            Of(
+                1,
+                new WriteShareGroupStateRequest
+                {
+                    GroupId = name,
+                    Topics = [new() { TopicId = topicId, Partitions = [new() { Partition = -1 }] }],
+                }
+            ),
+            Of(
+                1,
+                new ReadShareGroupStateSummaryRequest
+                {
+                    GroupId = name,
+                    Topics = [new() { TopicId = topicId, Partitions = [new() { Partition = -1 }] }],
+                }
+            ),
+            Of(
+                0,
+                new DeleteShareGroupStateRequest
+                {
+                    GroupId = name,
+                    Topics = [new() { TopicId = topicId, Partitions = [new() { Partition = -1 }] }],
+                }
+            ),
         ];
 
     private AccessProbe[] OfGroups =>

@@ -14,6 +14,8 @@ internal static class AllCalls
         "group.initial.rebalance.delay.ms=0",
         "group.consumer.assignment.interval.ms=0",
         "group.streams.assignment.interval.ms=0",
+        "group.share.assignment.interval.ms=0",
+        "share.coordinator.state.topic.num.partitions=2",
         "group.streams.initial.rebalance.delay.ms=0",
         "transaction.abort.timed.out.transaction.cleanup.interval.ms=100",
     ];
@@ -44,6 +46,7 @@ internal static class AllCalls
         TransactionAdminCalls.Add(calls);
         ConsumerGroupCalls.Add(calls);
         StreamsGroupCalls.Add(calls);
+        ShareGroupCalls.Add(calls);
         DeleteTopicsCalls.Add(calls);
         QuotaCalls.Add(calls);
         return calls.Calls;

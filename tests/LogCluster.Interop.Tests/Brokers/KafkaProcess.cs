@@ -67,9 +67,9 @@ internal sealed class KafkaProcess : IAsyncDisposable
         );
     }
 
-    /// <summary>Runs <c>kafka-storage format</c>. Share groups stay off, because LogCluster does not serve them.</summary>
+    /// <summary>Runs <c>kafka-storage format</c>. </summary>
     public Task FormatAsync(string clusterId, params string[] options) =>
-        KafkaTools.Run("storage", ["format", "-t", clusterId, "-c", Properties, "--feature", "share.version=0", .. options]).RunAsync();
+        KafkaTools.Run("storage", ["format", "-t", clusterId, "-c", Properties, .. options]).RunAsync();
 
     /// <summary>Starts or restarts the node. Completes when it is ready.</summary>
     public async Task StartAsync()

@@ -13,6 +13,15 @@ internal sealed class SecurityFiles(string directory)
 
     public Dictionary<string, string> UserLogin => StockClient.ScramLogin(Path.Combine(directory, "ca.pem"), User, Password);
 
+    public string[] JavaUserLogin =>
+        [
+            "security.protocol=SASL_SSL",
+            "ssl.truststore.type=PEM",
+            $"ssl.truststore.location={Path.Combine(directory, "ca.pem")}",
+            "sasl.mechanism=SCRAM-SHA-512",
+            $"sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username={User} password=\"{Password}\";",
+        ];
+
     public static async Task<SecurityFiles> CreateAsync(string directory, params string[] options)
     {
         await new Tool(Executables.Logctl, ["security", "init", directory, .. options]).RunAsync();

@@ -12,7 +12,7 @@ namespace LogCluster.Interop.Groups;
 /// The Kafka Streams application <c>clients/WordCount.java</c>: two stateless tasks, and two stateful ones with a standby each. While a
 /// test waits, it writes words and checks that the committed counts of each word are 1, 2, 3 and so on. Not thread-safe.
 /// </summary>
-internal sealed class WordCount(string bootstrap, string protocol) : IAsyncDisposable
+internal sealed class WordCount(string bootstrap, string protocol, params string[] settings) : IAsyncDisposable
 {
     public const string Alone = "RUNNING active=4 standby=0 located=4";
     public const string Shared = "RUNNING active=2 standby=1 located=4";
@@ -26,12 +26,11 @@ internal sealed class WordCount(string bootstrap, string protocol) : IAsyncDispo
     private readonly ConcurrentDictionary<int, string> _states = [];
     private readonly Dictionary<string, int> _counts = new(StringComparer.Ordinal);
     private readonly IProducer<Null, string> _producer = new ProducerBuilder<Null, string>(
-        new ProducerConfig { BootstrapServers = bootstrap, EnableIdempotence = true }
+        new ProducerConfig(StockClient.Reaching(bootstrap)) { EnableIdempotence = true }
     ).Build();
     private readonly IConsumer<string, string> _consumer = new ConsumerBuilder<string, string>(
-        new ConsumerConfig
+        new ConsumerConfig(StockClient.Reaching(bootstrap))
         {
-            BootstrapServers = bootstrap,
             GroupId = "check",
             EnableAutoCommit = false,
             IsolationLevel = IsolationLevel.ReadCommitted,
@@ -88,6 +87,7 @@ internal sealed class WordCount(string bootstrap, string protocol) : IAsyncDispo
                     $"state.dir={_directory.FullName}/{instance}",
                     $"application.server=localhost:{instance}",
                     .. protocol is "classic" ? classic : [],
+                    .. settings,
                 ]
             )
         );

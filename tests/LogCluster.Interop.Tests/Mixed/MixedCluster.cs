@@ -34,7 +34,11 @@ internal sealed class MixedCluster : IAsyncDisposable
     public static Task<MixedCluster> StartAsync(params NodeProgram[] programs) => StartAsync(kafkaScript: null, programs);
 
     /// <param name="kafkaScript">See <see cref="MixedNode.KafkaScript"/>.</param>
-    public static async Task<MixedCluster> StartAsync(string? kafkaScript, params NodeProgram[] programs)
+    public static Task<MixedCluster> StartAsync(string? kafkaScript, params NodeProgram[] programs) =>
+        StartAsync(kafkaScript, release: null, programs);
+
+    /// <param name="release">See <see cref="MixedNode.Release"/>.</param>
+    public static async Task<MixedCluster> StartAsync(string? kafkaScript, string? release, NodeProgram[] programs)
     {
         var directory = Directory.CreateTempSubdirectory("logcluster-mixed-").FullName;
         int[] controllers = [.. Enumerable.Range(0, Count).Select(_ => BrokerProcess.FreePort())];
@@ -50,6 +54,7 @@ internal sealed class MixedCluster : IAsyncDisposable
                     .Select(id => new MixedNode(id, BrokerProcess.FreePort(), Path.Combine(directory, $"{id}"))
                     {
                         KafkaScript = kafkaScript,
+                        Release = release,
                     }),
             ]
         );

@@ -13,7 +13,7 @@ public sealed class MixedCoordinatorTests
     public async Task Members_keep_their_ids_and_partitions_when_the_other_program_takes_over()
     {
         await using var cluster = await MixedCluster.StartAsync(NodeProgram.Kafka, NodeProgram.LogCluster, NodeProgram.LogCluster);
-        await KafkaTools.Run("features", "--bootstrap-server", cluster.Bootstrap, "upgrade", "--feature", "group.version=1").RunAsync();
+
         await using var group = await CheckedGroup.StartAsync(cluster.Bootstrap, replicationFactor: 3);
         await using var classic = group.Confluent("classic");
         await group.UntilReadAsync(null, "classic");

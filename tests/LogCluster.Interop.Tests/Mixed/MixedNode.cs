@@ -21,7 +21,10 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     public int Id => id;
 
     /// <summary>The script that runs the programs of another release of Kafka; null for the usual one.</summary>
-    public string? KafkaScript { get; init; }
+    public string? KafkaScript { get; set; }
+
+    /// <summary>The metadata.version to format with; null for the newest.</summary>
+    public string? Release { get; init; }
 
     public string Bootstrap => $"127.0.0.1:{port}";
 
@@ -66,8 +69,10 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
 
     public async Task FormatAsync(string clusterId)
     {
-        // LogCluster does not serve share groups: see the compatibility page.
-        var command = KafkaCommand("storage", "format", "-t", clusterId, "-c", PropertiesFile, "--feature", "share.version=0");
+        var command = KafkaCommand(
+            "storage",
+            ["format", "-t", clusterId, "-c", PropertiesFile, .. Release is null ? Array.Empty<string>() : ["--release-version", Release]]
+        );
         await new Tool(command[0], command[1..]).RunAsync();
     }
 

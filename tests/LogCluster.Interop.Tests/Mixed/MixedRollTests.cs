@@ -35,4 +35,46 @@ public sealed class MixedRollTests(ITestOutputHelper output)
         Assert.Equal(application.Read, cluster.EndOffset());
         await producer.CompleteAsync();
     }
+
+    /// <summary>Each level that Kafka 4.4 supports, from 7 on. The other features have the defaults of that release.</summary>
+    public static TheoryData<string> OlderReleases =>
+        [
+            .. (
+                "3.3-IV3 3.4-IV0 3.5-IV0 3.5-IV1 3.5-IV2 3.6-IV0 3.6-IV1 3.6-IV2 3.7-IV0 3.7-IV1 3.7-IV2 3.7-IV3 3.7-IV4 "
+                + "3.8-IV0 3.9-IV0 4.0-IV0 4.0-IV1 4.0-IV2 4.0-IV3 4.1-IV0 4.1-IV1 4.2-IV0 4.2-IV1 4.3-IV0 4.4-IV0 4.4-IV1"
+            ).Split(' '),
+        ];
+
+    /// <summary>Node 1 goes from Kafka to LogCluster and back, so each program reads the other's metadata and leads its replicas.</summary>
+    [KafkaToolsTheory]
+    [MemberData(nameof(OlderReleases))]
+    public async Task A_cluster_at_an_older_metadata_version_is_taken_over_and_given_back(string release)
+    {
+        await using var cluster = await MixedCluster.StartAsync(
+            kafkaScript: null,
+            release,
+            [NodeProgram.Kafka, NodeProgram.LogCluster, NodeProgram.LogCluster]
+        );
+        await using var application = new RunningApplication(cluster.Bootstrap);
+        await using var producer = await StrictProducer.StartAsync(cluster.Bootstrap);
+        foreach (
+            var (index, program) in new[]
+            {
+                (0, NodeProgram.LogCluster),
+                (0, NodeProgram.Kafka),
+                (1, NodeProgram.LogCluster),
+                (2, NodeProgram.LogCluster),
+            }
+        )
+        {
+            await producer.NextCommitAsync();
+            var node = cluster.Nodes[index];
+            await ((index, program) is (0, NodeProgram.LogCluster) ? application.WhileKafkaStopsAsync(node.StopAsync) : node.StopAsync());
+            await node.StartAsync(program);
+            await cluster.AllInSyncAsync(except: node);
+        }
+
+        await application.CompleteAsync();
+        await producer.CompleteAsync();
+    }
 }

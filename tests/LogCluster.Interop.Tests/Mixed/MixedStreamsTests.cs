@@ -11,7 +11,7 @@ public sealed class MixedStreamsTests
     public async Task Members_keep_their_tasks_when_the_other_program_takes_over()
     {
         await using var cluster = await MixedCluster.StartAsync(NodeProgram.Kafka, NodeProgram.LogCluster, NodeProgram.LogCluster);
-        await KafkaTools.Run("features", "--bootstrap-server", cluster.Bootstrap, "upgrade", "--feature", "streams.version=1").RunAsync();
+
         await using var application = new WordCount(cluster.Bootstrap, "streams");
         await application.PrepareAsync();
         await cluster.CoordinateOnAsync(cluster.Nodes[1]);

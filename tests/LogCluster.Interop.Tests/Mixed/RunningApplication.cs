@@ -17,23 +17,29 @@ internal sealed class RunningApplication : IAsyncDisposable
     private readonly CancellationTokenSource _stopConsuming = new();
     private readonly Lock _lock = new();
     private readonly List<string> _errors = [];
-    private readonly Dictionary<int, List<long>> _offsetsOfRecords = [];
+
+    /// <summary>For each group, the offsets at which it has read each record.</summary>
+    private readonly Dictionary<GroupProtocol, Dictionary<int, List<long>>> _groups;
     private readonly HashSet<int> _unacknowledged = [];
     private readonly HashSet<int> _mayBeDoubled = [];
     private readonly Task _producing;
     private readonly Task _consuming;
     private int _sent;
 
-    public RunningApplication(string bootstrap)
+    /// <param name="protocols">A group for each; one classic group by default.</param>
+    public RunningApplication(string bootstrap, params GroupProtocol[] protocols)
     {
         _producing = Task.Run(() => ProduceAsync(bootstrap));
-        _consuming = Task.Run(() => Consume(bootstrap));
+        _groups = protocols
+            .DefaultIfEmpty(GroupProtocol.Classic)
+            .ToDictionary(protocol => protocol, _ => new Dictionary<int, List<long>>());
+        _consuming = Task.WhenAll(_groups.Keys.Select(protocol => Task.Run(() => Consume(bootstrap, protocol))));
     }
 
     public int Sent => Volatile.Read(ref _sent);
 
     /// <summary>Valid after <see cref="CompleteAsync"/>.</summary>
-    public int Read => _offsetsOfRecords.Values.Sum(offsets => offsets.Count);
+    public int Read => _groups.Values.First().Values.Sum(offsets => offsets.Count);
 
     /// <summary>
     /// A leader of Kafka that stops responds NOT_LEADER_OR_FOLLOWER to a batch that it has appended, and librdkafka may then write its
@@ -84,15 +90,16 @@ internal sealed class RunningApplication : IAsyncDisposable
         }
     }
 
-    private void Consume(string bootstrap)
+    private void Consume(string bootstrap, GroupProtocol protocol)
     {
         var config = new ConsumerConfig(StockClient.Reaching(bootstrap))
         {
-            GroupId = "application",
+            GroupId = protocol == GroupProtocol.Classic ? "application" : "new-application",
+            GroupProtocol = protocol,
             AutoOffsetReset = AutoOffsetReset.Earliest,
             EnableAutoCommit = true,
             AutoCommitIntervalMs = 500,
-            SessionTimeoutMs = 30_000,
+            SessionTimeoutMs = protocol == GroupProtocol.Classic ? 30_000 : null,
             ReconnectBackoffMs = 20,
             ReconnectBackoffMaxMs = 200,
         };
@@ -106,7 +113,7 @@ internal sealed class RunningApplication : IAsyncDisposable
             try
             {
                 if (consumer.Consume(TimeSpan.FromMilliseconds(200)) is { } read)
-                    See(int.Parse(read.Message.Value, CultureInfo.InvariantCulture), read.Offset);
+                    See(_groups[protocol], int.Parse(read.Message.Value, CultureInfo.InvariantCulture), read.Offset);
             }
             catch (ConsumeException e)
             {
@@ -130,10 +137,10 @@ internal sealed class RunningApplication : IAsyncDisposable
             _errors.Add(error);
     }
 
-    private void See(int number, long offset)
+    private void See(Dictionary<int, List<long>> seen, int number, long offset)
     {
         lock (_lock)
-            _offsetsOfRecords[number] = [.. _offsetsOfRecords.GetValueOrDefault(number, []), offset];
+            seen[number] = [.. seen.GetValueOrDefault(number, []), offset];
     }
 
     private int SeenCount
@@ -141,7 +148,7 @@ internal sealed class RunningApplication : IAsyncDisposable
         get
         {
             lock (_lock)
-                return _offsetsOfRecords.Count;
+                return _groups.Values.Min(seen => seen.Count);
         }
     }
 
@@ -163,8 +170,11 @@ internal sealed class RunningApplication : IAsyncDisposable
         await _stopConsuming.CancelAsync();
         await _consuming;
         Assert.Empty(_errors);
-        Assert.Empty(Enumerable.Range(0, Sent).Where(number => !_offsetsOfRecords.ContainsKey(number)).Take(10));
-        Assert.Empty(_offsetsOfRecords.Where(entry => entry.Value.Count > 1 && !_mayBeDoubled.Contains(entry.Key)).Take(10));
+        foreach (var seen in _groups.Values)
+        {
+            Assert.Empty(Enumerable.Range(0, Sent).Where(number => !seen.ContainsKey(number)).Take(10));
+            Assert.Empty(seen.Where(entry => entry.Value.Count > 1 && !_mayBeDoubled.Contains(entry.Key)).Take(10));
+        }
     }
 
     public async ValueTask DisposeAsync()

@@ -1,8 +1,11 @@
 using Confluent.Kafka;
 using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
+using LogCluster.Interop.Groups;
 using LogCluster.Interop.Nodes;
 using LogCluster.Interop.Processes;
+using LogCluster.Interop.Queues;
+using LogCluster.Interop.Transactions;
 
 namespace LogCluster.Interop.Mixed;
 
@@ -61,12 +64,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
     [Trait("Category", "Long")]
     public async Task Nodes_of_Kafka_and_ours_form_one_secured_cluster()
     {
-        var voters = string.Join(',', _nodes.Select(node => $"{node.Id}@127.0.0.1:{PortOf(node.Id, "CONTROLLER")}"));
-        foreach (var node in _nodes)
-        {
-            await node.ConfigureAsync(SettingsOf(node, Secured, [$"controller.quorum.voters={voters}", .. Authorizer]));
-            await node.FormatAsync(BrokerCluster.ClusterId);
-        }
+        await FormatAsync(kafkaScript: null);
 
         static NodeProgram ProgramOf(MixedNode node) => node.Id == 1 ? NodeProgram.Kafka : NodeProgram.LogCluster;
         await Task.WhenAll(_nodes.Select(node => node.StartAsync(ProgramOf(node))));
@@ -86,6 +84,69 @@ public sealed class SecuredRollTests : IAsyncLifetime
         await AssertOtherTopicIsDeniedAsync();
     }
 
+    [FormerKafkaFact]
+    [Trait("Category", "Long")]
+    public Task A_secured_cluster_of_Kafka_4_3_is_taken_over_and_given_back() => TakeOverAsync(FormerKafkaFactAttribute.Script);
+
+    [KafkaStreamsFact]
+    [Trait("Category", "Long")]
+    public Task A_secured_cluster_of_Kafka_4_4_is_taken_over_and_given_back() => TakeOverAsync(kafkaScript: null);
+
+    /// <summary>With Kafka's default feature levels, under transactions and groups of all four kinds.</summary>
+    private async Task TakeOverAsync(string? kafkaScript)
+    {
+        await FormatAsync(kafkaScript);
+        await Task.WhenAll(_nodes.Select(node => node.StartAsync(NodeProgram.Kafka)));
+        var clients = All("CLIENT");
+        await _files.LogctlAsync(All("BROKER"), "topics", "create", MixedCluster.Topic, "--partitions", $"{MixedCluster.Partitions}");
+        await _files.ApplyUserAsync(All("BROKER"), "topic/*", "group/*", "transactional-id/*");
+        await _files.LogctlAsync(All("BROKER"), "migrate", "check");
+        StockClient.UseLogin(clients, _files.UserLogin);
+        await using var application = new RunningApplication(clients, GroupProtocol.Classic, GroupProtocol.Consumer);
+        await using var transactions = await StrictProducer.StartAsync(clients);
+        await using var queue = await QueueApplication.StartAsync(clients, hasDeadLetters: kafkaScript is null);
+        await using var streams = new WordCount(clients, "streams", _files.JavaUserLogin);
+        await streams.PrepareAsync();
+        streams.Start(1);
+        using var producer = StockClient.Producer(clients, idempotent: true);
+        var jobs = new List<string>();
+        await WorkAsync();
+        foreach (var program in new[] { NodeProgram.LogCluster, NodeProgram.Kafka })
+        {
+            foreach (var node in _nodes)
+            {
+                await (program == NodeProgram.LogCluster ? application.WhileKafkaStopsAsync(node.StopAsync) : node.StopAsync());
+                await node.StartAsync(program);
+                await _files.LogctlAsync(All("BROKER"), "health", "--before-stop", $"{(node.Id % _nodes.Length) + 1}", "--wait", "2m");
+                await WorkAsync();
+            }
+        }
+
+        await streams.CompleteAsync();
+        await transactions.CompleteAsync();
+        await application.CompleteAsync();
+        // Kafka 4.3 has no dead letters, so only the accepted records can be followed there.
+        var letters = kafkaScript is null ? await queue.DrainAsync(clients, jobs, StockClient.Patience) : [];
+        Assert.Empty(
+            QueueApplication.Violations(
+                jobs.Where(job => kafkaScript is null || QueueApplication.VerdictOf(job) == Verdict.Accept),
+                queue.Seen,
+                letters,
+                isOrdered: false
+            )
+        );
+
+        async Task WorkAsync()
+        {
+            jobs.AddRange(Enumerable.Range(jobs.Count, 100).Select(number => $"{number}"));
+            await Task.WhenAll(jobs[^100..].Select(job => producer.ProduceAsync(QueueApplication.Topic, new() { Value = job })));
+            using var patience = new CancellationTokenSource(2 * StockClient.Patience);
+            while (!queue.Seen.Any(seen => seen.Record.Value == jobs[^1]))
+                await Task.Delay(100, patience.Token);
+            await streams.RunUntilAsync(WordCount.Alone);
+        }
+    }
+
     private async Task AssertOtherTopicIsDeniedAsync()
     {
         using var producer = StockClient.Producer(All("CLIENT"));
@@ -93,6 +154,17 @@ public sealed class SecuredRollTests : IAsyncLifetime
             producer.ProduceAsync("other", new() { Value = "x" })
         );
         Assert.Equal(ErrorCode.TopicAuthorizationFailed, denial.Error.Code);
+    }
+
+    private async Task FormatAsync(string? kafkaScript)
+    {
+        var voters = string.Join(',', _nodes.Select(node => $"{node.Id}@127.0.0.1:{PortOf(node.Id, "CONTROLLER")}"));
+        foreach (var node in _nodes)
+        {
+            node.KafkaScript = kafkaScript;
+            await node.ConfigureAsync(SettingsOf(node, Secured, [$"controller.quorum.voters={voters}", .. Authorizer]));
+            await node.FormatAsync(BrokerCluster.ClusterId);
+        }
     }
 
     private async Task RollAsync(string[] listeners, params string[] more)

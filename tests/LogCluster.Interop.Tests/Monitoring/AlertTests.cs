@@ -6,6 +6,7 @@ using Confluent.Kafka;
 using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Kubernetes;
+using LogCluster.Interop.Nodes;
 using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Monitoring;
@@ -60,6 +61,8 @@ public sealed partial class AlertTests
             Fired("LogClusterConsumerStuck", $"group=\"{Group}\""),
             Fired("LogClusterDiskFullSoon", $"directory=\"{disk.Path}\""),
         ]);
+        await LoseQueuedRecordAsync(cluster.Bootstrap);
+        await prometheus.UntilDataAsync([Fired("LogClusterQueueRecordsLost", "group=\"workers\"")]);
         await FailPartitionAsync(cluster.Nodes[Survivor - 1], disk.Path);
         await cluster.Nodes[2].KillAsync();
         await prometheus.UntilDataAsync([
@@ -214,6 +217,13 @@ public sealed partial class AlertTests
             },
             CancellationToken.None
         );
+
+    private static async Task LoseQueuedRecordAsync(string bootstrap)
+    {
+        await QuorumText.Logctl(bootstrap, "consume", "orders", "--share-group", "workers", "--count", "1").OutputAsync();
+        using var admin = StockClient.Admin(bootstrap);
+        await admin.DeleteRecordsAsync([new("orders", 0, 2)]);
+    }
 
     /// <summary>Removes the directory of a partition under a running node, which fails when it begins the next segment.</summary>
     private static async Task FailPartitionAsync(BrokerProcess node, string otherDirectory)

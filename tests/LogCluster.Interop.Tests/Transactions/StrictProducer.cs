@@ -43,9 +43,8 @@ internal sealed class StrictProducer : IAsyncDisposable
 
     private int Run()
     {
-        var config = new ProducerConfig
+        var config = new ProducerConfig(StockClient.Reaching(_bootstrap))
         {
-            BootstrapServers = _bootstrap,
             TransactionalId = Name,
             ReconnectBackoffMs = 20,
             ReconnectBackoffMaxMs = 200,

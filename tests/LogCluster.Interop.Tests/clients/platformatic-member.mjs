@@ -51,6 +51,8 @@ async function run() {
   process.once('SIGTERM', stop)
   try {
     const stream = await consumer.consume({ topics: [topic], autocommit: false, mode: 'committed', fallbackMode: 'earliest', maxWaitTime: 500 })
+    // Without retries, the client sends all further heartbeats to the coordinator that has failed.
+    if (groupProtocol !== 'classic') consumer.once('consumer:heartbeat:error', ({ error }) => stream.destroy(error))
     for await (const message of stream) {
       const { partition, offset, value } = message
       if (offset !== await nextOf(consumer, partition)) continue
