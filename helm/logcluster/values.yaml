@@ -52,6 +52,9 @@ config: {}
 # Topics to create and change, as a list: {name: orders, partitions: 12, replicas: 3, config: {retention.ms: 86400000}}. None is ever deleted.
 topics: []
 
+# Settings of groups and queues, as a list: {group: workers, config: {share.retry.backoff.ms: 1000}}.
+groups: []
+
 persistence:
   # The volume of each node. "helm upgrade" with another size says how to change it.
   size: 10Gi

@@ -66,6 +66,16 @@ groups:
           description: "The consumers of this group are connected, but have not committed any offset for ten minutes."
           command: "logctl offsets lag {{ $labels.group }} --watch"
 
+      # The second part sees the first loss of a group, which begins a series.
+      - alert: LogClusterQueueRecordsLost
+        expr: increase(logcluster_queue_lost_total[10m]) > 0 or (logcluster_queue_lost_total > 0 unless logcluster_queue_lost_total offset 10m)
+        labels:
+          severity: critical
+        annotations:
+          summary: "Share group {{ $labels.group }} lost records before it was done with them: {{ $labels.reason }}"
+          description: "The topic of a queue needs a retention that is longer than its backlog, and no compaction."
+          command: "logctl groups describe {{ $labels.group }}"
+
       - alert: LogClusterListenerCertificateExpiring
         expr: logcluster_certificate_expiration_timestamp_seconds < time() + 7 * 86400
         for: 15m

@@ -5,7 +5,7 @@ metadata:
   labels: {{- include "logcluster.labels" . | nindent 4 }}
 data:
   {{- include "logcluster.files" . | nindent 2 }}
-  topics.json: {{ toJson .Values.topics | quote }}
+  topics.json: {{ concat .Values.topics .Values.groups | default list | toJson | quote }}
   {{- $users := list }}
   {{- range .Values.users }}
   {{- $password := ternary (dict) (dict "passwordFile" (print "/etc/logcluster-users/" .name)) (not (not .external)) }}

@@ -20,7 +20,7 @@ data:
 {{ include "logcluster.job" (dict "root" . "name" "check-controllers" "when" "pre-install,pre-upgrade,pre-rollback" "weight" "-4" "files" (printf "%s-next" $name)
   "command" (list "logcluster" "config" (printf "/etc/logcluster/%s-controller-%d.properties" $name $first))) }}
 {{- end }}
-{{- if .Values.topics }}
+{{- if or .Values.topics .Values.groups }}
 ---
 {{ include "logcluster.job" (dict "root" . "name" "topics" "when" "post-install,post-upgrade" "weight" "5" "files" $name
   "command" (list "logctl" "topics" "apply" "/etc/logcluster/topics.json" "--wait" "2m")) }}
