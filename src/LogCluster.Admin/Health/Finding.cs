@@ -1,5 +1,6 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Groups;
 using LogCluster.Admin.Nodes;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -93,7 +94,9 @@ public abstract record Finding
 
     public sealed record GroupsCounted(int Count, int Active) : Finding;
 
-    public sealed record EndlessRebalance(string Group, double Seconds, NodeId Coordinator) : Finding;
+    public sealed record EndlessRebalance(string Group, double Seconds, NodeId Coordinator, IReadOnlyList<MemberInfo> Awaited) : Finding;
+
+public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
 
     public sealed record GroupStuck(string Group, IReadOnlyList<PartitionLag> Late) : Finding;
 

@@ -1,6 +1,7 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.DeadLetters;
+using LogCluster.Admin.Groups;
 using LogCluster.Core;
 
 namespace LogCluster.Admin.Health;
@@ -17,7 +18,7 @@ internal static class GroupChecks
     /// <summary>Twice the default interval in which consumers commit.</summary>
     private static readonly TimeSpan Observation = TimeSpan.FromSeconds(10);
 
-    private sealed record Suspect(string Group, bool IsRebalancing, IReadOnlyList<PartitionLag> Late);
+    private sealed record Suspect(string Group, bool IsRebalancing, IReadOnlyList<PartitionLag> Late, params MemberInfo[] Awaited);
 
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, CancellationToken cancellation)
     {
@@ -32,9 +33,13 @@ internal static class GroupChecks
                 problems.Add(problem);
         }
 
-        // A sound rebalance of the newer protocols takes up to three heartbeat intervals.
+        foreach (var group in await admin.Groups.FindManyAsync([.. active.Where(group => group.State == "NotReady").Select(group => group.Group)]))
+problems.Add(new Finding.TopologyNotReady(group.Group, [.. (await admin.Cluster.DescribeAsync(group.Subscribed)).Errors.Keys]));
+
+// A sound rebalance of the newer protocols takes up to three heartbeat intervals.
         var observation = active.Exists(group => group.State is "Assigning" or "Reconciling") ? 2 * Observation : Observation;
-        if (suspects.Count > 0)
+        using var notice = admin.Cluster.Waits.Begin(() => suspects.Count > 0 ? $"a second look at {suspects.Count} groups" : null);
+if (suspects.Count > 0)
             await Task.Delay(observation, admin.Cluster.Time, cancellation);
         foreach (var after in await FindSuspectsAsync(admin, suspects.ConvertAll(suspect => suspect.Group), cancellation))
         {
@@ -61,7 +66,7 @@ internal static class GroupChecks
     private static async Task<List<Suspect>> FindSuspectsAsync(AdminClient admin, List<string> names, CancellationToken cancellation)
     {
         var groups = (await admin.Groups.FindManyAsync(names)).ToLookup(group => group.IsRebalancing);
-        var suspects = groups[true].Select(group => new Suspect(group.Group, IsRebalancing: true, [])).ToList();
+        var suspects = groups[true].Select(group => new Suspect(group.Group, IsRebalancing: true, [], [.. group.Awaited])).ToList();
         foreach (var (group, lags) in await admin.Lag.MeasureAsync([.. groups[false]], cancellation))
         {
             // A member that reads only new records has no commit until the first one arrives.
@@ -78,7 +83,7 @@ internal static class GroupChecks
     {
         if (before.IsRebalancing || after.IsRebalancing)
             return before.IsRebalancing && after.IsRebalancing
-                ? new Finding.EndlessRebalance(after.Group, observation.TotalSeconds, coordinator)
+                ? new Finding.EndlessRebalance(after.Group, observation.TotalSeconds, coordinator, after.Awaited)
                 : null;
         var committed = before.Late.ToDictionary(lag => lag.Partition, lag => lag.Committed);
         if (after.Late.Any(lag => !committed.TryGetValue(lag.Partition, out var old) || old != lag.Committed))

@@ -72,8 +72,8 @@ public static class GroupConfigs
             return null;
         var (least, most) = LimitKeysOf(key);
         if (least is not null && number < node.Long(least))
-            return $"{key} must be greater than or equal to {least}";
-        return most is not null && number > node.Long(most) ? $"{key} must be less than or equal to {most}" : null;
+            return $"{key} must be greater than or equal to {least} ({node.Text(least)})";
+        return most is not null && number > node.Long(most) ? $"{key} must be less than or equal to {most} ({node.Text(most)})" : null;
     }
 
     /// <summary>A member whose heartbeats are further apart than its session timeout would lose its session between two of them.</summary>

@@ -70,7 +70,8 @@ internal static class FindingText
             Finding.MustNotStop f => f.Reason,
             Finding.GroupsCounted f => $"{f.Count} groups, {f.Active} with members",
             Finding.EndlessRebalance f => $"{f.Group} has been rebalancing for more than {Shown.Duration(f.Seconds)}; "
-                + $"the log of broker {f.Coordinator} names the members that it waits for",
+                + (f.Awaited.Count > 0 ? $"it waits for {string.Join(", ", f.Awaited)} to revoke partitions" : $"the log of broker {f.Coordinator} says why"),
+Finding.TopologyNotReady f => $"{f.Group} cannot start: " + (f.Missing.Count > 0 ? $"its source topics {Excerpt.OfNames([.. f.Missing])} do not exist" : "a topic is missing, or joined topics differ in their partitions; the application logs which"),
             Finding.GroupStuck f => $"{f.Group} has members but commits nothing: {PartitionLag.TotalOf(f.Late)} unread records, "
                 + $"{Shown.Duration(f.Late.Max(lag => lag.LagSeconds) ?? 0)} behind",
             Finding.DeadLetterTopicUnusable f => $"the dead letters of {f.Group} wait for their topic. Run: "

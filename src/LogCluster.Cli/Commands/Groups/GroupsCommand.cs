@@ -224,7 +224,7 @@ internal static class GroupsDescribeCommand
     {
         string[] columns = ["group", "state", "protocol", "member", "instance", "client", "host", "partitions"];
         if (groups.Exists(group => group.Epoch is not null))
-            columns = [.. columns, "target", "type", "epoch", "targetEpoch", "groupEpoch"];
+            columns = [.. columns, "target", "type", "epoch", "targetEpoch", "groupEpoch", "subscription"];
         using var rows = context.List("No groups.", columns);
         foreach (var group in groups)
         {
@@ -242,9 +242,9 @@ internal static class GroupsDescribeCommand
                     Names(member?.Partitions),
                     Names(member?.Target),
                     member is { IsClassic: true } ? "classic" : group.Type,
-                    member?.Epoch,
+                    new Shown(member?.Epoch, member?.Epoch < 0 ? "away" : null),
                     group.TargetEpoch,
-                    group.Epoch,
+                    group.Epoch, member?.Regex is { Length: > 0 } regex ? [.. member.Topics, $"/{regex}/"] : member?.Topics,
                 ];
                 rows.Write(cells[..columns.Length]);
             }
