@@ -19,4 +19,18 @@ public sealed class VirtualTimeTests
         world.RunFor(TimeSpan.FromSeconds(6));
         Assert.True(fired);
     }
+
+    [Fact]
+    public void Code_that_spins_until_a_timeout_is_a_violation()
+    {
+        var world = new SimulatedWorld(seed: 1);
+        var node = world.AddNode("node");
+        _ = node.Run(() =>
+        {
+            while (world.Now < TimeSpan.FromSeconds(1))
+                node.Time.CreateTimer(_ => { }, null, TimeSpan.FromSeconds(1), Timeout.InfiniteTimeSpan).Dispose();
+            return Task.CompletedTask;
+        });
+        Assert.Contains("spins", Assert.Throws<SimulationException>(() => world.RunFor(TimeSpan.FromSeconds(2))).Message);
+    }
 }

@@ -26,6 +26,9 @@ public sealed class SimulatedWorld
     private const int InterruptOneIn = 2;
     private const int InterruptionMsMax = 100;
 
+    /// <summary>Code that spins until a timeout never ends in virtual time, and its timers would fill the machine's memory.</summary>
+    private const int QueuedEventsMax = 500_000;
+
     private readonly PriorityQueue<SimulatedEvent, (long AtTicks, int TieBreak, long Order)> _events = new();
     private readonly List<SimulatedNode> _nodes = [];
     private readonly List<string> _trace = [];
@@ -98,6 +101,8 @@ public sealed class SimulatedWorld
         // Code on another thread has escaped from the simulation, so nothing after this would replay.
         if (Environment.CurrentManagedThreadId != _threadId)
             throw Fail($"code of context {context.Id} ran on a thread of its own: {Environment.StackTrace}");
+        if (_events.Count >= QueuedEventsMax)
+            throw Fail($"code of context {context.Id} spins: {QueuedEventsMax} events are queued");
         var scheduled = new SimulatedEvent(context, action);
         var at = Now + (delay > TimeSpan.Zero ? delay : TimeSpan.Zero);
         _events.Enqueue(scheduled, (at.Ticks, Random.Next(), _order++));

@@ -147,7 +147,8 @@ internal sealed partial class BrokerProcess : IBrokers
     {
         var ready = Launch();
         var started = await Task.WhenAny(ready, _process!.WaitForExitAsync(), Task.Delay(StartPatience));
-        Assert.True(started == ready, $"the node did not become ready:\n{string.Join('\n', Lines)}");
+        var state = _process.HasExited ? $"ended with code {_process.ExitCode}" : "still runs";
+        Assert.True(started == ready, $"the node did not become ready, and {state}:\n{string.Join('\n', Lines)}");
         var match = await ready;
         Host = match.Groups["host"].Value;
         Port = int.Parse(match.Groups["port"].Value);
