@@ -32,7 +32,9 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
         var response = new MetadataResponse { ClusterId = broker.ClusterId };
         if (request.IncludeClusterAuthorizedOperations)
             response.ClusterAuthorizedOperations = access.OperationsOn(Resource.Cluster);
-        foreach (var registered in image.Brokers.Values.Where(registered => !registered.IsFenced))
+        // After an empty list, as in a restart of all nodes, librdkafka forgets every broker and never connects again.
+        var areAllFenced = image.Brokers.Values.All(registered => registered.IsFenced);
+        foreach (var registered in image.Brokers.Values.Where(registered => areAllFenced || !registered.IsFenced))
         {
             if (broker.Advertised.AddressOf(registered, context.Connection) is { } address)
                 response.Brokers.Add(

@@ -64,9 +64,13 @@ public sealed class AdvertisedListenersTests
     public void A_broker_that_stays_fenced_names_a_listed_broker_as_the_controller() =>
         AssertEarlyMetadata(isQuorumLost: true, [1, 2], controller: 1);
 
-    private static void AssertEarlyMetadata(bool isQuorumLost, int[] brokers, int controller)
+    [Fact]
+    public void The_list_of_brokers_is_not_empty_while_all_are_fenced() =>
+        AssertEarlyMetadata(isQuorumLost: true, [3], controller: 3, otherRoles: "controller");
+
+    private static void AssertEarlyMetadata(bool isQuorumLost, int[] brokers, int controller, string otherRoles = "broker,controller")
     {
-        using var cluster = TestCluster.Combined(3);
+        using var cluster = new TestCluster([otherRoles, otherRoles, "broker,controller"]);
         cluster.Stop(3);
         cluster.Run(async () =>
         {
