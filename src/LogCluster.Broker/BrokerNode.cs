@@ -342,6 +342,7 @@ public sealed class BrokerNode(
             WaitingBudget = runtime.Budgets.Waiting,
             Groups = replicas.Groups.Coordinator,
             Queues = replicas.Queues.Parts,
+            Exchanges = replicas.Exchanges.Led,
             Transactions = replicas.Transactions.Coordinator,
             Markers = replicas.Transactions.Markers,
             Verifier = replicas.Transactions.Verifier,

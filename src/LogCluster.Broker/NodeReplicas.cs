@@ -51,7 +51,8 @@ internal sealed partial class NodeReplicas : IDisposable
         Groups = new NodeGroups(node);
         Transactions = new NodeTransactions(node, Groups.Coordinator);
         Queues = new NodeQueues(node, Groups.Coordinator, Transactions.ProducerIds);
-        _parts = [Groups, Transactions, Queues, new NodeUpkeep(node, changed, Live)];
+        Exchanges = new NodeExchanges(node, Transactions.ProducerIds);
+        _parts = [Groups, Transactions, Queues, Exchanges, new NodeUpkeep(node, changed, Live)];
     }
 
     public LiveConfig Live { get; }
@@ -65,6 +66,8 @@ internal sealed partial class NodeReplicas : IDisposable
     public NodeTransactions Transactions { get; }
 
     public NodeQueues Queues { get; }
+
+    public NodeExchanges Exchanges { get; }
 
     /// <summary>Brings partitions and groups to the state of the image. Called by the metadata loader.</summary>
     /// <param name="touched">The topics that changed since the last image.</param>

@@ -25,4 +25,24 @@ public static class VersionPrefix
         version = reader.ReadInt16();
         return T.Read(ref reader, Math.Min(version, T.HighestVersion));
     }
+
+    /// <summary>In version 0; no bytes for null.</summary>
+    public static byte[] Encode<T>(T? message)
+        where T : class, IMessage<T>
+    {
+        if (message is null)
+            return [];
+        using var writer = new WireWriter();
+        Write(writer, message, version: 0);
+        return writer.WrittenSpan.ToArray();
+    }
+
+    /// <summary>Null without bytes, or if they cannot be read. Fields of bytes are slices of them.</summary>
+    public static T? Decode<T>(ReadOnlyMemory<byte> bytes)
+        where T : class, IMessage<T>
+    {
+        var reader = new WireReader(bytes);
+        var message = Read<T>(ref reader, out _);
+        return reader.Failed ? null : message;
+    }
 }

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Broker.Authorization;
 
@@ -115,5 +116,19 @@ public readonly struct Access
         foreach (var operation in operations)
             bits |= Allows(operation, resource) ? 1 << (int)operation : 0;
         return bits;
+    }
+
+    /// <summary>
+    /// The cluster delivers with its own permissions, so the caller that names the target of an exchange needs WRITE on it.
+    /// </summary>
+    public Fault? CheckTargets(IEnumerable<(string Key, string? Value)> settings)
+    {
+        foreach (var target in settings.SelectMany(setting => ExchangeSettings.TargetsOf(setting.Key, setting.Value)))
+        {
+            if (Check(AclOperation.Write, Resource.Topic(target)) is { } denial)
+                return denial;
+        }
+
+        return null;
     }
 }

@@ -2,7 +2,6 @@ using LogCluster.Broker.Quorum;
 using LogCluster.Broker.Runtime;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;

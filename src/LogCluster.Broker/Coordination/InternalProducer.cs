@@ -25,10 +25,16 @@ internal sealed class InternalProducer(
     private const short ProduceVersion = 13;
     private const short AllAcks = -1;
     private const int TimeoutMs = 4_000;
+    private const int RetryPauseMs = 200;
 
-    /// <summary>The first ticket of a new producer; null while no controller responds.</summary>
-    public async ValueTask<ProducerTicket?> TryBeginAsync(TopicIdPartition target) =>
-        await ids.TryNextAsync() is { } id ? new(target, id, 0) : null;
+    /// <summary>The id of a new producer. Null, after a pause, while no controller responds.</summary>
+    public async Task<long?> TryBeginAsync()
+    {
+        var id = await ids.TryNextAsync();
+        if (id is null)
+            await Task.Delay(TimeSpan.FromMilliseconds(RetryPauseMs), runtime.Time);
+        return id;
+    }
 
     /// <summary>
     /// Makes one attempt, and returns the error of a Produce. After a retriable one the outcome is unknown, so the caller must repeat the
@@ -44,8 +50,9 @@ internal sealed class InternalProducer(
             ProducerEpoch = 0,
             BaseSequence = ticket.Sequence,
         };
+        var nowMs = runtime.NowMs;
         foreach (var record in records)
-            builder.Append(runtime.NowMs, record.Key, record.Value, record.Headers);
+            builder.Append(nowMs, record.Key, record.Value, record.Headers);
         var batch = builder.Build().ToArray();
         return await router.CallAsync(
             new TopicPartition(topic, ticket.Target.Partition),
@@ -85,7 +92,7 @@ internal sealed record ProducerTicket(TopicIdPartition Target, long ProducerId, 
 }
 
 /// <summary>A record for an <see cref="InternalProducer"/>, which gives it the current time.</summary>
-internal sealed record OutgoingRecord(byte[]? Key, byte[]? Value, IReadOnlyList<RecordHeader> Headers)
+internal sealed record OutgoingRecord(ReadOnlyMemory<byte>? Key, ReadOnlyMemory<byte>? Value, IReadOnlyList<RecordHeader> Headers)
 {
     /// <summary>Enough for the lengths and deltas of a record, or the lengths of three headers.</summary>
     private const int OverheadBytes = 30;
@@ -101,6 +108,6 @@ internal sealed record OutgoingRecord(byte[]? Key, byte[]? Value, IReadOnlyList<
         var headers = new List<RecordHeader>();
         foreach (var header in record.Headers)
             headers.Add(RecordHeader.Of(header.Key, header.Value.ToArray()));
-        return new(record.Key.ToArray(), record.Value.ToArray(), headers);
+        return new(record.Key.ToMemory(), record.Value.ToMemory(), headers);
     }
 }

@@ -10,7 +10,7 @@ namespace LogCluster.Broker.Delivery;
 /// <code>
 /// Blocked -> Available -> Acquired -> Done
 ///                ^         |    |      ^
-///                +- Waiting     Dying -+
+///                +- Waiting Archiving -+
 /// </code>
 /// </summary>
 internal sealed class DeliveryWindow
@@ -24,9 +24,9 @@ internal sealed class DeliveryWindow
     private readonly Dictionary<long, LinkedListNode<OpenRecord>> _byOffset = [];
     private readonly Dictionary<uint, OpenRecord> _lastOfKey = [];
     private readonly PriorityQueue<OpenRecord, long> _available = new();
-    private readonly PriorityQueue<OpenRecord, long> _waiting = new();
+    private readonly PriorityQueue<OpenRecord, long> _backingOff = new();
     private readonly List<Acquisition> _locks = [];
-    private readonly SortedDictionary<long, OpenRecord> _dying = [];
+    private readonly SortedDictionary<long, OpenRecord> _archiving = [];
 
     /// <summary>The stored states from <see cref="EndOffset"/> on.</summary>
     private readonly StateRanges _ahead = new();
@@ -58,13 +58,13 @@ internal sealed class DeliveryWindow
 
     public int AcquiredCount { get; private set; }
 
-    /// <summary>Blocked, in a back-off, or dying.</summary>
+    /// <summary>Blocked, in a back-off, or dead.</summary>
     public int WaitingCount => _open.Count - AvailableCount - AcquiredCount;
 
     public long DeadCount { get; private set; }
 
     /// <summary>In the order of their offsets.</summary>
-    public IReadOnlyCollection<OpenRecord> Dying => _dying.Values;
+    public IReadOnlyCollection<OpenRecord> Archiving => _archiving.Values;
 
     public bool IsFull => _open.Count >= OpenRecordsMax;
 
@@ -77,7 +77,10 @@ internal sealed class DeliveryWindow
 
     /// <summary>When the next lock or back-off ends.</summary>
     public long NextDueMs =>
-        Math.Min(_locks is [var first, ..] ? first.EndMs : long.MaxValue, _waiting.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
+        Math.Min(
+            _locks is [var first, ..] ? first.EndMs : long.MaxValue,
+            _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue
+        );
 
     /// <summary>Returns the changes since the last call, to be stored.</summary>
     public IReadOnlyList<StateRange> TakeChanges()
@@ -97,8 +100,8 @@ internal sealed class DeliveryWindow
         SkipTo(logStartOffset, LossReason.Retention);
         while (_locks is [var first, ..] && first.EndMs <= nowMs)
             Release(first);
-        while (_waiting.TryPeek(out _, out var dueMs) && dueMs <= nowMs)
-            Offer(_waiting.Dequeue(), afterMs: 0);
+        while (_backingOff.TryPeek(out _, out var dueMs) && dueMs <= nowMs)
+            Offer(_backingOff.Dequeue(), afterMs: 0);
         _ = NextAvailable();
     }
 
@@ -112,7 +115,7 @@ internal sealed class DeliveryWindow
         MoveEnd(record.Offset + 1);
         if (stored.State == DeliveryState.Archiving)
         {
-            Kill(
+            BeginArchiving(
                 record,
                 !HasAttemptsLeft(record) ? DeathReason.DeliveryLimit
                     : IsExpired(record) ? DeathReason.Expired
@@ -142,7 +145,7 @@ internal sealed class DeliveryWindow
             var stored = _ahead.All is [var range, ..] ? range : new(offset, offset, default, 0);
             var skipped = stored.First > EndOffset ? new(EndOffset, stored.First - 1, default, 0) : stored;
             skipped = skipped with { Last = Math.Min(skipped.Last, offset - 1), State = DeliveryState.Archived };
-            Note(skipped);
+            RecordChange(skipped);
             if (loss is { } reason)
                 _observer.OnLost(reason, skipped.Count);
             MoveEnd(skipped.Last + 1);
@@ -163,14 +166,16 @@ internal sealed class DeliveryWindow
                     ? (limits.CompletesBatch && !Settings.Scan.OrdersByKey) || taken.HeldCount < limits.Records
                     : taken.HeldCount < limits.Records && addedBytes <= limits.Bytes - taken.SizeBytes;
             // The last attempt comes alone, so a record that crashes its consumer takes no others with it.
-            if (last is not null && (!fits || Math.Max(count, last.DeliveryCount) >= Settings.DeliveryLimit))
+            var isLast = count >= Settings.DeliveryLimit;
+            if (last is null ? isLast && limits.HasOthers : !fits || isLast || taken.IsLastAttempt)
                 break;
+            taken.IsLastAttempt = isLast;
             _available.Dequeue();
             (record.DeliveryCount, record.IsUnsent) = (count, false);
             taken.SizeBytes += addedBytes;
             Lock(record, taken);
             if (_rules.StoresDeliveries)
-                Note(record, DeliveryState.Available);
+                RecordChange(record, DeliveryState.Available);
         }
         return taken.HeldCount > 0 ? taken : null;
     }
@@ -227,7 +232,7 @@ internal sealed class DeliveryWindow
                     Retry(record);
                     break;
                 case AcknowledgeType.Reject:
-                    Kill(record, DeathReason.Rejected);
+                    BeginArchiving(record, DeathReason.Rejected);
                     break;
                 case AcknowledgeType.Renew:
                     Lock(record, renewed);
@@ -242,17 +247,17 @@ internal sealed class DeliveryWindow
 
     public void ReleaseAll(string memberId) => _locks.FindAll(held => held.MemberId == memberId).ForEach(Release);
 
-    /// <summary>Archives a dying record, even one that the window has not reached since it was loaded.</summary>
-    public void Bury(QueueNotes.Letter letter, bool hasDeadLetter)
+    /// <summary>Archives a dead record, even one that the window has not reached since it was loaded.</summary>
+    public void CompleteArchiving(QueueNotes.Letter letter, bool hasDeadLetter)
     {
-        if (_dying.Remove(letter.Offset, out var record))
+        if (_archiving.Remove(letter.Offset, out var record))
         {
             Finish(record, DeliveryState.Archived);
         }
         else if (letter.Offset >= EndOffset)
         {
             var archived = new StateRange(letter.Offset, letter.Offset, DeliveryState.Archived, letter.DeliveryCount);
-            Note(archived);
+            RecordChange(archived);
             _ahead.Merge(archived);
             MoveEnd(EndOffset);
         }
@@ -267,9 +272,9 @@ internal sealed class DeliveryWindow
             if (record.Offset < _logStartOffset)
                 Lose(_available.Dequeue(), LossReason.Retention);
             else if (!HasAttemptsLeft(record))
-                Kill(_available.Dequeue(), DeathReason.DeliveryLimit);
+                BeginArchiving(_available.Dequeue(), DeathReason.DeliveryLimit);
             else if (IsExpired(record))
-                Kill(_available.Dequeue(), DeathReason.Expired);
+                BeginArchiving(_available.Dequeue(), DeathReason.Expired);
             else
                 return record;
         }
@@ -286,7 +291,7 @@ internal sealed class DeliveryWindow
     private void Lock(OpenRecord record, Acquisition acquisition)
     {
         if (acquisition.HeldCount == 0)
-            _locks.Add(acquisition);
+            _locks.Insert(_locks.FindLastIndex(held => held.EndMs <= acquisition.EndMs) + 1, acquisition);
         acquisition.Add(record);
         AcquiredCount++;
     }
@@ -311,31 +316,31 @@ internal sealed class DeliveryWindow
 
     private void Retry(OpenRecord record)
     {
-        Note(record, DeliveryState.Available);
+        RecordChange(record, DeliveryState.Available);
         if (HasAttemptsLeft(record))
             Offer(record, Settings.BackoffAfter(record.DeliveryCount));
         else
-            Kill(record, DeathReason.DeliveryLimit);
+            BeginArchiving(record, DeathReason.DeliveryLimit);
     }
 
     private void Offer(OpenRecord record, long afterMs)
     {
         // One more, because the clock counts whole milliseconds.
         if (afterMs > 0)
-            _waiting.Enqueue(record, _nowMs + afterMs + 1);
+            _backingOff.Enqueue(record, _nowMs + afterMs + 1);
         else
             _available.Enqueue(record, record.Offset);
     }
 
-    private void Kill(OpenRecord record, DeathReason reason)
+    private void BeginArchiving(OpenRecord record, DeathReason reason)
     {
         record.Reason = reason;
-        _dying.Add(record.Offset, record);
+        _archiving.Add(record.Offset, record);
         Unblock(record);
         if (Settings.DeadLetterTopic.Length > 0)
-            Note(record, DeliveryState.Archiving);
+            RecordChange(record, DeliveryState.Archiving);
         else
-            Bury(record.ToLetter(), hasDeadLetter: false);
+            CompleteArchiving(record.ToLetter(), hasDeadLetter: false);
     }
 
     private void Lose(OpenRecord record, LossReason reason)
@@ -348,7 +353,7 @@ internal sealed class DeliveryWindow
     {
         _byOffset.Remove(record.Offset, out var node);
         _open.Remove(node!);
-        Note(record, state);
+        RecordChange(record, state);
         Unblock(record);
     }
 
@@ -367,9 +372,10 @@ internal sealed class DeliveryWindow
         _ahead.RemoveBelow(EndOffset);
     }
 
-    private void Note(OpenRecord record, DeliveryState state) => Note(new(record.Offset, record.Offset, state, record.DeliveryCount));
+    private void RecordChange(OpenRecord record, DeliveryState state) =>
+        RecordChange(new(record.Offset, record.Offset, state, record.DeliveryCount));
 
-    private void Note(StateRange range)
+    private void RecordChange(StateRange range)
     {
         if (
             _changes is [.., var last]

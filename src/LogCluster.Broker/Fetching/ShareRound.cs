@@ -130,8 +130,13 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
                 continue;
             var outcome = OutcomeOf(id);
             (outcome.Error, outcome.Source, outcome.Taken) = (ErrorCode.None, queue, taken);
-            limits = limits with { Records = limits.Records - taken.Records.Count, Bytes = limits.Bytes - taken.SizeBytes };
-            if (limits.Records <= 0 || limits.Bytes <= 0)
+            limits = limits with
+            {
+                Records = limits.Records - taken.Records.Count,
+                Bytes = limits.Bytes - taken.SizeBytes,
+                HasOthers = true,
+            };
+            if (limits.Records <= 0 || limits.Bytes <= 0 || taken.IsLastAttempt)
                 return;
         }
     }
@@ -145,7 +150,7 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
             return queue.Acquire(session.MemberId, limits);
         var tokens = queue.Group.Rate.Take(limits.Records, rate);
         _lacksTokens |= tokens == 0;
-        var result = tokens == 0 ? default : queue.Acquire(session.MemberId, new(tokens, limits.Bytes, CompletesBatch: false));
+        var result = tokens == 0 ? default : queue.Acquire(session.MemberId, limits with { Records = tokens, CompletesBatch = false });
         queue.Group.Rate.Return(tokens - (result.Taken?.Records.Count ?? 0));
         return result;
     }

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Requests;
 using LogCluster.Broker.Settings;
@@ -91,7 +92,13 @@ internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
             from config in resource.Configs
             where config.ConfigOperation != (sbyte)ConfigOperation.Delete
             select (config.Name, config.ConfigOperation == (sbyte)ConfigOperation.Set ? config.Value : null)
-        );
+        )
+        {
+            Added =
+                from config in resource.Configs
+                where config.ConfigOperation is (sbyte)ConfigOperation.Set or (sbyte)ConfigOperation.Append
+                select (config.Name, config.Value),
+        };
 
     protected override Fault? ChangeLoggers(
         IncrementalAlterConfigsRequest request,
@@ -131,7 +138,11 @@ internal readonly record struct RequestedChange(
     List<string> KeysWithoutValue,
     string? Cordoned,
     IEnumerable<(string Key, string? Value)> Written
-);
+)
+{
+    /// <summary>The values that are set, or appended to a list.</summary>
+    public IEnumerable<(string Key, string? Value)> Added { get; init; } = Written;
+}
 
 /// <summary>
 /// Changes the configuration of topics, brokers, groups and client metrics. This node changes its own loggers, and refuses what a request
@@ -164,8 +175,18 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
     protected override Verdict Authorize(TRequest request, RequestContext context) =>
         Split(
             ResourcesOf(request),
-            resource => context.Access.Check(AclOperation.AlterConfigs, Describe(resource).Resource.Protected),
+            resource => CheckAccess(Describe(resource), context.Access),
             (response, resource, fault) => ResultsOf(response).Add(Answer(Describe(resource).Resource, fault))
+        );
+
+    /// <summary>A new target of an exchange gets its records, so the caller must be allowed to read them.</summary>
+    private static Fault? CheckAccess(RequestedChange change, Access access) =>
+        access.Check(AclOperation.AlterConfigs, change.Resource.Protected)
+        ?? access.CheckTargets(change.Added)
+        ?? (
+            change.Added.Any(setting => ExchangeSettings.TargetsOf(setting.Key, setting.Value).Any())
+                ? access.Check(AclOperation.Read, change.Resource.Protected)
+                : null
         );
 
     protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context)

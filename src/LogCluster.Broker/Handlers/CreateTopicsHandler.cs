@@ -12,7 +12,9 @@ internal sealed class CreateTopicsHandler(BrokerEnvironment broker) : ApiHandler
     protected override Verdict Authorize(CreateTopicsRequest request, RequestContext context) =>
         Split(
                 request.Topics,
-                topic => context.Access.CheckCreation(topic.Name),
+                topic =>
+                    context.Access.CheckCreation(topic.Name)
+                    ?? context.Access.CheckTargets(topic.Configs.Select(config => (config.Name, config.Value))),
                 (response, topic, fault) =>
                     response.Topics.Add(
                         new()

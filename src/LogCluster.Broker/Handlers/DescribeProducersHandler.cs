@@ -7,7 +7,10 @@ using LogCluster.Storage.Producers;
 
 namespace LogCluster.Broker.Handlers;
 
-/// <summary>DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas.</summary>
+/// <summary>
+/// DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas. Our own tagged
+/// fields ask the leader of an exchange for its report.
+/// </summary>
 internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>
 {
     protected override Verdict Authorize(DescribeProducersRequest request, RequestContext context) =>
@@ -20,7 +23,7 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
                 )
         );
 
-    protected override ValueTask<DescribeProducersResponse?> HandleAsync(DescribeProducersRequest request, RequestContext context)
+    protected override async ValueTask<DescribeProducersResponse?> HandleAsync(DescribeProducersRequest request, RequestContext context)
     {
         var response = new DescribeProducersResponse();
         // Each partition once: a small request could otherwise ask for gigabytes.
@@ -42,7 +45,27 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
             );
         }
 
-        return new(response);
+        if (request.PendingMax >= 0)
+            await AddReportsAsync(request, response);
+        return response;
+    }
+
+    private async Task AddReportsAsync(DescribeProducersRequest request, DescribeProducersResponse response)
+    {
+        const int ListedMax = 100_000;
+        var answers = response.Topics.SelectMany(topic => topic.Partitions, (topic, answer) => (topic.Name, answer)).ToList();
+        foreach (var (topic, answer) in answers.Where(one => one.answer.ErrorCode == ErrorCode.None))
+        {
+            var driver = broker.Partitions.Find(topic, answer.PartitionIndex) is { } partition ? broker.Exchanges.Find(partition) : null;
+            var report = driver is null
+                ? null
+                : await driver.ReportAsync(Math.Min(request.PendingMax, ListedMax / answers.Count), request.PendingId);
+            (answer.ActiveProducers, answer.Exchange, answer.ErrorCode) = (
+                [],
+                VersionPrefix.Encode(report),
+                report is null ? ErrorCode.NotLeaderOrFollower : ErrorCode.None
+            );
+        }
     }
 
     private Fault? FaultOf(string topic) =>

@@ -67,7 +67,7 @@ internal sealed class DescribeShareGroupOffsetsHandler(BrokerEnvironment node)
                 PartitionIndex = id.Partition,
                 StartOffset = state.StartOffset,
                 LeaderEpoch = state.LeaderEpoch,
-                Notes = QueueNotesCodec.Write(state.Notes),
+                Notes = VersionPrefix.Encode(state.Notes),
                 ErrorCode = denial?.Code ?? ErrorCode.None,
                 ErrorMessage = denial?.Message,
                 Lag =

@@ -104,7 +104,7 @@ internal sealed class ReadShareGroupStateHandler(IShareStates states)
             ErrorCode = error,
             StateEpoch = state.StateEpoch,
             StartOffset = state.StartOffset,
-            Notes = QueueNotesCodec.Write(state.Notes),
+            Notes = VersionPrefix.Encode(state.Notes),
             StateBatches =
             [
                 .. state.Ranges.Select(range => new ReadShareGroupStateResponse.StateBatch
@@ -143,7 +143,7 @@ internal sealed class WriteShareGroupStateHandler(IShareStates states)
     {
         var change = new ShareState(data.StateEpoch, data.LeaderEpoch, data.StartOffset, data.DeliveryCompleteCount)
         {
-            Notes = QueueNotesCodec.Read(data.Notes),
+            Notes = VersionPrefix.Decode<QueueNotes>(data.Notes),
             Ranges = data.StateBatches.ConvertAll(batch => new StateRange(
                 batch.FirstOffset,
                 batch.LastOffset,
@@ -189,7 +189,7 @@ internal sealed class ReadShareGroupStateSummaryHandler(IShareStates states)
             LeaderEpoch = state.LeaderEpoch,
             StartOffset = state.StartOffset,
             DeliveryCompleteCount = state.DoneCount,
-            Notes = QueueNotesCodec.Write(state.Notes),
+            Notes = VersionPrefix.Encode(state.Notes),
         };
     }
 }

@@ -2,6 +2,7 @@ using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 
@@ -56,6 +57,8 @@ internal sealed class StreamsGroupHeartbeatHandler(BrokerEnvironment node)
     {
         if (topics.FirstOrDefault(topic => context.Access.CheckCreation(topic.Name) is not null) is { } denied)
             return $"{context.Caller.Principal} needs the permission CREATE on topic {denied.Name}.";
+        if (topics.Any(topic => topic.Configs.Exists(config => config.Name == ExchangeSettings.TypeKey)))
+            return "an internal topic cannot be an exchange.";
         try
         {
             var call = context.Call with { Version = ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion };

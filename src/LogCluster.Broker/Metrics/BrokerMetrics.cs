@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
+using LogCluster.Broker.Exchanges;
 using LogCluster.Broker.Groups;
 using LogCluster.Broker.Partitions;
 using LogCluster.Broker.Queues;
@@ -143,7 +144,9 @@ public sealed class BrokerMetrics
 
     internal void Observe(TransactionCoordinator transactions) => _transactions = new TransactionMetrics(_meter, transactions);
 
-    internal QueueMetrics Observe(SharePartitions queues, int groupsMax) => new(_meter, queues, groupsMax);
+    internal ExchangeMetrics Observe(ExchangeTable exchanges, int topicsMax) => new(_meter, exchanges, topicsMax);
+
+    internal QueueMetrics Observe(SharePartitionTable queues, int groupsMax) => new(_meter, queues, groupsMax);
 
     internal void Observe(GroupReports groups, int groupsMax) => _groups = new GroupMetrics(_meter, groups, groupsMax);
 

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using LogCluster.Broker.Settings;
 using LogCluster.Core;
-using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
@@ -196,12 +195,7 @@ internal sealed class PartitionTable(LiveConfig config, LogDirectorySet director
         }
     }
 
-    private PartitionSettings SettingsOf(TopicImage topic) =>
-        TopicSettings.From(
-            new TopicConfigs(config.Current, _image.ConfigsOf(ConfigResource.Topic(topic.Name))),
-            config.Current,
-            context.Self
-        );
+    private PartitionSettings SettingsOf(TopicImage topic) => TopicSettings.From(topic, _image, config.Current, context.Self);
 
     /// <summary>Changes one partition. A failure is reported, and does not stop the others.</summary>
     private bool TryChange(TopicPartition name, Action change)

@@ -1,5 +1,7 @@
+using LogCluster.Broker.Routing;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
@@ -10,9 +12,12 @@ namespace LogCluster.Broker.Partitions;
 internal static class TopicSettings
 {
     /// <param name="self">This node: a topic may throttle the replicas of single brokers.</param>
-    public static PartitionSettings From(TopicConfigs topic, NodeConfig node, NodeId self)
+    public static PartitionSettings From(TopicImage named, MetadataImage image, NodeConfig node, NodeId self)
     {
-        var compacts = topic.HasPolicy("compact");
+        var topic = new TopicConfigs(node, image.ConfigsOf(ConfigResource.Topic(named.Name)));
+        // The leader of an exchange deletes old records itself, and counts delays from the append.
+        var exchange = ExchangeSettings.Of(topic);
+        var compacts = exchange is null && topic.HasPolicy("compact");
         var log = new LogConfig
         {
             SegmentBytes = topic.SegmentBytes,
@@ -23,7 +28,7 @@ internal static class TopicSettings
             IndexIntervalBytes = topic.Int("index.interval.bytes"),
             RetentionMs = topic.Long("retention.ms"),
             RetentionBytes = topic.Long("retention.bytes"),
-            DeletesByRetention = topic.HasPolicy("delete"),
+            DeletesByRetention = exchange is null && topic.HasPolicy("delete"),
             Compacts = compacts,
             MinCleanableRatio = topic.Double("min.cleanable.dirty.ratio"),
             MinCompactionLagMs = topic.Long("min.compaction.lag.ms"),
@@ -41,7 +46,9 @@ internal static class TopicSettings
             Codec = codec,
             CompressionLevel = LevelOf(codec, topic),
             TimestampType =
-                topic.Text("message.timestamp.type") == "LogAppendTime" ? TimestampType.LogAppendTime : TimestampType.CreateTime,
+                exchange is not null || topic.Text("message.timestamp.type") == "LogAppendTime"
+                    ? TimestampType.LogAppendTime
+                    : TimestampType.CreateTime,
             TimestampBeforeMaxMs = topic.Long("message.timestamp.before.max.ms"),
             TimestampAfterMaxMs = topic.Long("message.timestamp.after.max.ms"),
             MessageBytesMax = topic.Int("max.message.bytes"),
@@ -50,6 +57,9 @@ internal static class TopicSettings
         };
         return new PartitionSettings(log, validation, topic.Int("min.insync.replicas"))
         {
+            Rule = exchange is null
+                ? null
+                : new InstructionReader(named.Name, exchange, named.Partitions.Count, validation.MessageBytesMax),
             ThrottledAsLeader = ReplicaThrottle.Of(topic.Text("leader.replication.throttled.replicas"), self) is { } led
                 ? ThrottledPartitions.Of(led)
                 : ThrottledPartitions.All,

@@ -16,7 +16,7 @@ namespace LogCluster.Broker.Parts;
 internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart, IDisposable
 {
     /// <summary>Longer than another broker waits for its replicas, so that its response says what happened.</summary>
-    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
+    public static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
 
     private readonly PartEnvironment _node;
     private readonly ILogger _logger;
@@ -45,7 +45,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
             _router,
             node.Probe.Queues
         );
-        var queues = new SharePartitions(node.Partitions, services);
+        var queues = new SharePartitionTable(node.Partitions, services);
         services.Metrics = node.Metrics?.Observe(queues, node.Config.Int("logcluster.metrics.groups.max"));
         Parts = new(services, coordinator, queues, new(queues, node.Config.Int("group.share.max.share.sessions")));
         _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);

@@ -10,10 +10,13 @@ namespace LogCluster.Broker.Queues;
 /// </summary>
 internal sealed class GroupRate(string groupId, QueueServices node)
 {
-    /// <summary>How often a fetch without tokens looks again. The bucket holds the tokens of two such pauses.</summary>
+    /// <summary>How often a fetch without tokens looks again. </summary>
     public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
     private static readonly TimeSpan RefreshInterval = TimeSpan.FromSeconds(2);
+
+    /// <summary>A worker that polls once in this time still gets the whole rate.</summary>
+    private const double BurstSeconds = 1;
 
     private readonly Lock _lock = new();
     private double _tokens;
@@ -27,10 +30,7 @@ internal sealed class GroupRate(string groupId, QueueServices node)
         lock (_lock)
         {
             var (now, rate) = (node.Time.GetTimestamp(), recordsPerSecond * _fraction);
-            _tokens = Math.Min(
-                _tokens + (rate * node.Time.GetElapsedTime(_filledAt, now).TotalSeconds),
-                1 + (rate * 2 * Pause.TotalSeconds)
-            );
+            _tokens = Math.Min(_tokens + (rate * node.Time.GetElapsedTime(_filledAt, now).TotalSeconds), 1 + (rate * BurstSeconds));
             _filledAt = now;
             if (_refreshedAt is not { } at || node.Time.GetElapsedTime(at, now) > RefreshInterval)
             {

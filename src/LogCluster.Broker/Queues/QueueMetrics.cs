@@ -1,24 +1,21 @@
-using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using LogCluster.Broker.Delivery;
+using LogCluster.Broker.Runtime;
 
 namespace LogCluster.Broker.Queues;
 
 /// <summary>The metrics of the share partitions that this node leads. Thread-safe.</summary>
 internal sealed class QueueMetrics
 {
-    private const string OtherGroups = "(other)";
-
-    private readonly ConcurrentDictionary<string, bool> _labelled = new(StringComparer.Ordinal);
-    private readonly int _groupsMax;
+    private readonly BoundedLabel _label;
     private readonly Counter<long> _accepted;
     private readonly Counter<long> _dead;
     private readonly Counter<long> _lost;
 
     /// <param name="groupsMax">Further groups share one label.</param>
-    public QueueMetrics(Meter meter, SharePartitions queues, int groupsMax)
+    public QueueMetrics(Meter meter, SharePartitionTable queues, int groupsMax)
     {
-        _groupsMax = groupsMax;
+        _label = new("group", groupsMax);
         _accepted = meter.CreateCounter<long>("logcluster.queue.accepted", null, "Records that the members of a share group accepted.");
         _dead = meter.CreateCounter<long>(
             "logcluster.queue.dead",
@@ -44,18 +41,18 @@ internal sealed class QueueMetrics
         );
     }
 
-    public void Accepted(string group, int count) => _accepted.Add(count, LabelOf(group));
+    public void Accepted(string group, int count) => _accepted.Add(count, _label.Of(group));
 
     public void Dead(string group, DeathReason reason, bool hasDeadLetter) =>
-        _dead.Add(1, LabelOf(group), new("reason", reason.ToString()), new("result", hasDeadLetter ? "DeadLetter" : "Dropped"));
+        _dead.Add(1, _label.Of(group), new("reason", reason.ToString()), new("result", hasDeadLetter ? "DeadLetter" : "Dropped"));
 
-    public void Lost(string group, LossReason reason, long count) => _lost.Add(count, LabelOf(group), new("reason", reason.ToString()));
+    public void Lost(string group, LossReason reason, long count) => _lost.Add(count, _label.Of(group), new("reason", reason.ToString()));
 
-    private IEnumerable<IGrouping<KeyValuePair<string, object?>, QueueFigures>> ByGroup(SharePartitions queues) =>
+    private IEnumerable<IGrouping<KeyValuePair<string, object?>, QueueFigures>> ByGroup(SharePartitionTable queues) =>
         from queue in queues.All
         let figures = queue.Measure()
         where figures is not null
-        group figures by LabelOf(queue.Key.GroupId);
+        group figures by _label.Of(queue.Key.GroupId);
 
     private static Measurement<long>[] ByState(IGrouping<KeyValuePair<string, object?>, QueueFigures> group) =>
         [
@@ -64,11 +61,4 @@ internal sealed class QueueMetrics
             new(group.Sum(one => one.Waiting), group.Key, new("state", "waiting")),
             new(group.Sum(one => one.Dead), group.Key, new("state", "dead")),
         ];
-
-    private KeyValuePair<string, object?> LabelOf(string group)
-    {
-        if (!_labelled.ContainsKey(group) && _labelled.Count < _groupsMax)
-            _labelled[group] = true;
-        return new("group", _labelled.ContainsKey(group) ? group : OtherGroups);
-    }
 }

@@ -1,4 +1,3 @@
-using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
@@ -8,7 +7,12 @@ namespace LogCluster.Broker.Queues;
 
 /// <summary>The parts of a node that serve share groups, for its handlers and reports. Thread-safe.</summary>
 /// <param name="Coordinator">The states that this node stores.</param>
-internal sealed record Queueing(QueueServices Services, ShareCoordinator Coordinator, SharePartitions Partitions, ShareSessions Sessions)
+internal sealed record Queueing(
+    QueueServices Services,
+    ShareCoordinator Coordinator,
+    SharePartitionTable Partitions,
+    ShareSessions Sessions
+)
 {
     public ShareGroupService Groups => Services.Groups;
 

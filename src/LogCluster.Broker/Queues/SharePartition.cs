@@ -38,15 +38,18 @@ internal sealed class SharePartition(QueueGroup group, Partition partition, Queu
     private QueueNotes.Shipment? _pending;
     private long _writeCount;
     private long _verifyAtMs;
-    private bool _hasWaiters;
+    private bool _hasWaitingFetches;
 
     public ShareKey Key { get; } = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
 
     public QueueGroup Group => group;
 
+    /// <summary>Why its dead letters wait; empty if they do not.</summary>
+    public string Obstacle { get; set; } = "";
+
     public Partition Source => partition;
 
-    public QueueLog Log { get; } = new(partition);
+    public QueueLogReader Log { get; } = new(partition);
 
     /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
     public OffsetMonitor Offers { get; } = new(node.Time);
@@ -59,16 +62,16 @@ internal sealed class SharePartition(QueueGroup group, Partition partition, Queu
     public async Task RunAsync()
     {
         var error = await LoadAsync();
-        var (letters, shipping) = (new DeadLetters(this, _pending, node), Task.CompletedTask);
-        while (error == ErrorCode.None && !IsClosed && group.Settings.Scan == _window!.Settings.Scan)
+        var (letters, shipping) = (new DeadLetterWriter(this, _pending, node), Task.CompletedTask);
+        while (error == ErrorCode.None && !IsClosed && !Use(MustReload))
         {
             var wakes = _wakes.Current;
-            var (change, dueMs, hasDying) = Use(window =>
-                (NextChange(window), window.NextDueMs, window.Dying.Count > 0 || _pending is not null)
+            var (change, dueMs, hasArchiving) = Use(window =>
+                (NextChange(window), window.NextDueMs, window.Archiving.Count > 0 || _pending is not null)
             );
             if (change is not null)
                 error = await WriteAsync(change);
-            if (hasDying && shipping.IsCompleted && error == ErrorCode.None)
+            if (hasArchiving && shipping.IsCompleted && error == ErrorCode.None)
             {
                 await shipping;
                 shipping = letters.ShipAllAsync();
@@ -100,11 +103,11 @@ internal sealed class SharePartition(QueueGroup group, Partition partition, Queu
                 var endOffset = window.EndOffset;
                 return (
                     Fill(window, Math.Min(limits.Records, window.Settings.LocksMax)),
-                    window.Acquire(memberId, limits),
+                    IsOutdated(window) ? null : window.Acquire(memberId, limits),
                     window.EndOffset > endOffset
                 );
             });
-            _hasWaiters |= taken is null;
+            _hasWaitingFetches |= taken is null;
             // The loop stores the skipped records, and wakes this fetch if there are more.
             if (taken is null && hasMoved)
                 Wake();
@@ -120,19 +123,19 @@ internal sealed class SharePartition(QueueGroup group, Partition partition, Queu
 
     public void ReleaseAll(string memberId) => Change(window => window.ReleaseAll(memberId));
 
-    /// <summary>Checks that nobody has reset or deleted the state, which may happen while the group has no member.</summary>
+    /// <summary>Checks that the state was not reset or deleted, which may happen while the group has no member.</summary>
     public void Verify() => Change(_ => _verifyAtMs = 0);
 
-    /// <summary>The first dying records, by offset.</summary>
+    /// <summary>The first dead records, by offset.</summary>
     public List<QueueNotes.Letter> NextLetters(int countMax) =>
-        Use(window => window.Dying.Take(countMax).Select(record => record.ToLetter()).ToList())!;
+        Use(window => window.Archiving.Take(countMax).Select(record => record.ToLetter()).ToList())!;
 
     /// <summary>Sets the shipment that is on its way, and archives the records of the last one, in one write.</summary>
     public void SetPending(QueueNotes.Shipment? pending, List<QueueNotes.Letter> buried, bool haveDeadLetters = true) =>
         Change(window =>
         {
             _pending = pending;
-            buried.ForEach(letter => window.Bury(letter, haveDeadLetters));
+            buried.ForEach(letter => window.CompleteArchiving(letter, haveDeadLetters));
         });
 
     /// <summary>Completes when all changes so far are stored. After an error they may or may not be.</summary>
@@ -180,6 +183,7 @@ internal sealed class SharePartition(QueueGroup group, Partition partition, Queu
             group.OnLost(LossReason.Truncation, missing);
         lock (_lock)
         {
+            // No window has a negative count of dead records, which forces a first write.
             // Skips one serial number, because the last write of the predecessor may still be on its way.
             (_window, _written) = (
                 window,
@@ -204,11 +208,13 @@ internal sealed class SharePartition(QueueGroup group, Partition partition, Queu
 
     private ShareState? NextChange(DeliveryWindow window)
     {
-        // Finds expired and dying records, and the age of the oldest, without any fetch.
+        // Finds expired and dead records, and the age of the oldest, without any fetch.
         _ = Fill(window, window.HasStoredAhead ? int.MaxValue : 1);
         var last = _written.Notes!;
+        var obstacle = window.Archiving.Count > 0 ? Obstacle : "";
         var isSame =
             !window.HasChanges
+            && last.Obstacle == obstacle
             && (last.Acquired, last.Waiting, last.Dead, last.Pending)
                 == (window.AcquiredCount, window.WaitingCount, window.DeadCount, _pending);
         if (isSame && NowMs < _verifyAtMs)
@@ -226,6 +232,7 @@ internal sealed class SharePartition(QueueGroup group, Partition partition, Queu
                 Waiting = window.WaitingCount,
                 Dead = window.DeadCount,
                 Pending = _pending,
+                Obstacle = obstacle,
             },
         };
     }
@@ -261,6 +268,12 @@ internal sealed class SharePartition(QueueGroup group, Partition partition, Queu
         }
     }
 
+    /// <summary>The group has other settings for the records that enter the window.</summary>
+    private bool IsOutdated(DeliveryWindow window) => group.Settings.Scan != window.Settings.Scan;
+
+    /// <summary>Locks are not stored, so they must have ended first.</summary>
+    private bool MustReload(DeliveryWindow window) => IsOutdated(window) && window is { AcquiredCount: 0, HasChanges: false };
+
     private bool CanScan(DeliveryWindow window) => window.HasRoom && window.EndOffset < Log.EndFor(window.Settings.Scan);
 
     private void Advance(DeliveryWindow window) => window.Advance(NowMs, node.Runtime.NowMs, partition.Log.LogStartOffset);
@@ -272,13 +285,14 @@ internal sealed class SharePartition(QueueGroup group, Partition partition, Queu
         {
             if (_window is not { } window)
                 return default;
-            if (group.Settings is var settings && settings.Scan == window.Settings.Scan)
-                window.Settings = settings;
+            // An outdated window waits for its locks to end, so a renewal would stall all other workers.
+            var settings = group.Settings;
+            window.Settings = settings.Scan == window.Settings.Scan ? settings : window.Settings with { AllowsRenewal = false };
             Advance(window);
             var result = use(window);
-            if (_hasWaiters && window.AvailableCount > 0 && window.AcquiredCount < window.Settings.LocksMax)
+            if (_hasWaitingFetches && window.AvailableCount > 0 && window.AcquiredCount < window.Settings.LocksMax)
             {
-                _hasWaiters = false;
+                _hasWaitingFetches = false;
                 Offers.Advance(Offers.Current + 1);
             }
             return result;

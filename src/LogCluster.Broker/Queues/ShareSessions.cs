@@ -4,7 +4,7 @@ using LogCluster.Networking;
 namespace LogCluster.Broker.Queues;
 
 /// <summary>The share sessions of a broker (KIP-932). A session ends with its last request or its connection. Thread-safe.</summary>
-internal sealed class ShareSessions(SharePartitions queues, int sessionsMax)
+internal sealed class ShareSessions(SharePartitionTable queues, int sessionsMax)
 {
     public const int OpenEpoch = 0;
     public const int CloseEpoch = -1;

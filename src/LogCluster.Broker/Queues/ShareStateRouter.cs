@@ -82,7 +82,7 @@ internal sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter rout
                     result.ErrorCode,
                     new ShareState(result.StateEpoch, leaderEpoch, result.StartOffset, -1)
                     {
-                        Notes = QueueNotesCodec.Read(result.Notes),
+                        Notes = VersionPrefix.Decode<QueueNotes>(result.Notes),
                         Ranges = result.StateBatches.ConvertAll(batch => new StateRange(
                             batch.FirstOffset,
                             batch.LastOffset,
@@ -129,7 +129,7 @@ internal sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter rout
                     result.ErrorCode,
                     new ShareState(result.StateEpoch, result.LeaderEpoch, result.StartOffset, result.DeliveryCompleteCount)
                     {
-                        Notes = QueueNotesCodec.Read(result.Notes),
+                        Notes = VersionPrefix.Decode<QueueNotes>(result.Notes),
                     }
                 );
             },
@@ -163,7 +163,7 @@ internal sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter rout
             LeaderEpoch = change.LeaderEpoch,
             StartOffset = change.StartOffset,
             DeliveryCompleteCount = change.DoneCount,
-            Notes = QueueNotesCodec.Write(change.Notes),
+            Notes = VersionPrefix.Encode(change.Notes),
             StateBatches =
             [
                 .. change.Ranges.Select(range => new WriteShareGroupStateRequest.StateBatch

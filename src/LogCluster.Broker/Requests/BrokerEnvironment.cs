@@ -1,6 +1,7 @@
 using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Coordination;
+using LogCluster.Broker.Exchanges;
 using LogCluster.Broker.Logging;
 using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Partitions;
@@ -67,6 +68,8 @@ internal sealed record BrokerEnvironment
     public required GroupCoordinator Groups { get; init; }
 
     public required Queueing Queues { get; init; }
+
+    public required ExchangeTable Exchanges { get; init; }
 
     public required TransactionCoordinator Transactions { get; init; }
 

@@ -20,6 +20,7 @@ internal static class NodeClientIds
         "group-lag-",
         "share-state-",
         "queues-",
+        "exchanges-",
         "stop check-",
     ];
 

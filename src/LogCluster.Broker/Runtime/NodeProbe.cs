@@ -46,4 +46,7 @@ internal sealed record NodeProbe
 
     /// <summary>Replaces the rules of share partitions.</summary>
     public QueueRules Queues { get; init; } = QueueRules.Right;
+
+    /// <summary>Replaces the rules of exchanges.</summary>
+    public ExchangeRules Exchanges { get; init; } = ExchangeRules.Right;
 }

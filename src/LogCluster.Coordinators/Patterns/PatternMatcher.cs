@@ -7,7 +7,9 @@ namespace LogCluster.Coordinators.Patterns;
 internal sealed class PatternMatcher
 {
     /// <summary>Limits how deep the parser and the builder recurse.</summary>
-    private const int LengthMax = 1_000;
+    private const int OperatorsMax = 1_000;
+
+    private const int LengthMax = 10_000;
 
     /// <summary>Checking a word boundary takes about as long as three other steps.</summary>
     private const int AnchorSteps = 3;
@@ -25,8 +27,10 @@ internal sealed class PatternMatcher
     /// <param name="stepsMax">The step limit, shared by all calls of <see cref="Matches"/>.</param>
     public PatternMatcher(string pattern, long stepsMax)
     {
-        if (pattern.Length > LengthMax)
-            throw new FormatException("The pattern is too long.");
+        if (pattern.Length > LengthMax || pattern.Count(letter => letter is '(' or '|' or '*' or '+' or '?' or '{') > OperatorsMax)
+            throw new FormatException(
+                $"The pattern has more than {LengthMax} characters, or {OperatorsMax} groups, alternatives and repetitions."
+            );
         var build = new PatternParser(pattern).Parse();
         _start = build(_accepting);
         _stepsLeft = stepsMax;

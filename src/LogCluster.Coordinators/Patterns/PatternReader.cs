@@ -9,7 +9,8 @@ internal sealed class PatternReader(string pattern)
 
     public ReadOnlySpan<char> Rest => pattern.AsSpan(_position);
 
-    public FormatException Invalid() => new($"The pattern has a syntax error near character {_position}. RE2 has no lookaround and no backreferences.");
+    public FormatException Invalid() =>
+        new($"The pattern has a syntax error near character {_position}. RE2 has no lookaround and no backreferences.");
 
     /// <summary>Skips the text if it comes next.</summary>
     public bool Skip(string text)

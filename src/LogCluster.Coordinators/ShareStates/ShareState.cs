@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
-using LogCluster.Replication.InSync;
 
 namespace LogCluster.Coordinators.ShareStates;
 

@@ -128,11 +128,11 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
         {
             var isIdle = _nextOffset - neededFrom <= _states.Count;
             var due = _states.Keys.Where(key => !isIdle || !Exists(key));
-            return Renew(new(due)) with { Committed = () => context.DeleteBelow(shard, neededFrom) };
+            return RewriteSnapshots(new(due)) with { Committed = () => context.DeleteBelow(shard, neededFrom) };
         });
     }
 
-    private Decision<NoReply> Renew(Queue<ShareKey> due)
+    private Decision<NoReply> RewriteSnapshots(Queue<ShareKey> due)
     {
         var records = new List<StateRecord>();
         for (var bytes = 0L; bytes < SnapshotBytesPerTurnMax && due.Count > 0; )
@@ -144,7 +144,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
             bytes += records[^1].SizeBytesMax;
         }
         if (records.Count > 0)
-            _timers.Schedule(1, () => Renew(due));
+            _timers.Schedule(1, () => RewriteSnapshots(due));
         else
             ScheduleRound();
         return new(records, default);

@@ -24,7 +24,7 @@ internal static class ShareStateRecords
                     DeliveryCompleteCount = state.DoneCount,
                     CreateTimestamp = nowMs,
                     WriteTimestamp = nowMs,
-                    Notes = QueueNotesCodec.Write(state.Notes),
+                    Notes = VersionPrefix.Encode(state.Notes),
                     StateBatches =
                     [
                         .. state.Ranges.Select(range => new ShareSnapshotValue.StateBatch
@@ -50,7 +50,7 @@ internal static class ShareStateRecords
                     LeaderEpoch = change.LeaderEpoch,
                     StartOffset = change.StartOffset,
                     DeliveryCompleteCount = change.DoneCount,
-                    Notes = QueueNotesCodec.Write(change.Notes),
+                    Notes = VersionPrefix.Encode(change.Notes),
                     StateBatches =
                     [
                         .. change.Ranges.Select(range => new ShareUpdateValue.StateBatch
@@ -91,7 +91,7 @@ internal static class ShareStateRecords
     private static ShareState StateOf(ShareSnapshotValue value) =>
         new(value.StateEpoch, value.LeaderEpoch, value.StartOffset, value.DeliveryCompleteCount)
         {
-            Notes = QueueNotesCodec.Read(value.Notes),
+            Notes = VersionPrefix.Decode<QueueNotes>(value.Notes),
             Ranges = value.StateBatches.ConvertAll(batch => new StateRange(
                 batch.FirstOffset,
                 batch.LastOffset,
@@ -103,7 +103,7 @@ internal static class ShareStateRecords
     private static ShareState ChangeOf(ShareUpdateValue value) =>
         new(StateEpoch: -1, value.LeaderEpoch, value.StartOffset, value.DeliveryCompleteCount)
         {
-            Notes = QueueNotesCodec.Read(value.Notes),
+            Notes = VersionPrefix.Decode<QueueNotes>(value.Notes),
             Ranges = value.StateBatches.ConvertAll(batch => new StateRange(
                 batch.FirstOffset,
                 batch.LastOffset,

@@ -18,6 +18,7 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
         ConfigTable
             .Of(ConfigScope.Topic)
             .Where(definition => !definition.IsInternal)
+            .Where(definition => overrides.ContainsKey(ExchangeSettings.TypeKey) || !IsOfExchange(definition.Name))
             .Concat(PortableTopicKeys.OfOtherVersions.Where(definition => overrides.ContainsKey(definition.Name)));
 
     public string? Text(string key) => Effective(key).Value;
@@ -90,10 +91,16 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
         var (least, most) = (Long("min.compaction.lag.ms"), Long("max.compaction.lag.ms"));
         if (least > most)
             return $"conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})";
+        if (!overrides.ContainsKey(ExchangeSettings.TypeKey) && overrides.Keys.FirstOrDefault(IsOfExchange) is { } stray)
+            return $"{stray} needs an exchange: a topic that was created with {ExchangeSettings.TypeKey}.";
+        if (ExchangeSettings.Of(this)?.Contradiction() is { } contradiction)
+            return contradiction;
         return Flag("remote.storage.enable")
             ? "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
             : overrides.Keys.Select(key => PortableTopicKeys.FaultOf(key, this)).FirstOrDefault(fault => fault is not null);
     }
+
+    private static bool IsOfExchange(string key) => key.StartsWith(ExchangeSettings.KeyPrefix, StringComparison.Ordinal);
 
     private static string Convert(string synonym, string value)
     {

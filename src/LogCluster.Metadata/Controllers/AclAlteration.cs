@@ -70,7 +70,7 @@ internal static class AclAlteration
                 $"The name of the cluster must be {Resource.Cluster.Name}.",
             { Name: "" } => "The name of the resource is empty.",
             _ when acl.Host.Contains('/') && AclSet.NetworkOf(acl.Host) is null =>
-                $"The host {Excerpt.Of(acl.Host)} is no network, such as 10.0.0.0/8.",
+                $"The host {Excerpt.Of(acl.Host)} is not a CIDR range such as 10.0.0.0/8.",
             _ when Principal.TryParse(acl.Principal) is null =>
                 $"The principal {Excerpt.Of(acl.Principal)} lacks a type, as in User:alice.",
             _ => null,

@@ -17,6 +17,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
 {
     private readonly List<IMetadataRecord> _records = [];
     private readonly SettingsBudget _budget = new();
+    private readonly ExchangeGraph _exchanges = new(image);
 
     public MetadataDecision<IncrementalAlterConfigsResponse> Decide(IncrementalAlterConfigsRequest request)
     {
@@ -137,7 +138,8 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
             return new Fault(ErrorCode.InvalidConfig, badValue);
         return image.FindTopic(topic) is null
             ? new Fault(ErrorCode.UnknownTopicOrPartition, $"The topic '{topic}' does not exist.")
-            : InternalTopic.Find(topic)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values);
+            : InternalTopic.Find(topic)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values)
+                ?? _exchanges.Add(topic, values);
     }
 
     /// <summary>The controller does not know the files of the brokers, so its own stands for them.</summary>

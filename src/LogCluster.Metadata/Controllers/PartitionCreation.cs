@@ -49,6 +49,11 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
             );
         }
 
+        if (state.Image.IsExchange(topic.Name))
+            return new Fault(
+                ErrorCode.InvalidPartitions,
+                "An exchange keeps its partitions, or a cancellation would no longer meet its message."
+            );
         if (topic.IsInternal)
         {
             return new Fault(

@@ -17,6 +17,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     public static readonly Fault TooManyPartitions = new(ErrorCode.PolicyViolation, "Excessively large number of partitions per request.");
 
     private readonly MetadataImage _image = state.Image;
+    private readonly ExchangeGraph _exchanges = new(state.Image);
     private readonly ControllerDefaults _defaults = state.Defaults;
     private readonly ClusterView _view = state.View;
     private readonly List<IMetadataRecord> _records = [];
@@ -64,6 +65,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, ErrorCode.InvalidConfig, badConfig);
         if (internalTopic?.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } badShape)
             return Reject(topic, badShape);
+        if (_exchanges.Add(topic.Name, OverridesOf(topic)) is { } badExchange)
+            return Reject(topic, badExchange);
         if (PlacementOf(topic, out var placement) is { } badPlacement)
             return Reject(topic, badPlacement);
         var id = Uuid.Random(random);

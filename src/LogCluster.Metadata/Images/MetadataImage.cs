@@ -67,6 +67,8 @@ public sealed record MetadataImage
 
     public ImmutableSortedDictionary<string, string> ConfigsOf(ConfigResource resource) =>
         Configs.GetValueOrDefault(resource, TopicConfigs.NoOverrides);
+
+    public bool IsExchange(string topic) => ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(ExchangeSettings.TypeKey);
 }
 
 /// <summary>A topic and its partitions by number. Immutable.</summary>

@@ -42,6 +42,12 @@ public enum ControlRecordType : short
     SnapshotFooter = 4,
     KRaftVersion = 5,
     KRaftVoters = 6,
+
+    /// <summary>LogCluster's own: a part of the state of an exchange. Consumers skip control records that they do not know.</summary>
+    StoreFragment = 10_000,
+
+    /// <summary>The last fragment of a root of that state.</summary>
+    StoreRoot = 10_001,
 }
 
 /// <summary>The record that ends a transaction in a partition (KIP-98): commit or abort, with the coordinator's epoch.</summary>

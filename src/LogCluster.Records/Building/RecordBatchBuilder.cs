@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Text;
-using LogCluster.Core;
 using LogCluster.Records.Compression;
 
 namespace LogCluster.Records;

@@ -70,6 +70,8 @@ public sealed class LeaderAppends
         using var batch = RecordBatchValidator.Validate(records, validation, AppendOrigin.Client, produceVersion, nowMs);
         if (!batch.IsValid)
             return Refuse(batch.Error, batch.Message) with { RecordErrors = batch.RecordErrors };
+        if (_partition.Settings.Rule is { } rule && Check(rule, batch) is { } broken)
+            return Refuse(ErrorCode.InvalidRecord, broken.Message) with { RecordErrors = [broken] };
         try
         {
             return AppendValidated(batch, leader.Epoch, validation, nowMs, verified);
@@ -79,6 +81,12 @@ public sealed class LeaderAppends
             return ProduceResult.Refused(ErrorCode.KafkaStorageError, e.Message);
         }
     }
+
+    /// <summary>The retry of a batch that the log has must succeed, even if the rule has changed.</summary>
+    private RecordError? Check(IRecordRule rule, in ValidatedBatch batch) =>
+        !IsDuplicate(batch.Header) && RecordBatchView.TryRead(batch.Bytes.Span, out var view) == BatchReadStatus.Complete
+            ? rule.Check(view)
+            : null;
 
     private ProduceResult AppendValidated(
         in ValidatedBatch batch,

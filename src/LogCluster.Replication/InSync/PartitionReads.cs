@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Records;
 using LogCluster.Storage;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Segments;
@@ -251,6 +252,13 @@ public readonly record struct PartitionRead(
 
     /// <summary>The reader may see more records than the slice has: it ends at the limit of bytes, or with its segment.</summary>
     public bool HasMore { get; init; }
+
+    /// <summary>For a batch of a read with read_committed.</summary>
+    public bool IsAborted(RecordBatchHeader batch) =>
+        batch.IsTransactional
+        && AbortedTransactions?.Any(one =>
+            one.ProducerId == batch.ProducerId && one.FirstOffset <= batch.LastOffset && batch.BaseOffset <= one.LastOffset
+        ) == true;
 
     public int LengthBytes => Slice?.Length ?? 0;
 

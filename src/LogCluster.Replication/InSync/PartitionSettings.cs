@@ -13,7 +13,17 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary><c>follower.replication.throttled.replicas</c> of this node.</summary>
     public ThrottledPartitions ThrottledAsFollower { get; init; } = ThrottledPartitions.None;
 
+    /// <summary>Null on ordinary topics, which take every valid batch.</summary>
+    public IRecordRule? Rule { get; init; }
+
     public static PartitionSettings Default { get; } = new(LogConfig.Default, BatchValidationOptions.Default, 1);
+}
+
+/// <summary>A further condition for the records of producers. Thread-safe.</summary>
+public interface IRecordRule
+{
+    /// <summary>The first record that refuses the batch with INVALID_RECORD; null if there is none.</summary>
+    RecordError? Check(in RecordBatchView batch);
 }
 
 /// <summary>The partitions of a topic whose replication this node throttles (KIP-73). Immutable, compared by value.</summary>

@@ -116,6 +116,21 @@ public sealed class KeyEffectTests
         ),
         ("LogCluster.Broker.Tests/Effects/TuningKeyTests.cs", ["group.consumer.regex.refresh.interval.ms"]),
         (
+            "LogCluster.Broker.Tests/Exchanges/ExchangeTests.cs",
+            [
+                "exchange.alternate.topic",
+                "exchange.bindings",
+                "exchange.check.attempts",
+                "exchange.check.interval.ms",
+                "exchange.check.topic",
+                "exchange.deadletter.topic",
+                "exchange.deduplication.window.ms",
+                "exchange.delay.ms",
+                "exchange.id.header",
+                "exchange.type",
+            ]
+        ),
+        (
             "LogCluster.Broker.Tests/Queues/QueueTests.cs",
             [
                 "errors.deadletterqueue.auto.create.topics.enable",

@@ -111,6 +111,7 @@ public sealed class QueueTests : IDisposable
         _node.Produce(Worker.Topic, Enumerable.Repeat(new TextRecord("", "brief", ("x-ttl-ms", "1")), 2));
         var a = new Worker(_node);
         Assert.Single(a.Fetch(1));
+        a.Send(Accept, 0);
         Set(("share.record.ttl.header.enable", "true"));
         _node.Wait(2);
         Assert.Empty(a.Fetch());
@@ -181,6 +182,8 @@ public sealed class QueueTests : IDisposable
         for (var endMs = _node.NowMs + 10_000; _node.NowMs < endMs; )
             count += a.Fetch().Length;
         Assert.InRange(count, 950, 1_015);
+        _node.Wait(1);
+        Assert.InRange(a.Fetch().Length, 100, 101);
     }
 
     [Fact]
@@ -350,6 +353,50 @@ public sealed class QueueTests : IDisposable
             );
             Assert.Equal(ErrorCode.CoordinatorNotAvailable, response.Results[0].Partitions[0].ErrorCode);
         });
+    }
+
+    [Fact]
+    public void The_last_attempt_takes_no_record_of_another_partition_with_it()
+    {
+        Set(("share.delivery.count.limit", "2"));
+        _node.Call(
+            new CreatePartitionsRequest
+            {
+                Topics =
+                [
+                    new()
+                    {
+                        Name = Worker.Topic,
+                        Count = 2,
+                        Assignments = null,
+                    },
+                ],
+            },
+            version: 3
+        );
+        Put("poison");
+        _node.Use(connection => connection.ProduceAsync(Worker.Topic, Batches.Of("good"), partition: 1));
+        var a = new Worker(_node);
+        a.Request(9);
+        a.Request(9);
+        _node.Wait(31);
+        Assert.Single(a.Request(9).Responses[0].Partitions, data => data.AcquiredRecords.Count > 0);
+    }
+
+    [Fact]
+    public void Changed_settings_keep_the_locks_that_run()
+    {
+        Put("x", "y");
+        var a = new Worker(_node);
+        a.Fetch(1);
+        Set(("share.record.lock.duration.ms", "15000"));
+        a.Fetch(1);
+        Set(("share.record.ttl.ms", "86400000"));
+        _node.Wait(16);
+        Assert.Equal(ErrorCode.InvalidRecordState, a.Try(Accept, 1));
+        Assert.Equal(ErrorCode.InvalidRecordState, a.Try(Renew, 0));
+        a.Send(Accept, 0);
+        Assert.Equal(["y#2"], a.Fetch());
     }
 
     public void Dispose() => _node.Dispose();

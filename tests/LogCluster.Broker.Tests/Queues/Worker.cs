@@ -1,5 +1,4 @@
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Queues;
@@ -15,6 +14,7 @@ internal sealed class Worker
     private readonly MessageBroker _node;
     private readonly string _name;
     private readonly Uuid _topicId;
+    private readonly List<int> _partitions;
     private int _epoch;
 
     public Worker(MessageBroker node, string name = "a")
@@ -22,7 +22,8 @@ internal sealed class Worker
         (_node, _name) = (node, name);
         node.Broker.Run(connection => connection.FindCoordinatorAsync(Group));
         node.Wait(1);
-        _topicId = Assert.Single(Heartbeat(epoch: 0).Assignment!.TopicPartitions).TopicId;
+        var assigned = Assert.Single(Heartbeat(epoch: 0).Assignment!.TopicPartitions);
+        (_topicId, _partitions) = (assigned.TopicId, assigned.Partitions);
     }
 
     public ShareFetchResponse Request(int recordsMax) =>
@@ -35,7 +36,14 @@ internal sealed class Worker
                 MaxWaitMs = 200,
                 MaxRecords = recordsMax,
                 ShareAcquireMode = 1,
-                Topics = [new() { TopicId = _topicId, Partitions = [new()] }],
+                Topics =
+                [
+                    new()
+                    {
+                        TopicId = _topicId,
+                        Partitions = _partitions.ConvertAll(index => new ShareFetchRequest.FetchPartition { PartitionIndex = index }),
+                    },
+                ],
             },
             version: 2
         );

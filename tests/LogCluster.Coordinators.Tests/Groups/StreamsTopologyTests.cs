@@ -51,6 +51,8 @@ public sealed class StreamsTopologyTests
             parts => parts[0].SourceTopics = ["no name"],
             parts => parts[0].SourceTopics = [],
             parts => parts[0].SubtopologyId = "1",
+            parts => parts[1].SourceTopics = parts[0].SourceTopics,
+            parts => parts[1].RepartitionSourceTopics[0].Partitions = -5,
             parts => parts[0].CopartitionGroups = [new() { SourceTopics = [1] }],
             parts => parts[1].StateChangelogTopics[0].Partitions = 1,
             parts => (parts[0].RepartitionSinkTopics, parts[1].RepartitionSinkTopics) = ([], ["shuffle"]),

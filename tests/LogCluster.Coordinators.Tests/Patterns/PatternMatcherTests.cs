@@ -69,7 +69,8 @@ public sealed class PatternMatcherTests
     [Fact]
     public void The_deepest_pattern_fits_the_stack()
     {
-        Assert.True(Matcher($"{new string('(', 499)}a{new string(')', 499)}").Matches("a"));
+        Assert.True(Matcher($"{new string('(', 1_000)}a{new string(')', 1_000)}").Matches("a"));
+        Assert.True(Matcher(string.Join('|', Enumerable.Range(0, 400).Select(number => $"topic-name-{number}"))).Matches("topic-name-399"));
         Assert.True(Matcher(new string('|', 1_000)).Matches(""));
         Assert.Throws<FormatException>(() => Matcher(new string('(', 1_000)));
     }

@@ -23,7 +23,18 @@ public sealed class GoldenTests
     public void Every_version_of_every_schema_has_a_vector()
     {
         var vectors = Vectors().Select(vector => (vector.Schema, vector.Version)).ToHashSet();
-        foreach (var type in MessageType.All)
+        // Kafka cannot write these.
+        Type[] own =
+        [
+            typeof(ExchangeState),
+            typeof(ExchangeMessage),
+            typeof(ExchangeReport),
+            typeof(StoreRoot),
+            typeof(StoreIndex),
+            typeof(StorePage),
+            typeof(QueueNotes),
+        ];
+        foreach (var type in MessageType.All.ExceptBy(own, type => type.Class))
         {
             for (var version = type.LowestVersion; version <= type.HighestVersion; version++)
                 Assert.Contains((type.Class.Name, version), vectors);

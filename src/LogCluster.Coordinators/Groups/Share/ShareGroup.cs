@@ -22,7 +22,7 @@ internal sealed class ShareGroup(string id) : ModernGroup<ShareMember, ValueSet<
 
     public override IEnumerable<string> Topics => _topics.Items;
 
-    public SharedPartitions Partitions { get; private set; } = SharedPartitions.None;
+    public StatePartitions Partitions { get; private set; } = StatePartitions.None;
 
     public ShareStateChanges Changes { get; } = new();
 
@@ -76,7 +76,7 @@ internal sealed class ShareGroup(string id) : ModernGroup<ShareMember, ValueSet<
                 SetTarget(memberId, value is ShareGroupTargetAssignmentMemberValue partitions ? ShareRecords.Read(partitions) : null);
                 break;
             case (ShareGroupStatePartitionMetadataKey, _):
-                Partitions = value is ShareGroupStatePartitionMetadataValue shared ? ShareRecords.Read(shared) : SharedPartitions.None;
+                Partitions = value is ShareGroupStatePartitionMetadataValue shared ? ShareRecords.Read(shared) : StatePartitions.None;
                 break;
         }
     }
@@ -98,13 +98,13 @@ internal sealed record ShareMember : ModernMember
 /// <summary>The partitions for which a share group has state in <c>__share_group_state</c>. Immutable.</summary>
 /// <param name="Initializing">Their state may or may not exist yet. Members get only initialized partitions.</param>
 /// <param name="Deleting">The topics whose state is being deleted.</param>
-internal sealed record SharedPartitions(
+internal sealed record StatePartitions(
     ValueSet<TopicIdPartition> Initializing,
     ValueSet<TopicIdPartition> Initialized,
     ValueSet<Uuid> Deleting
 )
 {
-    public static readonly SharedPartitions None = new(new([]), new([]), new([]));
+    public static readonly StatePartitions None = new(new([]), new([]), new([]));
 
     public IEnumerable<Uuid> TopicIds => Initializing.Concat(Initialized).Select(partition => partition.TopicId).Union(Deleting);
 }

@@ -54,7 +54,7 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
     public Task<(ErrorCode Error, IReadOnlyCollection<TopicIdPartition> Partitions)> PartitionsOfAsync(string groupId) =>
         coordinator.RunAsync<(ErrorCode, IReadOnlyCollection<TopicIdPartition>)>(
             groupId,
-            (group, _) => (ErrorCode.None, ((group as ShareGroup)?.Partitions ?? SharedPartitions.None).Initialized),
+            (group, _) => (ErrorCode.None, ((group as ShareGroup)?.Partitions ?? StatePartitions.None).Initialized),
             error => (error, [])
         );
 

@@ -56,7 +56,7 @@ internal sealed class ShareRecords(string groupId) : IModernRecords<ShareMember,
         );
 
     /// <summary>Leaves out deleted topics, whose states their coordinators remove.</summary>
-    public StateRecord Partitions(SharedPartitions shared, MetadataImage image)
+    public StateRecord Partitions(StatePartitions shared, MetadataImage image)
     {
         var names = image.TopicNamesById;
         return GroupRecords.Of(
@@ -107,7 +107,7 @@ internal sealed class ShareRecords(string groupId) : IModernRecords<ShareMember,
     public static ValueSet<TopicIdPartition> Read(ShareGroupTargetAssignmentMemberValue value) =>
         new(value.TopicPartitions.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions)));
 
-    public static SharedPartitions Read(ShareGroupStatePartitionMetadataValue value) =>
+    public static StatePartitions Read(ShareGroupStatePartitionMetadataValue value) =>
         new(Read(value.InitializingTopics), Read(value.InitializedTopics), new(value.DeletingTopics.Select(topic => topic.TopicId)));
 
     private static ValueSet<TopicIdPartition> Read(List<ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo> topics) =>

@@ -19,8 +19,8 @@ internal sealed class ShareStateChanges
     private StateChange? _running;
     private long _leaseEndMs;
 
-    /// <summary>The last time at which nothing was missing.</summary>
-    private (int Epoch, SharedPartitions? Partitions) _complete;
+    /// <summary>The group epoch and partitions at the last check that found no missing state.</summary>
+    private (int Epoch, StatePartitions? Partitions) _complete;
 
     public bool IsBusy(GroupDecisionBuilder decision) => _running is not null && decision.Timers.ElapsedMs < _leaseEndMs;
 
@@ -53,7 +53,7 @@ internal sealed class ShareStateChanges
     {
         var (initializing, initialized, deleting) = group.Partitions;
         deleting = deleting.Union(new(deletedTopics));
-        var intent = new SharedPartitions(
+        var intent = new StatePartitions(
             new(initializing.Where(Stays).Concat(startOffsets.Keys.Except(initialized))),
             new(initialized.Where(Stays)),
             deleting

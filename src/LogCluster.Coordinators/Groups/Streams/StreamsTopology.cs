@@ -62,6 +62,16 @@ internal sealed class StreamsTopology(StreamsGroupTopologyValue value)
             if (TopicImage.IsNameOfInternal(topic) || TopicNames.FaultOf(topic) is not null)
                 yield return $"A topology cannot use a topic with the name {Excerpt.Of(topic)}.";
         }
+        // Otherwise a small request could ask for a million tasks.
+        foreach (
+            var (topic, _) in _inputs
+                .SelectMany(topics => topics)
+                .CountBy(topic => topic, StringComparer.Ordinal)
+                .Where(readers => readers.Value > 1)
+        )
+            yield return $"Only one subtopology may read topic {topic}.";
+        foreach (var topic in InternalTopics.Where(topic => topic.Partitions < 0))
+            yield return $"Topic {topic.Name} cannot have {topic.Partitions} partitions.";
         if (_inputs.Count < Value.Subtopologies.Count)
             yield return "Each subtopology needs an id of its own and a source topic.";
         foreach (var part in Value.Subtopologies)

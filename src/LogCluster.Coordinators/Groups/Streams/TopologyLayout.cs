@@ -114,7 +114,8 @@ internal sealed class TopologyLayout
             if (rigid.Exists(topic => PartitionCountOf(topic) != count))
                 return new(
                     StreamsStatusCode.IncorrectlyPartitionedTopics,
-                    $"Topics {Excerpt.OfNames(rigid.ConvertAll(topic => $"{topic} ({PartitionCountOf(topic)})"))} are joined, so they need the same number of partitions."
+                    $"Topics {Excerpt.OfNames(rigid.ConvertAll(topic => $"{topic} ({PartitionCountOf(topic)})"))} are joined, "
+                        + "so they need the same number of partitions."
                 );
             foreach (var topic in byRigidity[false])
                 _counts[topic] = count;

@@ -4,7 +4,8 @@ namespace LogCluster.Storage;
 /// Reads the batches of a log one by one and checks their checksums, for readers within this process. Not thread-safe, but the log may grow
 /// meanwhile. Disposing returns the buffer.
 /// </summary>
-public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = long.MaxValue) : IDisposable
+/// <param name="bytesMax">Limits each read, for a caller that wants only a batch or two.</param>
+public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = long.MaxValue, int bytesMax = int.MaxValue) : IDisposable
 {
     /// <summary>The size of one read, unless the next batch is larger.</summary>
     private static int ChunkBytes => Knob.Of(1 << 20);
@@ -58,7 +59,7 @@ public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = l
 
     private bool Fill()
     {
-        var read = log.Read(NextOffset, ChunkBytes, upToOffset);
+        var read = log.Read(NextOffset, Math.Min(ChunkBytes, bytesMax), upToOffset);
         Error = read.Error;
         using var slice = read.Slice;
         if (slice is null)

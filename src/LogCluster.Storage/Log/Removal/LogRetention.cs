@@ -46,6 +46,17 @@ public sealed class LogRetention
         }
     }
 
+    /// <summary>Where the log would start after one step of retention by time and size, for an owner that decides itself.</summary>
+    public long FirstRetainedOffset(long highWatermark, long nowMs)
+    {
+        lock (_log.Sync)
+        {
+            _log.CheckUsable();
+            var count = RetentionPolicy.CountDeletable(_log.View, _log.Config with { DeletesByRetention = true }, highWatermark, nowMs);
+            return count == 0 ? _log.View.LogStartOffset : _log.View.EndOffsetOf(count - 1);
+        }
+    }
+
     private int DeleteSomeOldSegments(long highWatermark, long nowMs)
     {
         lock (_log.Sync)

@@ -13,7 +13,7 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Broker.Queues;
 
 /// <summary>Reads the log of a partition for a share group: to fill its window, and to deliver records. Thread-safe.</summary>
-internal sealed class QueueLog(Partition partition)
+internal sealed class QueueLogReader(Partition partition)
 {
     private static int ScanBytes => Knob.Of(128 << 10);
 
@@ -56,19 +56,13 @@ internal sealed class QueueLog(Partition partition)
                 return partition.HasOtherInSync ? ErrorCode.KafkaStorageError : ErrorCode.CorruptMessage;
             }
             window.SkipTo(header.BaseOffset, LossReason.Compaction);
-            if (header.IsControl || IsAborted(header, read.AbortedTransactions))
+            if (header.IsControl || read.IsAborted(header))
                 window.SkipTo(header.NextOffset, loss: null);
             else
                 Admit(batch, window);
         }
         return ErrorCode.None;
     }
-
-    private static bool IsAborted(RecordBatchHeader batch, IReadOnlyList<AbortedTransaction>? aborted) =>
-        batch.IsTransactional
-        && aborted?.Any(one =>
-            one.ProducerId == batch.ProducerId && one.FirstOffset <= batch.LastOffset && batch.BaseOffset <= one.LastOffset
-        ) == true;
 
     /// <summary>Looks into a batch only if the group needs its keys or times, or compaction has removed records from it.</summary>
     private static void Admit(in RecordBatchView batch, DeliveryWindow window)
@@ -100,7 +94,7 @@ internal sealed class QueueLog(Partition partition)
             window.Admit(new(window.EndOffset, source));
     }
 
-    /// <summary>A header can only shorten the time of the group. One that is no number counts for nothing.</summary>
+    /// <summary>A header can only shorten the time of the group. The broker ignores one that is not a number.</summary>
     private static long ExpiryOf(in RecordView record, long ttlMs)
     {
         foreach (var header in record.Headers)
@@ -115,12 +109,13 @@ internal sealed class QueueLog(Partition partition)
     }
 
     /// <summary>
-    /// The batches of acquired records, which the caller then owns; null if one cannot be read. A member takes a missing record for a gap,
-    /// so a part would lose records.
+    /// The batches of acquired records, which the caller then owns; all or none, because a member acknowledges missing records as gaps,
+    /// which archives them.
     /// </summary>
     public RecordData? Read(Acquisition acquisition)
     {
         var slices = new List<LogSlice>();
+
         try
         {
             foreach (var (first, end) in RunsOf(acquisition))
@@ -181,7 +176,7 @@ internal sealed class QueueLog(Partition partition)
     /// <param name="bytesMax">A larger record is null, too.</param>
     public IEnumerable<OutgoingRecord?> Copy(IReadOnlyList<long> offsets, int bytesMax)
     {
-        var copies = new Dictionary<long, OutgoingRecord>();
+        var copies = new Dictionary<long, OutgoingRecord?>();
         foreach (var offset in offsets)
         {
             if (!copies.ContainsKey(offset))
@@ -190,26 +185,32 @@ internal sealed class QueueLog(Partition partition)
         }
     }
 
-    private Dictionary<long, OutgoingRecord> CopyFromBatch(long offset, HashSet<long> wanted, int bytesMax)
+    private Dictionary<long, OutgoingRecord?> CopyFromBatch(long offset, HashSet<long> wanted, int bytesMax)
     {
-        var copies = new Dictionary<long, OutgoingRecord>();
-        var read = partition.Log.ReadChecked(offset, 1);
-        using var slice = read.Slice;
-        if (slice is null)
-            return read.Error == ErrorCode.KafkaStorageError
-                ? throw new IOException($"{partition.TopicPartition} cannot be read.")
-                : copies;
-        using var bytes = new PooledBuffer(slice.Length);
-        slice.CopyTo(0, bytes.Span);
-        Invariant.Check(RecordBatchView.TryRead(bytes.Span, out var batch) == BatchReadStatus.Complete);
-        using var records = new RecordReader(batch);
+        var copies = new Dictionary<long, OutgoingRecord?>();
+        var room = bytesMax;
+        // The cursor checks the batch again, or a flipped bit would get a valid checksum in the copy.
+        using var cursor = new LogCursor(partition.Log, offset, bytesMax: 1);
+        if (!cursor.MoveNext())
+        {
+            if (cursor.Error == ErrorCode.CorruptMessage)
+                partition.Faults.ReportDamage(offset);
+            var mayRecover =
+                cursor.Error == ErrorCode.KafkaStorageError || (cursor.Error == ErrorCode.CorruptMessage && partition.HasOtherInSync);
+            return mayRecover ? throw new IOException($"{partition.TopicPartition} cannot be read.") : copies;
+        }
+
+        using var records = new RecordReader(cursor.View);
         while (records.MoveNext())
         {
             var record = records.Current;
-            if (record.Offset < offset || !wanted.Contains(record.Offset) || record.BodySizeBytes > bytesMax)
+            if (record.Offset < offset || !wanted.Contains(record.Offset))
                 continue;
-            copies[record.Offset] = OutgoingRecord.CopyOf(record);
-            bytesMax -= record.BodySizeBytes;
+            var fits = record.BodySizeBytes <= bytesMax;
+            copies[record.Offset] = fits ? OutgoingRecord.CopyOf(record) : null;
+            room -= fits ? record.BodySizeBytes : 0;
+            if (room < 0)
+                break;
         }
         return copies;
     }

@@ -6,7 +6,7 @@ using LogCluster.Core;
 namespace LogCluster.Broker.Queues;
 
 /// <summary>The share partitions that this node leads. The first fetch of a group loads one. Thread-safe.</summary>
-internal sealed class SharePartitions(PartitionTable partitions, QueueServices node)
+internal sealed class SharePartitionTable(PartitionTable partitions, QueueServices node)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Dictionary<TopicIdPartition, SharePartition>> _byGroup = new(StringComparer.Ordinal);

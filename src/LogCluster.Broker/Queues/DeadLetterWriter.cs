@@ -1,6 +1,6 @@
-using System.Text;
 using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Delivery;
+using LogCluster.Broker.Partitions;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
@@ -14,7 +14,7 @@ namespace LogCluster.Broker.Queues;
 /// its records. While the topic is missing or refuses them, the records wait. One call at a time.
 /// </summary>
 /// <param name="pending">The shipment that the last leader may or may not have sent.</param>
-internal sealed class DeadLetters(SharePartition queue, QueueNotes.Shipment? pending, QueueServices node)
+internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment? pending, QueueServices node)
 {
     private const string HeaderPrefix = "__dlq.errors.";
     private const string EnableKey = "errors.deadletterqueue.group.enable";
@@ -57,12 +57,9 @@ internal sealed class DeadLetters(SharePartition queue, QueueNotes.Shipment? pen
         }
         var target = new TopicIdPartition(topic.Id, queue.Key.Partition.Partition % topic.Partitions.Count);
         if (_next?.Target != target)
-            _next = await node.Producer.TryBeginAsync(target);
+            _next = await node.Producer.TryBeginAsync() is { } id ? new(target, id, 0) : null;
         if (_next is null)
-        {
-            await queue.PauseAsync(RetryPause);
             return;
-        }
         var (room, count) = (Math.Min(RoomIn(topic), ShipmentBytesMax), 0);
         foreach (var record in Compose(letters, RoomIn(topic)))
         {
@@ -96,6 +93,7 @@ internal sealed class DeadLetters(SharePartition queue, QueueNotes.Shipment? pen
         error = await node.Producer.SendAsync(ticket, Compose(shipment.Letters, RoomIn(topic)));
         if (node.Rules.IsShipped(error))
         {
+            queue.Obstacle = "";
             End(ticket.After(shipment.Letters.Count), shipment.Letters);
         }
         else if (error.IsRetriable() || error == ErrorCode.InvalidTimestamp)
@@ -119,6 +117,7 @@ internal sealed class DeadLetters(SharePartition queue, QueueNotes.Shipment? pen
 
     private Task WaitAsync(string reason)
     {
+        queue.Obstacle = Excerpt.Of(reason);
         queue.Group.OnStuck(queue.Source.TopicPartition, reason);
         return queue.PauseAsync(StuckPause);
     }
@@ -153,7 +152,7 @@ internal sealed class DeadLetters(SharePartition queue, QueueNotes.Shipment? pen
     private TopicConfigs ConfigsOf(TopicImage topic) => new(node.Config, node.Image.ConfigsOf(ConfigResource.Topic(topic.Name)));
 
     private int RoomIn(TopicImage topic) =>
-        Math.Min(ConfigsOf(topic).Int("max.message.bytes"), ConfigsOf(topic).SegmentBytes) - RecordBatchLayout.HeaderSizeBytes;
+        new DeliveryTarget(topic, TopicSettings.From(topic, node.Image, node.Config, node.Self)).BatchBytesMax;
 
     /// <summary>One record for each letter. It only points to its origin if that is gone, too large, or not to be copied.</summary>
     private IEnumerable<OutgoingRecord> Compose(List<QueueNotes.Letter> letters, int bytesMax)
@@ -187,6 +186,8 @@ internal sealed class DeadLetters(SharePartition queue, QueueNotes.Shipment? pen
             Of("group", queue.Key.GroupId),
             Of("delivery.count", $"{letter.DeliveryCount}"),
             Of("message", message),
+            // Our own. A redrive must not take a record from a later topic of the same name.
+            Of("topic.id", $"{queue.Source.TopicId}"),
         ];
 
         static RecordHeader Of(string name, string value) => RecordHeader.OfText(HeaderPrefix + name, value);

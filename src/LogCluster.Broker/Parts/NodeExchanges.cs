@@ -1,0 +1,35 @@
+using LogCluster.Broker.Coordination;
+using LogCluster.Broker.Exchanges;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>The exchanges of a node, wired to its metadata and to the leaders of their targets.</summary>
+internal sealed class NodeExchanges : INodePart, IDisposable
+{
+    private readonly LeaderRouter _router;
+
+    public NodeExchanges(PartEnvironment node, ProducerIdPool producerIds)
+    {
+        _router = new LeaderRouter(node.Self, "exchanges", NodeQueues.RequestTimeout, node.Replication, node.Runtime);
+        var producer = new InternalProducer(node.Partitions, _router, producerIds, node.Replication, node.Runtime);
+        var services = new ExchangeServices(node.Runtime, node.Replication, node.Live, producer, node.Probe.Exchanges);
+        Led = new(node.Self, node.Partitions, services);
+        services.Metrics = node.Metrics?.Observe(Led, node.Config.Int("logcluster.metrics.topics.max"));
+    }
+
+    public ExchangeTable Led { get; }
+
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) => Led.Apply(image, touched);
+
+    public void OnLogRecovered() => Led.Refresh();
+
+    public Task AbortWaitsAsync()
+    {
+        Dispose();
+        return Led.StopAsync();
+    }
+
+    public void Dispose() => _router.Dispose();
+}

@@ -1,0 +1,58 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>The exchanges and their targets while one request changes them. It keeps records from going round in a circle.</summary>
+internal sealed class ExchangeGraph(MetadataImage image)
+{
+    private readonly Dictionary<string, List<string>> _added = new(StringComparer.Ordinal);
+
+    /// <summary>Adds the new settings of a topic and returns null, or returns INVALID_CONFIG.</summary>
+    public Fault? Add(string topic, IReadOnlyDictionary<string, string> values)
+    {
+        var isExchange = values.ContainsKey(ExchangeSettings.TypeKey);
+        if (image.FindTopic(topic) is not null && isExchange != image.IsExchange(topic))
+            return Invalid(
+                isExchange ? "Only a new topic can become an exchange." : "An exchange stays one, or its pending messages would be lost."
+            );
+        if (!isExchange)
+            return null;
+        var targets = TargetsIn(values).ToList();
+        if (
+            targets
+                .Append(topic)
+                .FirstOrDefault(name =>
+                    TopicNames.FaultOf(name) is not null || TopicImage.IsNameOfInternal(name) || name == TopicNames.Metadata
+                ) is
+            { } bad
+        )
+            return Invalid($"'{Excerpt.Of(bad)}' is not the name of an ordinary topic.");
+        var seen = new HashSet<string>(StringComparer.Ordinal);
+        if (targets.Find(target => Reaches(target, topic, seen)) is { } circular)
+            return Invalid($"That would be a cycle: records for {circular} would come back to {topic}.");
+        _added[topic] = targets;
+        return null;
+    }
+
+    private bool Reaches(string from, string to, HashSet<string> seen)
+    {
+        for (var open = new Stack<string>([from]); open.Count > 0; )
+        {
+            var topic = open.Pop();
+            if (!seen.Add(topic))
+                continue;
+            // The former targets count too, because their change may still be refused.
+            foreach (var target in TargetsIn(image.ConfigsOf(ConfigResource.Topic(topic))).Concat(_added.GetValueOrDefault(topic, [])))
+                open.Push(target);
+        }
+
+        return seen.Contains(to);
+    }
+
+    private static IEnumerable<string> TargetsIn(IReadOnlyDictionary<string, string> values) =>
+        values.SelectMany(pair => ExchangeSettings.TargetsOf(pair.Key, pair.Value));
+
+    private static Fault Invalid(string message) => new(ErrorCode.InvalidConfig, message);
+}
