@@ -16,7 +16,8 @@ internal sealed record RunnerOptions(
 {
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
-        + "them all; [--scenario NAME] is node, groups, consumers, queues, transactions, durability, cluster, reassignments, unreplicated, "
+        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, transactions, durability, cluster, "
+        + "reassignments, unreplicated, "
         + "journal or quorum";
 
     private const int DefaultSeedCount = 2_000;
@@ -31,6 +32,7 @@ internal sealed record RunnerOptions(
         ("durability", 10),
         ("consumers", 20),
         ("queues", 20),
+        ("exchanges", 20),
         ("cluster", 20),
         ("reassignments", 40),
     ];

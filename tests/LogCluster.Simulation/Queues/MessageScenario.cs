@@ -18,6 +18,7 @@ internal static class MessageScenario
         SimulatedWorld world,
         NodeProbe probe,
         string[] topics,
+        ClusterFault[] excluded,
         params (string Key, string Value)[] settings
     )
     {
@@ -26,6 +27,7 @@ internal static class MessageScenario
         plan = plan with
         {
             Topics = [.. topics.Select(name => plan.Topics[0] with { Name = name, PartitionCount = random.Next(1, 3) })],
+            Faults = [.. plan.Faults.Except(excluded)],
             FaultCount = random.Next(2, 7),
             MoreSettings =
             [

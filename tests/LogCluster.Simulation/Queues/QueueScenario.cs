@@ -1,5 +1,3 @@
-using LogCluster.Broker.Queues;
-using LogCluster.Coordinators.Groups;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Clusters;
@@ -23,6 +21,7 @@ public static class QueueScenario
             world,
             new() { Queues = MistakenQueueRules.Find(mistake) },
             [Topic, DeadLetters],
+            excluded: [],
             ("group.share.min.record.lock.duration.ms", "1000"),
             ("group.share.record.lock.duration.ms", $"{QueueLedger.LockMs}"),
             ("group.share.delivery.count.limit", $"{QueueLedger.DeliveryLimit}"),

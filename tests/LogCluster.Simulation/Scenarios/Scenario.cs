@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Consumers;
 using LogCluster.Simulation.Durability;
+using LogCluster.Simulation.Exchanges;
 using LogCluster.Simulation.Groups;
 using LogCluster.Simulation.Mistakes;
 using LogCluster.Simulation.Queues;
@@ -23,6 +24,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("groups", GroupScenario.Run, [.. GroupMistakeList.Names]),
         new("consumers", ConsumerScenario.Run, [.. MistakenMemberRules.Names]),
         new("queues", QueueScenario.Run, [.. MistakenQueueRules.Names]),
+        new("exchanges", ExchangeScenario.Run, [.. MistakenExchangeRules.Names]),
         new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),

@@ -1,0 +1,201 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Queues;
+using LogCluster.Simulation.Scenarios;
+
+namespace LogCluster.Simulation.Exchanges;
+
+/// <summary>
+/// Runs an exchange with two targets, one of them compacted, under faults, moves and a short retention. In some seeds the clocks step both
+/// ways. The producer delays, cancels, repeats, prepares and aborts messages.
+/// </summary>
+public static class ExchangeScenario
+{
+    private const string Exchange = "exchange";
+    private const int CheckIntervalMs = 4_000;
+
+    /// <param name="mistake">A name from <see cref="MistakenExchangeRules"/>; null plants no mistake.</param>
+    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    {
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var ledger = new ExchangeLedger(world, skewMs: world.Random.Next(3) == 0 ? 1_500 : 0);
+        var workload = MessageScenario.Create(
+            world,
+            new() { Exchanges = MistakenExchangeRules.Find(mistake) },
+            ["plain", "compacted", "dead", "checks"],
+            excluded: [ClusterFault.ClockJump],
+            ("log.retention.check.interval.ms", "1000"),
+            ("log.cleaner.backoff.ms", "2000")
+        );
+        var violation = SimulationResult.ViolationOf(seed, () => MessageScenario.Run(workload, new Application(workload, ledger)));
+        return new(seed, violation, world.TraceHash, world.EventCount, ledger.Sent.Count, ledger.ArrivedCount, world.TraceLines);
+    }
+
+    private sealed class Application(ClusterWorkload workload, ExchangeLedger ledger) : PatientClient(workload, "application")
+    {
+        /// <summary>Records for later batches, each with the change that its acknowledgement makes in the ledger.</summary>
+        private readonly List<(TextRecord Record, Action? OnAccepted)> _followUps = [];
+
+        protected override async Task RunAsync()
+        {
+            var id = await CreateAsync();
+            for (; !Shared.IsEnding; await Delay(Random.Next(400)))
+            {
+                var followUps = _followUps.FindAll(_ => Random.Next(4) == 0);
+                _followUps.RemoveAll(followUps.Contains);
+                await ProduceAsync(
+                    id,
+                    [.. followUps.Select(one => one.Record), .. Enumerable.Range(0, Random.Next(1, 7)).Select(_ => NextMessage())]
+                );
+                followUps.ForEach(one => one.OnAccepted?.Invoke());
+                Cluster[AnyNode()].Machine.ClockSkew = TimeSpan.FromMilliseconds(Random.Next(-ledger.SkewMs, ledger.SkewMs));
+                await (
+                    Random.Next(20) switch
+                    {
+                        0 => MoveAnyAsync(),
+                        1 => AbortAsync(id),
+                        _ => Task.CompletedTask,
+                    }
+                );
+            }
+
+            await DrainAsync(id);
+            var dead = await ReadAllAsync("dead");
+            foreach (var topic in new[] { "plain", "compacted" })
+                ledger.Check(topic, PartitionsOf(topic).Count, await ReadAllAsync(topic), dead, isCompacted: topic == "compacted");
+        }
+
+        private async Task<TopicIdPartition> CreateAsync()
+        {
+            await ConfigureAsync(ConfigResource.TopicType, "compacted", ("cleanup.policy", "compact"));
+            (string Name, string Value)[] settings =
+            [
+                .. Cluster.Plan.Topics[0].Configs(),
+                ("retention.ms", "3000"),
+                ("exchange.type", "topic"),
+                ("exchange.bindings", "plain:key.*,compacted:key.#"),
+                ("exchange.deadletter.topic", "dead"),
+                ("exchange.deduplication.window.ms", "3600000"),
+                ("exchange.check.topic", "checks"),
+                ("exchange.check.interval.ms", $"{CheckIntervalMs}"),
+                ("exchange.check.attempts", "1"),
+            ];
+            var topic = new CreateTopicsRequest.CreatableTopic
+            {
+                Name = Exchange,
+                NumPartitions = 1,
+                ReplicationFactor = (short)Cluster.Ids.Count,
+            };
+            Array.ForEach(settings, setting => topic.Configs.Add(new() { Name = setting.Name, Value = setting.Value }));
+            await RepeatAsync(AnyNode, new CreateTopicsRequest { Topics = [topic] }, version: 7, _ =>
+                Cluster.Truth.Newest.IsExchange(Exchange) ? ErrorCode.None : ErrorCode.UnknownTopicOrPartition
+            );
+            return PartitionsOf(Exchange)[0];
+        }
+
+        private TextRecord NextMessage()
+        {
+            var sent = new SentMessage($"key.{Random.Next(5)}", $"{ledger.Sent.Count}", NowMs);
+            var (delayMs, atMs) = (Random.Next(1, Random.Next(2) == 0 ? 3_000 : 30_000), ((NowMs / 5_000) + 1) * 5_000);
+            (string, string) header;
+            switch (Random.Next(7))
+            {
+                case 0:
+                    (sent, header) = (sent with { Order = 0 }, ("plain", "yes"));
+                    _followUps.Add((new(sent.Key, $"duplicate of {sent.Value}", (QueueHeaders.MessageId, sent.Value)), null));
+                    break;
+                case 1:
+                    (sent, header) = (
+                        sent with
+                        {
+                            NotBeforeMs = atMs,
+                            Order = ledger.SkewMs == 0 ? atMs : null,
+                        },
+                        (QueueHeaders.DeliverAt, $"{atMs}")
+                    );
+                    break;
+                case 2:
+                    (sent.Allowed, header) = (Fate.Dead, (QueueHeaders.RoutingKey, "nowhere"));
+                    break;
+                case 3:
+                    (sent.Allowed, header) = (Fate.Dead, (QueueHeaders.Action, "prepare"));
+                    var commits = Random.Next(2) == 0;
+                    FollowUp(sent, commits ? "commit" : "rollback", NowMs + (2 * CheckIntervalMs), commits ? Fate.Delivered : Fate.Dropped);
+                    break;
+                default:
+                    (sent, header) = (sent with { NotBeforeMs = NowMs + delayMs }, (QueueHeaders.DelayMs, $"{delayMs}"));
+                    FollowUp(sent, "cancel", sent.NotBeforeMs, Fate.Dropped);
+                    break;
+            }
+
+            ledger.Sent.Add(sent);
+            return new(sent.Key, sent.Value, (QueueHeaders.MessageId, sent.Value), header);
+        }
+
+        /// <summary>An action that is acknowledged before the deadline must win; a later one may.</summary>
+        private void FollowUp(SentMessage sent, string action, long deadlineMs, Fate fate)
+        {
+            if (Random.Next(3) > 0)
+                _followUps.Add(
+                    (new(sent.Key, action, (QueueHeaders.MessageId, sent.Value), (QueueHeaders.Action, action)), () =>
+                        sent.Allowed = NowMs < deadlineMs - (4 * ledger.SkewMs) ? fate : fate | sent.Allowed
+                    )
+                );
+        }
+
+        /// <summary>Leaves a transaction open. Its timeout or the next one aborts it.</summary>
+        private async Task AbortAsync(TopicIdPartition id)
+        {
+            ForgetCoordinators();
+            if (
+                await AskAsync(
+                    TransactionType,
+                    Name,
+                    new InitProducerIdRequest { TransactionalId = Name, TransactionTimeoutMs = 2_000 },
+                    version: 5
+                )
+                is not { ErrorCode: ErrorCode.None } producer
+            )
+                return;
+            using var batch = new RecordBatchBuilder
+            {
+                ProducerId = producer.ProducerId,
+                ProducerEpoch = producer.ProducerEpoch,
+                BaseSequence = 0,
+                IsTransactional = true,
+            };
+            var records = TextRecord.Write(batch, NowMs, [new("key.0", "aborted", (QueueHeaders.MessageId, "aborted"))]);
+            var request = new ProduceRequest
+            {
+                TransactionalId = Name,
+                Acks = -1,
+                TimeoutMs = 1_000,
+                TopicData = [new() { TopicId = id.TopicId, PartitionData = [new() { Records = records }] }],
+            };
+            await RepeatAsync(() => LeaderOf(id), request, version: 13, _ => ErrorCode.None);
+        }
+
+        private async Task DrainAsync(TopicIdPartition id)
+        {
+            var end = await ProduceAsync(id, [NextMessage()]);
+            var request = new DescribeProducersRequest { PendingMax = 1, Topics = [new() { Name = Exchange, PartitionIndexes = [0] }] };
+            await RepeatAsync(
+                () => LeaderOf(id),
+                request,
+                version: 0,
+                response =>
+                {
+                    var report = VersionPrefix.Decode<ExchangeReport>(response.Topics[0].Partitions[0].Exchange);
+                    if (report is not { Pending: [], Obstacles: [] } || report.Position <= end || Cluster.FindProblem() is not null)
+                        return ErrorCode.RequestTimedOut;
+                    return report is { Delayed: 0, Prepared: 0, InDoubt: 0, Undelivered: 0 }
+                        ? ErrorCode.None
+                        : throw World.Fail("the exchange counts messages that it does not have");
+                }
+            );
+        }
+    }
+}

@@ -1,0 +1,82 @@
+using LogCluster.Broker.Delivery;
+using LogCluster.Core;
+
+namespace LogCluster.Simulation.Exchanges;
+
+/// <summary>All mistakes that can be planted into exchanges, by name. A test asserts that the simulator catches each.</summary>
+public static class MistakenExchangeRules
+{
+    private static readonly SortedDictionary<string, ExchangeRules> All = new(StringComparer.Ordinal)
+    {
+        ["delivers-early"] = new DeliversEarly(),
+        ["overtakes-cancellations"] = new OvertakesCancellations(),
+        ["delivers-aborted-records"] = new DeliversAbortedRecords(),
+        ["forgets-ids-early"] = new ForgetsIdsEarly(),
+        ["sends-before-the-commit"] = new SendsBeforeTheCommit(),
+        ["forgets-shipments"] = new ForgetsShipments(),
+        ["takes-errors-for-deliveries"] = new TakesErrorsForDeliveries(),
+        ["retention-takes-pending-messages"] = new RetentionTakesPendingMessages(),
+        ["drops-tombstones"] = new DropsTombstones(),
+        ["merges-revive-messages"] = new MergesReviveMessages(),
+        ["trims-not-stored"] = new TrimsNotStored(),
+    };
+
+    public static IEnumerable<string> Names => All.Keys;
+
+    internal static ExchangeRules Find(string? name) => name is null ? ExchangeRules.Right : All[name];
+
+    private sealed class DeliversEarly : ExchangeRules
+    {
+        public override long HorizonMs(long nowMs, long readUpToMs) => Math.Min(nowMs, readUpToMs) + 100;
+    }
+
+    private sealed class OvertakesCancellations : ExchangeRules
+    {
+        public override long HorizonMs(long nowMs, long readUpToMs) => nowMs;
+    }
+
+    private sealed class DeliversAbortedRecords : ExchangeRules
+    {
+        public override bool SkipsAborted => false;
+    }
+
+    private sealed class ForgetsIdsEarly : ExchangeRules
+    {
+        public override bool IsDuplicate(long ageMs, long windowMs) => ageMs < windowMs / 1_000;
+    }
+
+    private sealed class SendsBeforeTheCommit : ExchangeRules
+    {
+        public override bool WaitsForCommit => false;
+    }
+
+    private sealed class ForgetsShipments : ExchangeRules
+    {
+        public override bool RepeatsShipments => false;
+    }
+
+    private sealed class TakesErrorsForDeliveries : ExchangeRules
+    {
+        public override bool IsShipped(ErrorCode result) => true;
+    }
+
+    private sealed class RetentionTakesPendingMessages : ExchangeRules
+    {
+        public override long DeletableBelow(long retainedFrom, long neededFrom) => retainedFrom;
+    }
+
+    private sealed class DropsTombstones : ExchangeRules
+    {
+        public override bool MayDropTombstones(bool hasOlderRuns) => true;
+    }
+
+    private sealed class MergesReviveMessages : ExchangeRules
+    {
+        public override bool TrimsMerges => false;
+    }
+
+    private sealed class TrimsNotStored : ExchangeRules
+    {
+        public override bool LogsTrims => false;
+    }
+}
