@@ -120,6 +120,7 @@ internal static class CommandTree
         root.Subcommands.Add(GroupsCommand.Create(common));
         root.Subcommands.Add(OffsetsCommand.Create(common));
         root.Subcommands.Add(DeadLettersCommand.Create(common));
+        root.Subcommands.Add(ExchangesCommand.Create(common));
         root.Subcommands.Add(TransactionsCommand.Create(common));
         root.Subcommands.Add(HealthCommand.Create(common));
         root.Subcommands.Add(ClusterCommand.Create(common));

@@ -2,7 +2,6 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
-using LogCluster.Core;
 using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Consumers;

@@ -1,6 +1,5 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
-using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Records;
 

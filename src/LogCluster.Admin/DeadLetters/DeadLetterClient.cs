@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
 using System.Text.RegularExpressions;
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
-using LogCluster.Core;
 
 namespace LogCluster.Admin.DeadLetters;
 
@@ -14,13 +14,16 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     /// <summary>Clocks of producers and brokers differ by less than this.</summary>
     internal const long ClockSlackMs = 60_000;
 
-    /// <summary>The topics that take the dead letters of share groups, or have a name that frameworks use for theirs.</summary>
+    /// <summary>
+    /// The topics that take the dead letters of share groups or exchanges, or have a name that frameworks use for theirs.
+    /// </summary>
     public async Task<List<string>> FindTopicsAsync()
     {
         var names = (await admin.Cluster.DescribeAsync(null)).Topics.Keys;
-        var enabled = (await admin.Configs.ReadTopicsAsync(names, EnableKey))
-            .Where(config => config.Value == "true")
-            .Select(config => config.Topic);
+        var enabled = (await admin.Configs.ReadTopicsAsync(names, EnableKey, "exchange.deadletter.topic"))
+            .Where(config => config.Key != EnableKey || config.Value == "true")
+            .Select(config => config.Key == EnableKey ? config.Topic : config.Value)
+            .Intersect(names, StringComparer.Ordinal);
         return [.. names.Where(name => UsualName().IsMatch(name)).Union(enabled, StringComparer.Ordinal).Order(StringComparer.Ordinal)];
     }
 
@@ -59,7 +62,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     /// <summary>Completes Kafka's dead letters from their origins, as far as those still have the records.</summary>
     public async Task<List<DeadLetter>> RestoreAsync(IReadOnlyList<DeadLetter> letters, CancellationToken cancellation)
     {
-        var originals = new Dictionary<(string?, int?, long?), ConsumedRecord>();
+        var originals = new Dictionary<(string?, int?, long?), (ConsumedRecord? Record, Uuid TopicId)>();
         foreach (
             var origin in letters
                 .Where(letter => letter.MayBeIncomplete)
@@ -74,18 +77,24 @@ public sealed partial class DeadLetterClient(AdminClient admin)
             )
                 continue;
             await foreach (var record in admin.Records.ReadAtAsync(origin.Key, origin, cancellation))
-                originals[(topic, partition, record.Offset)] = record;
+                originals[(topic, partition, record.Offset)] = (record, metadata.Topics[topic].Id);
         }
 
         return [.. letters.Select(letter => Restore(letter, originals.GetValueOrDefault((letter.Topic, letter.Partition, letter.Offset))))];
     }
 
-    /// <summary>A record that is newer than its dead letter, or differs from the copy, belongs to a later topic of the same name.</summary>
-    private static DeadLetter Restore(DeadLetter letter, ConsumedRecord? original)
+    /// <summary>The origin may be a later topic of the same name. Only our own dead letters state its id.</summary>
+    private static DeadLetter Restore(DeadLetter letter, (ConsumedRecord? Record, Uuid TopicId) found)
     {
-        var isSame = letter.IsPointer
-            ? original?.TimestampMs <= letter.Record.TimestampMs + ClockSlackMs
-            : letter.Record.Value.AsSpan().SequenceEqual(original?.Value);
+        var (original, statedId) = (found.Record, letter.Record.HeaderText("__dlq.errors.topic.id"));
+        if (statedId is null && letter.IsPointer && original?.TimestampMs > letter.Record.TimestampMs + ClockSlackMs)
+            throw new AdminException(
+                $"The dead letter at offset {letter.Record.Offset} of {letter.Record.Partition} points to a newer record, "
+                    + "perhaps of another topic with the same name. Select the other offsets."
+            );
+        var isSame = statedId is null
+            ? letter.IsPointer || letter.Record.Value.AsSpan().SequenceEqual(original?.Value)
+            : statedId == $"{found.TopicId}";
         return original is not null && isSame
             ? letter with
             {

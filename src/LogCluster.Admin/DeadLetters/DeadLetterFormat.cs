@@ -23,6 +23,7 @@ internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
             Attempts = "__dlq.errors.delivery.count",
             Message = "__dlq.errors.message",
         },
+        new("LogCluster", "x-dead-letter-*") { Topic = QueueHeaders.DeadTopic, Message = QueueHeaders.DeadReason },
         new("Kafka Connect", "__connect.errors.*")
         {
             Topic = "__connect.errors.topic",

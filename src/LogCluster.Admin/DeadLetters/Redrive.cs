@@ -3,7 +3,6 @@ using LogCluster.Admin.Consumers;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
-using LogCluster.Core;
 using LogCluster.Records;
 
 namespace LogCluster.Admin.DeadLetters;
@@ -125,7 +124,11 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             if (!_targets.TryGetValue(name, out var to))
             {
                 var topic = (await admin.Cluster.DescribeAsync([name])).Require(name);
-                _targets[name] = to = (topic, await RecordProducer.CreateAsync(admin.Cluster, topic, new()));
+                // The original may have fitted its topic only because it was compressed.
+                _targets[name] = to = (
+                    topic,
+                    await RecordProducer.CreateAsync(admin.Cluster, topic, new() { Codec = CompressionCodec.Gzip })
+                );
             }
 
             var headers = letter

@@ -2,7 +2,6 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
-using LogCluster.Core;
 
 namespace LogCluster.Admin.DeadLetters;
 
@@ -42,22 +41,39 @@ internal sealed partial class RedriveLedger(Dictionary<TopicPartition, List<Redr
 
     public bool Covers(DeadLetter letter) =>
         runs.GetValueOrDefault(letter.Record.Partition, [])
-            .Exists(run => run.From <= letter.Record.Offset && letter.Record.Offset < run.Below && run.Filter.Matches(letter));
+            .Exists(run => run.From <= letter.Record.Offset && letter.Record.Offset < run.SentEnd && run.Filter.Matches(letter));
 
     /// <summary>Adds a run, drops those that it makes redundant, and returns the offset to commit.</summary>
     public GroupOffset Add(TopicPartition partition, RedriveRun run, long logStartOffset)
     {
         var list = runs[partition] = runs.GetValueOrDefault(partition, []);
+        // A chunk that fails again and again stays one entry.
+        if (
+            run.SendingSinceMs is not null
+            && list.Find(old =>
+                old.SendingSinceMs is not null && (old.Filter, old.From, old.SentEnd) == (run.Filter, run.From, run.SentEnd)
+            )
+                is { } same
+        )
+        {
+            list.Remove(same);
+            run = same with
+            {
+                AttemptedEnd = Math.Max(same.AttemptedEnd, run.AttemptedEnd),
+                Targets = [.. same.Targets!.Union(run.Targets!, StringComparer.Ordinal)],
+            };
+        }
+
         list.RemoveAll(old =>
-            old.Reach <= logStartOffset
+            old.AttemptedEnd <= logStartOffset
             || (
                 (run.Filter == old.Filter || run.Filter == new DeadLetterFilter())
                 && run.From <= Math.Max(old.From, logStartOffset)
-                && old.Reach <= run.Below
+                && old.AttemptedEnd <= run.SentEnd
             )
         );
         list.Add(run);
-        return new(run.Below, -1, JsonSerializer.Serialize(list, Json.Default.ListRedriveRun));
+        return new(run.SentEnd, -1, JsonSerializer.Serialize(list, Json.Default.ListRedriveRun));
     }
 
     [JsonSerializable(typeof(List<RedriveRun>))]
@@ -66,14 +82,14 @@ internal sealed partial class RedriveLedger(Dictionary<TopicPartition, List<Redr
 }
 
 /// <summary>The dead letters that match the filter were sent back, from one offset to below another.</summary>
-/// <param name="Reach">Those from <paramref name="Below"/> to below this offset may or may not have arrived.</param>
+/// <param name="AttemptedEnd">Those from <paramref name="SentEnd"/> to below this offset may or may not have arrived.</param>
 /// <param name="SendingSinceMs">When those were sent; null if there are none.</param>
 /// <param name="Targets">Where they were sent.</param>
 internal sealed record RedriveRun(
     DeadLetterFilter Filter,
     long From,
-    long Below,
-    long Reach,
+    long SentEnd,
+    long AttemptedEnd,
     long? SendingSinceMs = null,
     List<string>? Targets = null
 );

@@ -211,12 +211,13 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     public bool IsRebalancing => State is "PreparingRebalance" or "CompletingRebalance" or "Assigning" or "Reconciling";
 
     /// <summary>The topics that the members ask for, which need not exist. Empty for a classic group.</summary>
-public IEnumerable<string> Subscribed => Members.SelectMany(member => member.Topics).Distinct(StringComparer.Ordinal);
+    public IEnumerable<string> Subscribed => Members.SelectMany(member => member.Topics).Distinct(StringComparer.Ordinal);
 
-/// <summary>The members that a rebalance waits for, because they keep partitions that others are to get.</summary>
-public IEnumerable<MemberInfo> Awaited => Members.Where(member => member.Target is { } target && member.Partitions!.Except(target).Any());
+    /// <summary>The members that a rebalance waits for, because they keep partitions that others are to get.</summary>
+    public IEnumerable<MemberInfo> Awaited =>
+        Members.Where(member => member.Target is { } target && member.Partitions!.Except(target).Any());
 
-public bool IsQueue => Type == "share";
+    public bool IsQueue => Type == "share";
 
     public bool IsActive => Members.Count > 0 || State is not ("Empty" or "Dead");
 
@@ -248,11 +249,11 @@ public sealed record MemberInfo(
     /// <summary>Whether it speaks the classic protocol in a consumer group.</summary>
     public bool IsClassic { get; init; }
 
-/// <summary>Its subscription; empty in a classic group.</summary>
-public IReadOnlyList<string> Topics { get; init; } = [];
+    /// <summary>Its subscription; empty in a classic group.</summary>
+    public IReadOnlyList<string> Topics { get; init; } = [];
 
-/// <summary>Null or empty without one.</summary>
-public string? Regex { get; init; }
+    /// <summary>Null or empty without one.</summary>
+    public string? Regex { get; init; }
 
     public override string ToString() => $"{MemberId} ({ClientId} at {Host})";
 }

@@ -77,7 +77,9 @@ internal static class ModernGroups
         {
             Epoch = member.MemberEpoch,
             Target = Of(member.TargetAssignment),
-            IsClassic = member.MemberType == ClassicMemberType, Topics = member.SubscribedTopicNames, Regex = member.SubscribedTopicRegex,
+            IsClassic = member.MemberType == ClassicMemberType,
+            Topics = member.SubscribedTopicNames,
+            Regex = member.SubscribedTopicRegex,
         };
 
         static List<TopicPartition> Of(ConsumerGroupDescribeResponse.Assignment assignment) =>
@@ -92,7 +94,10 @@ internal static class ModernGroups
             member.ClientHost,
             Flatten(member.Assignment.TopicPartitions.Select(topic => (topic.TopicName, topic.Partitions)))
         )
-        { Epoch = member.MemberEpoch, Topics = member.SubscribedTopicNames };
+        {
+            Epoch = member.MemberEpoch,
+            Topics = member.SubscribedTopicNames,
+        };
 
     /// <summary>An active task reads its partition of each input of its subtopology.</summary>
     private static MemberInfo MemberOf(StreamsGroupDescribeResponse.Member member, StreamsGroupDescribeResponse.Topology? topology)
@@ -100,7 +105,9 @@ internal static class ModernGroups
         return new(member.MemberId, member.InstanceId, member.ClientId, member.ClientHost, Of(member.Assignment))
         {
             Epoch = member.MemberEpoch,
-            Target = Of(member.TargetAssignment), Topics = [.. topology?.Subtopologies?.SelectMany(part => part.SourceTopics) ?? []] };
+            Target = Of(member.TargetAssignment),
+            Topics = [.. topology?.Subtopologies?.SelectMany(part => part.SourceTopics) ?? []],
+        };
 
         List<TopicPartition> Of(StreamsGroupDescribeResponse.Assignment assignment) =>
             Flatten(

@@ -1,5 +1,4 @@
 using LogCluster.Admin.Connections;
-using LogCluster.Core;
 using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Groups;
@@ -23,7 +22,7 @@ internal sealed class QueueClient(Cluster cluster)
                 foreach (var partition in topic.Partitions.Where(partition => partition.StartOffset >= 0))
                     offsets[new(topic.TopicName, partition.PartitionIndex)] = new(partition.StartOffset, partition.LeaderEpoch, null)
                     {
-                        Queue = QueueState.Of(partition.Lag, QueueNotesCodec.Read(partition.Notes)),
+                        Queue = QueueState.Of(partition.Lag, VersionPrefix.Decode<QueueNotes>(partition.Notes)),
                     };
             }
 
@@ -77,7 +76,11 @@ internal sealed class QueueClient(Cluster cluster)
 /// <param name="Dead">Rejected, expired or out of attempts, since the start offset was last set.</param>
 public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long? Dead)
 {
+    /// <summary>Why its dead letters wait, as the end of a sentence; empty if they do not.</summary>
+    public string Obstacle { get; private init; } = "";
+
     public long? Available => Open is { } open ? Math.Max(0, open - (Acquired + Waiting ?? 0)) : null;
 
-    internal static QueueState Of(long lag, QueueNotes? notes) => new(lag < 0 ? null : lag, notes?.Acquired, notes?.Waiting, notes?.Dead);
+    internal static QueueState Of(long lag, QueueNotes? notes) =>
+        new(lag < 0 ? null : lag, notes?.Acquired, notes?.Waiting, notes?.Dead) { Obstacle = notes?.Obstacle ?? "" };
 }

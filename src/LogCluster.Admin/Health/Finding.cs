@@ -2,8 +2,6 @@ using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Nodes;
-using LogCluster.Core;
-using LogCluster.Core.Security;
 
 namespace LogCluster.Admin.Health;
 
@@ -96,11 +94,11 @@ public abstract record Finding
 
     public sealed record EndlessRebalance(string Group, double Seconds, NodeId Coordinator, IReadOnlyList<MemberInfo> Awaited) : Finding;
 
-public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
+    public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
 
     public sealed record GroupStuck(string Group, IReadOnlyList<PartitionLag> Late) : Finding;
 
-    public sealed record DeadLetterTopicUnusable(string Group, string Topic, bool Exists) : Finding;
+    public sealed record MessagesWait(string Owner, string Reason) : Finding;
 
     public sealed record NoObstacle : Finding;
 
@@ -119,4 +117,10 @@ public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missin
     public sealed record FileAccepted(IReadOnlyList<string> KeysWithoutEffect) : Finding;
 
     public sealed record FileRefused(string Reason) : Finding;
+
+    public sealed record ExchangesOnTime(int Count) : Finding;
+
+    public sealed record ExchangeNotDrained(string Name, long Count) : Finding;
+
+    public sealed record ExchangesDrained(IReadOnlyList<string> Names) : Finding;
 }

@@ -1,8 +1,5 @@
-using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Groups;
-using LogCluster.Core;
 
 namespace LogCluster.Admin.Health;
 
@@ -18,7 +15,13 @@ internal static class GroupChecks
     /// <summary>Twice the default interval in which consumers commit.</summary>
     private static readonly TimeSpan Observation = TimeSpan.FromSeconds(10);
 
-    private sealed record Suspect(string Group, bool IsRebalancing, IReadOnlyList<PartitionLag> Late, params MemberInfo[] Awaited);
+    private sealed record Suspect(
+        string Group,
+        bool IsRebalancing,
+        IReadOnlyList<PartitionLag> Late,
+        int? Epoch = null,
+        params MemberInfo[] Awaited
+    );
 
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, CancellationToken cancellation)
     {
@@ -29,17 +32,26 @@ internal static class GroupChecks
         var problems = await PartitionChecks.UncheckedAsync(admin, CoordinatorKind.Group);
         foreach (var queue in groups.Where(group => group.Type == "share"))
         {
-            if (await CheckDeadLettersAsync(admin, queue.Group) is { } problem)
-                problems.Add(problem);
+            if (
+                (await admin.Commits.FetchAsync(queue.Group))
+                    .Values.Select(offset => offset.Queue?.Obstacle)
+                    .FirstOrDefault(text => text?.Length > 0) is
+                { } obstacle
+            )
+                problems.Add(new Finding.MessagesWait($"group {queue.Group}", obstacle));
         }
 
-        foreach (var group in await admin.Groups.FindManyAsync([.. active.Where(group => group.State == "NotReady").Select(group => group.Group)]))
-problems.Add(new Finding.TopologyNotReady(group.Group, [.. (await admin.Cluster.DescribeAsync(group.Subscribed)).Errors.Keys]));
+        foreach (
+            var group in await admin.Groups.FindManyAsync([
+                .. active.Where(group => group.State == "NotReady").Select(group => group.Group),
+            ])
+        )
+            problems.Add(new Finding.TopologyNotReady(group.Group, [.. (await admin.Cluster.DescribeAsync(group.Subscribed)).Errors.Keys]));
 
-// A sound rebalance of the newer protocols takes up to three heartbeat intervals.
+        // A sound rebalance of the newer protocols takes up to three heartbeat intervals.
         var observation = active.Exists(group => group.State is "Assigning" or "Reconciling") ? 2 * Observation : Observation;
         using var notice = admin.Cluster.Waits.Begin(() => suspects.Count > 0 ? $"a second look at {suspects.Count} groups" : null);
-if (suspects.Count > 0)
+        if (suspects.Count > 0)
             await Task.Delay(observation, admin.Cluster.Time, cancellation);
         foreach (var after in await FindSuspectsAsync(admin, suspects.ConvertAll(suspect => suspect.Group), cancellation))
         {
@@ -51,22 +63,12 @@ if (suspects.Count > 0)
         return (new Finding.GroupsCounted(groups.Count, active.Count), problems);
     }
 
-    private static async Task<Finding?> CheckDeadLettersAsync(AdminClient admin, string group)
-    {
-        if (await admin.Configs.ReadAsync(ResourceName.Group(group), "errors.deadletterqueue.topic.name") is not { Length: > 0 } topic)
-            return null;
-        if (await admin.Configs.ReadTopicsAsync([topic], DeadLetterClient.EnableKey) is [var enabled])
-            return enabled.Value == "true" ? null : new Finding.DeadLetterTopicUnusable(group, topic, Exists: true);
-        // A broker may create the topic when it first needs it.
-        return (await admin.Commits.FetchAsync(group)).Values.Any(offset => offset.Queue?.Waiting > 0)
-            ? new Finding.DeadLetterTopicUnusable(group, topic, Exists: false)
-            : null;
-    }
-
     private static async Task<List<Suspect>> FindSuspectsAsync(AdminClient admin, List<string> names, CancellationToken cancellation)
     {
         var groups = (await admin.Groups.FindManyAsync(names)).ToLookup(group => group.IsRebalancing);
-        var suspects = groups[true].Select(group => new Suspect(group.Group, IsRebalancing: true, [], [.. group.Awaited])).ToList();
+        var suspects = groups[true]
+            .Select(group => new Suspect(group.Group, IsRebalancing: true, [], group.Epoch, [.. group.Awaited]))
+            .ToList();
         foreach (var (group, lags) in await admin.Lag.MeasureAsync([.. groups[false]], cancellation))
         {
             // A member that reads only new records has no commit until the first one arrives.
@@ -82,7 +84,7 @@ if (suspects.Count > 0)
     private static Finding? Compare(Suspect before, Suspect after, NodeId coordinator, TimeSpan observation)
     {
         if (before.IsRebalancing || after.IsRebalancing)
-            return before.IsRebalancing && after.IsRebalancing
+            return before.IsRebalancing && after.IsRebalancing && before.Epoch == after.Epoch
                 ? new Finding.EndlessRebalance(after.Group, observation.TotalSeconds, coordinator, after.Awaited)
                 : null;
         var committed = before.Late.ToDictionary(lag => lag.Partition, lag => lag.Committed);

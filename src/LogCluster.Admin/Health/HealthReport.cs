@@ -43,6 +43,9 @@ public static class HealthReport
             await CheckAsync("disks", () => NodeChecks.DisksAsync(admin, diskPercentMax)),
             await CheckAsync("transactions", () => TransactionChecks.RunAsync(admin)),
             await CheckAsync("groups", () => GroupChecks.RunAsync(admin, cancellation)),
+            .. new[] { await CheckAsync("exchanges", () => ExchangeChecks.RunAsync(admin)) }.Where(check =>
+                check.Summary is not null || !check.IsHealthy
+            ),
             .. hasTls ? [await CheckAsync("certificates", () => NodeChecks.CertificatesAsync(admin.Cluster))] : Array.Empty<HealthCheck>(),
         ];
     }

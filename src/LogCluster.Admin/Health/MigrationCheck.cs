@@ -1,6 +1,6 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
-using LogCluster.Core;
+using LogCluster.Admin.Exchanges;
 
 namespace LogCluster.Admin.Health;
 
@@ -106,6 +106,23 @@ public static class MigrationCheck
             );
         }
 
-        return (new Finding.NoObstacle(), found);
+        var client = new ExchangeClient(admin);
+        var exchanges = await client.FindAsync();
+        foreach (var exchange in exchanges)
+        {
+            if (
+                (await client.ReportAsync(exchange)).Values.Sum(report => report.Delayed + report.Prepared + report.Undelivered)
+                is > 0
+                    and var count
+            )
+                found.Add(new Finding.ExchangeNotDrained(exchange.Topic.Name, count));
+        }
+
+        return (
+            exchanges.Count == 0
+                ? new Finding.NoObstacle()
+                : new Finding.ExchangesDrained(exchanges.ConvertAll(exchange => exchange.Topic.Name)),
+            found
+        );
     }
 }

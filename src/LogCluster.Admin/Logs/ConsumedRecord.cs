@@ -1,5 +1,4 @@
 using System.Text;
-using LogCluster.Core;
 using LogCluster.Records;
 
 namespace LogCluster.Admin.Logs;

@@ -1,7 +1,6 @@
 using System.Runtime.CompilerServices;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Topics;
-using LogCluster.Core;
 
 namespace LogCluster.Admin.Logs;
 

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
 using LogCluster.Records;
@@ -148,36 +147,5 @@ internal sealed record ProducerIdentity(long Id, short Epoch)
     {
         if (!await cluster.WaitForControllerAsync())
             throw new AdminException("The controllers have no majority, so a new producer gets no id.", AdminFault.NoProducerId);
-    }
-}
-
-/// <summary>Chooses partitions like Kafka's producer: by the murmur2 hash of the key, or another one for each batch without keys.</summary>
-internal static class Partitioner
-{
-    private const uint Seed = 0x9747b28c;
-    private const uint Multiplier = 0x5bd1e995;
-
-    public static int ForKey(ReadOnlySpan<byte> key, int partitionCount) => (int)(Murmur2(key) & 0x7fffffff) % partitionCount;
-
-    private static uint Murmur2(ReadOnlySpan<byte> data)
-    {
-        var hash = Seed ^ (uint)data.Length;
-        while (data.Length >= sizeof(uint))
-        {
-            var word = BinaryPrimitives.ReadUInt32LittleEndian(data) * Multiplier;
-            word = (word ^ (word >> 24)) * Multiplier;
-            hash = (hash * Multiplier) ^ word;
-            data = data[sizeof(uint)..];
-        }
-
-        if (data.Length > 0)
-        {
-            for (var i = data.Length - 1; i >= 0; i--)
-                hash ^= (uint)data[i] << (8 * i);
-            hash *= Multiplier;
-        }
-
-        hash = (hash ^ (hash >> 13)) * Multiplier;
-        return hash ^ (hash >> 15);
     }
 }

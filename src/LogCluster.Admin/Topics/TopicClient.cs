@@ -160,4 +160,20 @@ public sealed class TopicClient(Cluster cluster)
 
         return retries;
     }
+
+    /// <summary>Null stands for the default of the cluster. Throws <see cref="AdminException"/>.</summary>
+    public async Task CreateAsync(string name, int? partitions, short? replicas, IEnumerable<KeyValuePair<string, string>> config)
+    {
+        var topic = new CreateTopicsRequest.CreatableTopic
+        {
+            Name = name,
+            NumPartitions = partitions ?? -1,
+            ReplicationFactor = replicas ?? -1,
+        };
+        foreach (var (key, value) in config)
+            topic.Configs.Add(new() { Name = key, Value = value });
+        var controller = await cluster.ControllerAsync();
+        using var response = await controller.SendAsync(new CreateTopicsRequest { TimeoutMs = cluster.TimeoutMs, Topics = [topic] });
+        response.Body.Topics[0].ErrorCode.ThrowIfError($"Topic {name}", response.Body.Topics[0].ErrorMessage);
+    }
 }

@@ -80,6 +80,7 @@ internal static class RecordDecoder
             ControlRecordType.SnapshotFooter => Read(type, value, SelfVersioned<SnapshotFooterRecord>),
             ControlRecordType.KRaftVersion => Read(type, value, SelfVersioned<KRaftVersionRecord>),
             ControlRecordType.KRaftVoters => Read(type, value, SelfVersioned<VotersRecord>),
+            ControlRecordType.StoreFragment or ControlRecordType.StoreRoot => new DecodedRecord(type),
             _ => new DecodedRecord(type) { Fault = "the type of the control record is unknown" },
         };
     }

@@ -50,7 +50,7 @@ public sealed class ReferencePageTests
     private static IEnumerable<string> Section(string[][] help, string title) =>
         help.Where(section => section[0] == title).SelectMany(section => section.Skip(1)).Select(line => line.Trim());
 
-    private static IEnumerable<string> CommandsIn(string[][] help) => Section(help, "Commands:").Select(line => line.Split(' ')[0]);
+    private static IEnumerable<string> CommandsIn(string[][] help) => Section(help, "Commands:").Select(line => line.Split(' ', ',')[0]);
 
     private static string FirstColumn(string line) => line.Trim().Split("  ")[0];
 }

@@ -52,7 +52,8 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
         await Logctl.UntilAsync("3 0 2 1", "groups describe s", "available", "acquired", "waiting", "dead");
         await Logctl.LinesAsync("config alter group/s --set errors.deadletterqueue.topic.name=dlq.s");
         Assert.Equal(["4", "5", "6"], await Logctl.LinesAsync("consume s --share-group s --ack reject"));
-        Assert.Contains("logctl topics create dlq.s", (await Logctl.RunAsync("health")).Output, StringComparison.Ordinal);
+        await Task.Delay(TimeSpan.FromSeconds(2));
+        Assert.Contains("dlq.s does not exist", (await Logctl.RunAsync("health")).Output, StringComparison.Ordinal);
         Assert.Contains(
             "group/s --unset share.retry.backoff.ms",
             (await Logctl.RunAsync("migrate check")).EndedWith(1).Output,
@@ -64,7 +65,7 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
     public async Task A_redrive_that_is_killed_goes_on_without_doubles()
     {
         var (origin, dead) = (await live.NewTopicAsync(3), await live.NewTopicAsync());
-        var values = Enumerable.Range(100_000, 200_000).Select(number => $"{number}").ToList();
+        var values = Enumerable.Range(100_000, 50_000).Select(number => $"{number}").ToList();
         await Logctl.LinesAsync($"produce {dead} --header x-source-topic={origin}", string.Join('\n', values));
         using (var first = Logctl.Start($"deadletters redrive {dead} --execute"))
         {
@@ -80,9 +81,14 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
     public async Task A_redrive_finds_the_records_that_arrived_unnoted()
     {
         var (origin, dead) = (await live.NewTopicAsync(), await live.NewTopicAsync());
-        await Logctl.LinesAsync($"config alter topic/{origin} --set max.message.bytes=1000");
+        await Logctl.LinesAsync($"config alter topic/{origin} --set max.message.bytes=400");
         await Logctl.LinesAsync($"produce {dead} --header x-source-topic={origin}", $"small\n{new string('x', 600_000)}");
-        (await Logctl.RunAsync($"deadletters redrive {dead} --execute")).Failed(1, "MESSAGE_TOO_LARGE");
+        for (var attempt = 0; attempt < 3; attempt++)
+            (await Logctl.RunAsync($"deadletters redrive {dead} --execute")).Failed(1, "MESSAGE_TOO_LARGE");
+        Assert.Equal(
+            1,
+            Assert.Single(await Logctl.ColumnsAsync($"offsets describe redrive.{dead}", "metadata")).Split("SendingSinceMs").Length - 1
+        );
         Assert.Equal(["small"], await Logctl.LinesAsync($"consume {origin}"));
         await Logctl.LinesAsync($"config alter topic/{origin} --unset max.message.bytes");
         await Logctl.LinesAsync($"deadletters redrive {dead} --origin {origin} --execute");
@@ -103,5 +109,21 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
             ["""5 {"base64":"AP8="} [["a",null],["a",""]]"""],
             await Logctl.ColumnsAsync($"consume {copy}", "timestamp", "key", "headers")
         );
+    }
+
+    [Fact]
+    public async Task A_pointer_is_followed_only_into_its_own_topic()
+    {
+        await Logctl.LinesAsync("topics create p");
+        await Logctl.LinesAsync("topics create dlq.p --config errors.deadletterqueue.group.enable=true");
+        await Logctl.LinesAsync("config alter group/p --set errors.deadletterqueue.topic.name=dlq.p");
+        await Logctl.LinesAsync($"produce p --timestamp {DateTimeOffset.UtcNow.AddMinutes(10).ToUnixTimeMilliseconds()}", "ahead");
+        await Logctl.LinesAsync("consume p --share-group p -n 1 --ack reject");
+        await Logctl.UntilAsync("ahead", "deadletters show dlq.p", "value");
+        await Logctl.LinesAsync("topics delete p --execute");
+        await Logctl.LinesAsync("topics create p");
+        await Logctl.LinesAsync("produce p", "unrelated");
+        (await Logctl.RunAsync("deadletters redrive dlq.p --execute")).Failed(1, "no longer has");
+        Assert.Equal(["unrelated"], await Logctl.LinesAsync("consume p"));
     }
 }

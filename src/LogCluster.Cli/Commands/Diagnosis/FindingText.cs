@@ -1,10 +1,8 @@
 using System.Diagnostics;
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
 using LogCluster.Cli.Output;
-using LogCluster.Core;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
@@ -70,13 +68,27 @@ internal static class FindingText
             Finding.MustNotStop f => f.Reason,
             Finding.GroupsCounted f => $"{f.Count} groups, {f.Active} with members",
             Finding.EndlessRebalance f => $"{f.Group} has been rebalancing for more than {Shown.Duration(f.Seconds)}; "
-                + (f.Awaited.Count > 0 ? $"it waits for {string.Join(", ", f.Awaited)} to revoke partitions" : $"the log of broker {f.Coordinator} says why"),
-Finding.TopologyNotReady f => $"{f.Group} cannot start: " + (f.Missing.Count > 0 ? $"its source topics {Excerpt.OfNames([.. f.Missing])} do not exist" : "a topic is missing, or joined topics differ in their partitions; the application logs which"),
+                + (
+                    f.Awaited.Count > 0
+                        ? $"it waits for {string.Join(", ", f.Awaited)} to revoke partitions"
+                        : $"the log of broker {f.Coordinator} says why"
+                ),
+            Finding.TopologyNotReady f => $"{f.Group} cannot start: "
+                + (
+                    f.Missing.Count > 0
+                        ? $"its source topics {Excerpt.OfNames([.. f.Missing])} do not exist"
+                        : "a topic is missing, or joined topics differ in their partitions; the application logs which"
+                ),
             Finding.GroupStuck f => $"{f.Group} has members but commits nothing: {PartitionLag.TotalOf(f.Late)} unread records, "
                 + $"{Shown.Duration(f.Late.Max(lag => lag.LagSeconds) ?? 0)} behind",
-            Finding.DeadLetterTopicUnusable f => $"the dead letters of {f.Group} wait for their topic. Run: "
-                + (f.Exists ? $"logctl config alter topic/{f.Topic} --set" : $"logctl topics create {f.Topic} --config")
-                + $" {DeadLetterClient.EnableKey}=true",
+            Finding.MessagesWait f => $"records of {f.Owner} wait: {f.Reason}",
+            Finding.ExchangesOnTime f => $"none of {f.Count} is late",
+            Finding.ExchangeNotDrained f =>
+                $"exchange {f.Name} has {f.Count} messages that Kafka would never deliver. Wait for them or cancel them: "
+                    + $"logctl exchanges pending {f.Name}",
+            Finding.ExchangesDrained f =>
+                "these exchanges are drained; keep their producers stopped, because Kafka only stores their records: "
+                    + $"{Excerpt.OfNames([.. f.Names])}",
             Finding.NoObstacle => "nothing stands in the way",
             Finding.NoKRaft => "this cluster uses ZooKeeper: move it to KRaft first, or copy it with MirrorMaker",
             Finding.FeatureUnsupported f =>

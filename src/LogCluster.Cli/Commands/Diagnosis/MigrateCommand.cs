@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.ComponentModel;
 using System.Diagnostics;
 using LogCluster.Admin.Health;
 using LogCluster.Cli.Commands.Common;
@@ -37,8 +36,16 @@ internal static class MigrateCommand
 
     private static async Task<HealthCheck> CheckFileAsync(string file, CancellationToken cancellation)
     {
-        var beside = Path.Combine(AppContext.BaseDirectory, "logcluster");
-        var start = new ProcessStartInfo(File.Exists(beside) ? beside : "logcluster", ["config", "--config", file])
+        // A build from source has the two programs in different folders, which are then on the PATH.
+        string[] folders = [AppContext.BaseDirectory, .. (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator)];
+        var program = folders.Select(folder => Path.Combine(folder, "logcluster")).FirstOrDefault(File.Exists);
+        if (program is null)
+            return new(
+                file,
+                null,
+                [new Finding.CheckFailed(new LogctlException("the program logcluster is neither beside logctl nor on the PATH"))]
+            );
+        var start = new ProcessStartInfo(program, ["config", "--config", file])
         {
             UseShellExecute = false,
             RedirectStandardOutput = true,
@@ -46,31 +53,17 @@ internal static class MigrateCommand
         };
         foreach (var name in new[] { CommonOptions.BootstrapVariable, CommonOptions.ContextVariable, CommonOptions.ClientFileVariable })
             start.Environment.Remove(name);
-        try
-        {
-            using var node = Process.Start(start)!;
-            var printed = await Task.WhenAll(
-                node.StandardOutput.ReadToEndAsync(cancellation),
-                node.StandardError.ReadToEndAsync(cancellation)
+        using var node = Process.Start(start)!;
+        var printed = await Task.WhenAll(node.StandardOutput.ReadToEndAsync(cancellation), node.StandardError.ReadToEndAsync(cancellation));
+        await node.WaitForExitAsync(cancellation);
+        var ignored = printed[0]
+            .Split('\n')
+            .Where(line =>
+                line.StartsWith('#')
+                || (line.Contains(file, StringComparison.Ordinal) && line.EndsWith("without effect here", StringComparison.Ordinal))
             );
-            await node.WaitForExitAsync(cancellation);
-            var ignored = printed[0]
-                .Split('\n')
-                .Where(line =>
-                    line.StartsWith('#')
-                    || (line.Contains(file, StringComparison.Ordinal) && line.EndsWith("without effect here", StringComparison.Ordinal))
-                );
-            return node.ExitCode == 0
-                ? new(file, new Finding.FileAccepted([.. ignored.Select(line => line.TrimStart('#', ' ').Split('=', ' ')[0])]), [])
-                : new(file, null, [new Finding.FileRefused(printed[1].Trim())]);
-        }
-        catch (Win32Exception)
-        {
-            return new(
-                file,
-                null,
-                [new Finding.CheckFailed(new LogctlException("the program logcluster is neither beside logctl nor on the PATH"))]
-            );
-        }
+        return node.ExitCode == 0
+            ? new(file, new Finding.FileAccepted([.. ignored.Select(line => line.TrimStart('#', ' ').Split('=', ' ')[0])]), [])
+            : new(file, null, [new Finding.FileRefused(printed[1].Trim())]);
     }
 }

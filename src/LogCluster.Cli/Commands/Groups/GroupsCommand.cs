@@ -244,7 +244,8 @@ internal static class GroupsDescribeCommand
                     member is { IsClassic: true } ? "classic" : group.Type,
                     new Shown(member?.Epoch, member?.Epoch < 0 ? "away" : null),
                     group.TargetEpoch,
-                    group.Epoch, member?.Regex is { Length: > 0 } regex ? [.. member.Topics, $"/{regex}/"] : member?.Topics,
+                    group.Epoch,
+                    member?.Regex is { Length: > 0 } regex ? [.. member.Topics, $"/{regex}/"] : member?.Topics,
                 ];
                 rows.Write(cells[..columns.Length]);
             }

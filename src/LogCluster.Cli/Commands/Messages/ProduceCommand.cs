@@ -1,5 +1,6 @@
 using System.CommandLine;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Exchanges;
 using LogCluster.Admin.Logs;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -33,6 +34,22 @@ internal static class ProduceCommand
         var layout = RecordLayout.From(context, options);
         var partition = context.Get(options.Partition);
         var topic = (await context.Cluster.DescribeAsync([context.Get(options.Topic)])).Require(context.Get(options.Topic));
+        if (context.Get(options.Delay) is { } delay)
+        {
+            var time = TimeText.TryParseDuration(delay)
+                ?? throw new WrongCommandLineException($"--delay {delay} is not a duration such as 90s, 30m or 7d.");
+            layout = layout with
+            {
+                Headers = [.. layout.Headers, RecordHeader.OfText(QueueHeaders.DelayMs, $"{Math.Ceiling(time.TotalMilliseconds):F0}")],
+            };
+            // An ordinary topic would ignore the header.
+            var exchanges = await new ExchangeClient(context.Admin).FindAsync([topic.Name, ExchangeClient.DelaysOf(topic.Name)]);
+            topic = exchanges.FirstOrDefault()?.Topic
+                ?? throw new LogctlException(
+                    $"Topic {topic.Name} has no exchange for delays. To create it: logctl exchanges create --for {topic.Name}"
+                );
+        }
+
         if (partition is { } wanted && topic.Find(wanted) is null)
             throw new LogctlException($"Topic {topic.Name} has no partition {wanted}; it has {topic.Partitions.Count}.");
         List<TopicPartition> targets =
@@ -168,6 +185,13 @@ internal sealed class ProduceOptions
 
     public Option<bool> Base64 { get; } = new("--base64") { Description = "In jsonl, reads every key and value as base64." };
 
+    public Option<string?> Delay { get; } =
+        new("--delay")
+        {
+            Description = "Delivers the records after this time (90s, 30m), through the exchange of the topic.",
+            HelpName = "DURATION",
+        };
+
     public Option<bool> Whole { get; } = new("--whole") { Description = "Writes each file (or all of stdin) as one record." };
 
     public Option<string?> KeySeparator { get; } =
@@ -216,6 +240,7 @@ internal sealed class ProduceOptions
                 NullText,
                 Partition,
                 Timestamp,
+                Delay,
                 Codec,
                 Acks,
                 Report,

@@ -5,7 +5,6 @@ using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Topics;
 
@@ -47,7 +46,7 @@ internal static class TopicsApplyCommand
                 var (action, changes) = await WaitOption.RetryAsync(
                     delay,
                     () => ApplyAsync(context.Admin, topic),
-                    fault => fault is TooFewBrokersException
+                    fault => fault is AdminException { Error: ErrorCode.InvalidReplicationFactor }
                 );
                 rows.Write(topic.IsGroup ? $"group/{topic.Name}" : topic.Name, action, changes);
             }
@@ -61,42 +60,10 @@ internal static class TopicsApplyCommand
         if ((await admin.Cluster.DescribeAsync([topic.Name])).Topics.TryGetValue(topic.Name, out var found))
             return OutcomeOf(await ChangeAsync(admin, topic, found));
 
-        await CreateAsync(admin, topic);
+        await admin.Topics.CreateAsync(topic.Name, topic.Partitions, topic.Replicas, topic.Config);
         return ("created", []);
 
         static (string, List<string>) OutcomeOf(List<string> changes) => (changes.Count > 0 ? "changed" : "unchanged", changes);
-    }
-
-    private static async Task CreateAsync(AdminClient admin, WantedTopic topic)
-    {
-        var controller = await admin.Cluster.ControllerAsync();
-        using var response = await controller.SendAsync(
-            new CreateTopicsRequest
-            {
-                TimeoutMs = admin.Cluster.TimeoutMs,
-                Topics =
-                [
-                    new()
-                    {
-                        Name = topic.Name,
-                        NumPartitions = topic.Partitions ?? TopicsCreateCommand.BrokerDefault,
-                        ReplicationFactor = topic.Replicas ?? TopicsCreateCommand.BrokerDefault,
-                        Configs =
-                        [
-                            .. topic.Config.Select(setting => new CreateTopicsRequest.CreatableTopicConfig
-                            {
-                                Name = setting.Key,
-                                Value = setting.Value,
-                            }),
-                        ],
-                    },
-                ],
-            }
-        );
-        var created = response.Body.Topics[0];
-        if (created.ErrorCode == ErrorCode.InvalidReplicationFactor)
-            throw new TooFewBrokersException($"Topic {topic.Name}: {created.ErrorCode.Describe(created.ErrorMessage)}.");
-        created.ErrorCode.ThrowIfError($"Topic {topic.Name}", created.ErrorMessage);
     }
 
     /// <summary>The replicas of each partition, without those that a move adds for a while.</summary>
@@ -153,9 +120,6 @@ internal static class TopicsApplyCommand
         return settings.ConvertAll(setting => $"{setting.Name}={setting.Value}");
     }
 }
-
-/// <summary>More brokers may register soon.</summary>
-internal sealed class TooFewBrokersException(string message) : LogctlException(message);
 
 /// <summary>A topic as a file describes it. Null stands for the default of the cluster.</summary>
 internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas, SortedDictionary<string, string> Config)

@@ -1,0 +1,29 @@
+using LogCluster.Admin.Exchanges;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>Finds exchanges whose messages are due and do not arrive.</summary>
+internal static class ExchangeChecks
+{
+    private const long LateMs = 60_000;
+
+    /// <summary>Without a summary if there is no exchange.</summary>
+    public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin)
+    {
+        var (client, problems) = (new ExchangeClient(admin), new List<Finding>());
+        var (exchanges, silent) = (await client.FindAsync(), await admin.Cluster.FindSilentAsync());
+        // Another check reports partitions without a leader.
+        foreach (
+            var exchange in exchanges.Where(exchange => !exchange.Topic.Partitions.Any(partition => partition.IsOfflineWithout(silent)))
+        )
+        {
+            var reports = (await client.ReportAsync(exchange)).Values;
+            var reasons = reports.SelectMany(report => report.Obstacles).Distinct(StringComparer.Ordinal).ToList();
+            if (reasons.Count == 0 && reports.Max(report => report.LateMs) is > LateMs and var lateMs)
+                reasons.Add($"it is {lateMs / 1000} s behind, because of a backlog or an open transaction");
+            problems.AddRange(reasons.Select(reason => new Finding.MessagesWait($"exchange {exchange.Topic.Name}", reason)));
+        }
+
+        return (exchanges.Count == 0 ? null : new Finding.ExchangesOnTime(exchanges.Count), problems);
+    }
+}
