@@ -46,6 +46,20 @@ public sealed class CheckerTests
     public void A_sound_history_has_no_violation() => Assert.Empty(Check(Sound + Transaction));
 
     [Theory]
+    [InlineData(false)]
+    [InlineData(false, 100, 101)]
+    [InlineData(false, 99)]
+    [InlineData(true, 100)]
+    public void A_lost_repeated_early_or_cancelled_message_is_reported(bool isCancelled, params int[] arrivalsMs)
+    {
+        var (sent, end) = (
+            new Scheduled("v", 100, !isCancelled, isCancelled),
+            new ExchangeDrained([.. arrivalsMs.Select(atMs => new Arrival("v", atMs))])
+        );
+        Assert.Equal(["broken exchange"], Check($"{Sound}\n{sent.ToLine()}\n{end.ToLine()}"));
+    }
+
+    [Theory]
     [InlineData("lost write", "\"endMs\":40,\"outcome\":\"ok\",\"offset\":1", "\"endMs\":40,\"outcome\":\"ok\",\"offset\":7")]
     [InlineData(
         "read above the high watermark",

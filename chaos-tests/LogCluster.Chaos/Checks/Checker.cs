@@ -1,5 +1,4 @@
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Queues;
 
 namespace LogCluster.Chaos.Checks;
 
@@ -20,18 +19,8 @@ internal static class Checker
         ("gap", IfEnded(ReaderRules.Gaps)),
         ("read above the high watermark", IfEnded(ReaderRules.UncommittedReads)),
         ("committed offset went back", CommittedOffsetRules.Setbacks),
-        ("broken queue", history =>
-            history
-                .Of<QueueDrained>()
-                .SelectMany(end =>
-                    QueueApplication.Violations(
-                        end.Values,
-                        history.Of<Delivered>().Select(one => (one.Record, one.IsConfirmed)),
-                        end.DeadLetters,
-                        isOrdered: true
-                    )
-                )
-        ),
+        ("broken queue", DeliveryRules.OfQueue),
+        ("broken exchange", DeliveryRules.OfExchange),
         ("unavailability", Availability.Violations),
         ("non-convergence", ConvergenceRules.Violations),
         ("node ended", ConvergenceRules.EndedNodes),

@@ -19,6 +19,8 @@ namespace LogCluster.Chaos.Histories;
 [JsonDerivedType(typeof(CommittedOffset), "committed")]
 [JsonDerivedType(typeof(Delivered), "delivered")]
 [JsonDerivedType(typeof(QueueDrained), "drained")]
+[JsonDerivedType(typeof(Scheduled), "scheduled")]
+[JsonDerivedType(typeof(ExchangeDrained), "arrived")]
 [JsonDerivedType(typeof(FaultInjected), "fault")]
 [JsonDerivedType(typeof(ReplicasInSync), "inSync")]
 [JsonDerivedType(typeof(ClientEnded), "clientEnded")]
@@ -106,6 +108,14 @@ internal sealed record Delivered(QueuedRecord Record, bool IsConfirmed) : Histor
 
 /// <summary>The acknowledged records of the queue, and its dead letters at the end.</summary>
 internal sealed record QueueDrained(string[] Values, string[] DeadLetters) : HistoryEvent;
+
+/// <summary>A message for the exchange. One that is neither owed nor cancelled in time may arrive.</summary>
+internal sealed record Scheduled(string Value, long DueMs, bool IsOwed, bool IsCancelled) : HistoryEvent;
+
+/// <summary>The records in the target of the exchange at the end.</summary>
+internal sealed record ExchangeDrained(Arrival[] Arrivals) : HistoryEvent;
+
+internal sealed record Arrival(string Value, long AtMs);
 
 /// <summary>A consumer committed an offset.</summary>
 internal sealed record OffsetCommit(string Group, string Partition, long Offset, long StartMs, long EndMs, Outcome Outcome) : HistoryEvent;

@@ -1,6 +1,7 @@
 using LogCluster.Chaos.Clients;
 using LogCluster.Chaos.Faults;
 using LogCluster.Chaos.Nodes;
+using LogCluster.Interop.Queues;
 
 namespace LogCluster.Chaos.Scenarios;
 
@@ -29,6 +30,13 @@ internal sealed class Changes : Scenario
             () => Configure(cluster, random),
             () => Administration.Move(cluster, Workload.Ordered, random.Next(3), Replicas(cluster, random)),
             () => Administration.Move(cluster, "__consumer_offsets", random.Next(3), Replicas(cluster, random)),
+            () =>
+                Administration.Move(
+                    cluster,
+                    random.Any([ExchangeClient.Exchange, ExchangeClient.Target, QueueApplication.Topic]),
+                    0,
+                    Replicas(cluster, random)
+                ),
             () => Administration.ElectPreferredLeaders(cluster),
             () => Administration.RemoveVoter(cluster, random.Any(cluster.Nodes)),
             () => ProcessFaults.Stop(random.Any(cluster.Nodes), TimeSpan.Zero),

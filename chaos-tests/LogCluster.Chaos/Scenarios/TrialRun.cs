@@ -66,6 +66,7 @@ internal static class TrialRun
     {
         await using var workload = await Workload.StartAsync(cluster, history);
         await using var queue = product is OwnProduct ? await QueueClients.StartAsync(cluster.Bootstrap) : null;
+        await using var exchange = product is OwnProduct ? await ExchangeClient.StartAsync(cluster.Bootstrap, history) : null;
         using var plan = scenario.Plan(cluster, random).GetEnumerator();
         while (await cluster.BecomesInSyncAsync(ConvergencePatience))
         {
@@ -78,7 +79,8 @@ internal static class TrialRun
 
         await Task.WhenAll(
             workload.StopAsync(1.2 * scenario.SilenceMax),
-            queue?.StopAsync(history, 2 * scenario.SilenceMax) ?? Task.CompletedTask
+            queue?.StopAsync(history, 2 * scenario.SilenceMax) ?? Task.CompletedTask,
+            exchange?.StopAsync(scenario.SilenceMax) ?? Task.CompletedTask
         );
         FinalState.Read(cluster, history);
         await FinalState.CompareReplicasAsync(cluster, history);
