@@ -4,6 +4,7 @@ using LogCluster.LoadGenerator.Compaction;
 using LogCluster.LoadGenerator.Controllers;
 using LogCluster.LoadGenerator.Flushes;
 using LogCluster.LoadGenerator.Groups;
+using LogCluster.LoadGenerator.Queues;
 using LogCluster.LoadGenerator.Scale;
 using LogCluster.LoadGenerator.Transactions;
 using LogCluster.LoadGenerator.Workloads;
@@ -13,6 +14,10 @@ if (Array.IndexOf(args, "groups") is var groups and > 0)
     return await GroupSuite.RunAsync(args[0], args[(groups + 1)..]);
 if (Array.IndexOf(args, "rebalance") is var rebalance and > 0)
     return await RebalanceSuite.RunAsync(SuiteOptions.Parse(args[..rebalance]), args[(rebalance + 1)..]);
+if (Array.IndexOf(args, "queues") is var queues and > 0)
+    return await QueueSuite.RunAsync(SuiteOptions.Parse(args[..queues]));
+if (Array.IndexOf(args, "exchanges") is var exchanges and > 0)
+    return await ExchangeSuite.RunAsync(args[0], args[(exchanges + 1)..]);
 if (Array.IndexOf(args, "controllers") is var controllers and > 0)
     return await ControllerSuite.RunAsync(args[0], args[(controllers + 1)..]);
 if (Array.IndexOf(args, "cluster") is var cluster and > 0)

@@ -17,7 +17,9 @@ internal static class StockClient
         long count,
         string codec,
         Acks acks = Acks.All,
-        string? authority = null
+        string? authority = null,
+        int? batchRecords = null,
+        Func<Headers>? headers = null
     )
     {
         var config = new ProducerConfig
@@ -29,6 +31,7 @@ internal static class StockClient
             CompressionType = Enum.Parse<CompressionType>(codec, ignoreCase: true),
             LingerMs = 5,
             BatchSize = 1_000_000,
+            BatchNumMessages = batchRecords,
             QueueBufferingMaxMessages = 500_000,
             EnableDeliveryReports = true,
             DeliveryReportFields = "none",
@@ -40,6 +43,7 @@ internal static class StockClient
         for (var i = 0L; i < count; i++)
         {
             message.Value = payload[i % payload.Length];
+            message.Headers = headers?.Invoke();
             while (true)
             {
                 try

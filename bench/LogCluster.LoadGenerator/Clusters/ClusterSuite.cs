@@ -190,7 +190,7 @@ internal static class ClusterSuite
             [.. Enumerable.Range(1, SteadyPartitions - 1).Select(partition => new TopicPartition(Steady, partition))]
         );
 
-    private static int LeaderOf(MeasuredCluster cluster, string topic)
+    internal static int LeaderOf(MeasuredCluster cluster, string topic)
     {
         using var admin = cluster.Admin();
         return admin.GetMetadata(topic, Patience).Topics[0].Partitions[0].Leader;

@@ -216,19 +216,7 @@ internal sealed class KafkaCluster : MeasuredCluster
 
     public override void Terminate(int id) => Run("stop", Directory, Text(id));
 
-    private void Run(params string[] args)
-    {
-        var start = new ProcessStartInfo(Path.Combine(_scripts, "cluster"), args)
-        {
-            UseShellExecute = false,
-            RedirectStandardOutput = true,
-        };
-        start.Environment["PORT"] = Text(_port);
-        using var process = Process.Start(start)!;
-        process.WaitForExit();
-        if (process.ExitCode != 0)
-            throw new InvalidOperationException($"cluster {string.Join(' ', args)} failed with exit code {process.ExitCode}");
-    }
+    private void Run(params string[] args) => PeerScript.Run(Path.Combine(_scripts, "cluster"), _port, args);
 
     private static string Text(int number) => number.ToString(CultureInfo.InvariantCulture);
 
