@@ -76,6 +76,16 @@ groups:
           description: "The topic of a queue needs a retention that is longer than its backlog, and no compaction."
           command: "logctl groups describe {{ $labels.group }}"
 
+      - alert: LogClusterExchangeLate
+        expr: logcluster_exchange_overdue_seconds > 5
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A message of exchange {{ $labels.exchange }} has been due for {{ $value | humanizeDuration }}"
+          description: "A target is missing, offline or refuses records, a message matches no binding, or the exchange has a backlog."
+          command: "logctl exchanges describe {{ $labels.exchange }}"
+
       - alert: LogClusterListenerCertificateExpiring
         expr: logcluster_certificate_expiration_timestamp_seconds < time() + 7 * 86400
         for: 15m
