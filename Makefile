@@ -129,10 +129,10 @@ $(CSHARPIER):
 	@$(DOTNET) tool install csharpier --version $(CSHARPIER_VERSION) --tool-path $(@D) >/dev/null
 
 lint: $(CSHARPIER) ## checks the format of the code; every build checks its style
-	@$(CSHARPIER) check --no-msbuild-check src tests bench chaos-tests
+	@$(CSHARPIER) check --no-msbuild-check src tests bench chaos-tests docs
 
 format: $(CSHARPIER) ## formats the code
-	@$(CSHARPIER) format --no-msbuild-check src tests bench chaos-tests
+	@$(CSHARPIER) format --no-msbuild-check src tests bench chaos-tests docs
 
 cover: ## measures the line coverage of the unit tests, in artifacts/coverage
 	@tests/setup/cover $(UNIT_TESTS)

@@ -14,6 +14,7 @@ internal static class AcceptedDifferences
     private const string NamedLimit = "our message names the broker's key for the limit, and Kafka's its value";
     private const string JoinsAgain = "a member whose group is gone must join again, which UNKNOWN_MEMBER_ID makes it do";
     private const string OldestAssignment = "we encode the same partitions in version 0, which every client reads";
+    private const string ResetHasEpoch = "a reset raises the group epoch, which fences leaders that have the old state";
     private const string OwnConfig = "we have our own keys, and defaults that let a node start without configuration";
 
     private const string DescribedOnce =
@@ -179,6 +180,31 @@ internal static class AcceptedDifferences
             "we send the endpoints after every change of a member that has one"
         ),
         new(ApiKey.StreamsGroupTopologyDescriptionUpdate, "", "ErrorMessage", OwnWords),
+        .. from key in new[] { "max.records.per.second", "ordering", "record.ttl.", "retry.backoff." }
+        select new Rule(ApiKey.DescribeConfigs, "", $"[share.{key}", OwnConfig),
+        new(ApiKey.FindCoordinator, "a coordinator of", "ErrorMessage", OwnMessage),
+        new(ApiKey.ShareGroupHeartbeat, "", "ErrorMessage", OwnWords),
+        new(ApiKey.ShareGroupHeartbeat, "an unknown group", "ErrorCode", JoinsAgain),
+        new(ApiKey.ShareGroupHeartbeat, "the ", "MemberEpoch", ResetHasEpoch),
+        new(ApiKey.ShareGroupDescribe, "groups of several types", "Epoch", ResetHasEpoch),
+        new(
+            ApiKey.ShareAcknowledge,
+            "a record that was never",
+            "ErrorCode",
+            "after a fail-over such a request is valid, but its lock is gone"
+        ),
+        new(ApiKey.ShareFetch, "nothing is left", "Responses", "we list each partition that the request names"),
+        new(ApiKey.DescribeShareGroupOffsets, "", "Notes", "a tagged field of our own counts the records by state"),
+        .. from api in new[]
+        {
+            ApiKey.ShareAcknowledge,
+            ApiKey.InitializeShareGroupState,
+            ApiKey.ReadShareGroupState,
+            ApiKey.WriteShareGroupState,
+        }
+        select new Rule(api, "", "ErrorMessage", "we send only the code"),
+        .. from call in new[] { "no state", "an old leader epoch" }
+        select new Rule(ApiKey.ReadShareGroupState, call, "StartOffset", "we send -1 with an error"),
         new(ApiKey.BrokerHeartbeat, "Controller", "ErrorCode", "we tell an unknown broker from one with a stale epoch"),
         new(ApiKey.AlterPartition, "Controller", "ErrorCode", "we check the broker also in a request without partitions"),
     ];

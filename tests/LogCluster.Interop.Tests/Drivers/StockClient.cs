@@ -79,4 +79,30 @@ internal static class StockClient
         using var consumer = Consumer(bootstrap, topic);
         return consumer.QueryWatermarkOffsets(new TopicPartition(topic, 0), Patience).High;
     }
+
+    /// <summary>Creates a topic with one partition.</summary>
+    /// <param name="settings">Each as KEY=VALUE.</param>
+    public static async Task CreateAsync(string bootstrap, string topic, params string[] settings)
+    {
+        using var admin = Admin(bootstrap);
+        var configs = settings
+            .Select(setting => setting.Split('=', 2))
+            .ToDictionary(pair => pair[0], pair => pair[1], StringComparer.Ordinal);
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = topic,
+                NumPartitions = 1,
+                Configs = configs,
+            },
+        ]);
+    }
+
+    public static Headers HeadersOf(params IEnumerable<(string Name, string Value)> pairs)
+    {
+        var headers = new Headers();
+        foreach (var (name, value) in pairs)
+            headers.Add(name, Encoding.UTF8.GetBytes(value));
+        return headers;
+    }
 }

@@ -62,6 +62,11 @@ public sealed partial class AlertTests
             Fired("LogClusterDiskFullSoon", $"directory=\"{disk.Path}\""),
         ]);
         await LoseQueuedRecordAsync(cluster.Bootstrap);
+        await QuorumText.Logctl(cluster.Bootstrap, "exchanges", "create", "unbound").OutputAsync();
+        await QuorumText
+            .Logctl(cluster.Bootstrap, "produce", "unbound")
+            .RunAsync(input => input.WriteAsync("nowhere"u8.ToArray()).AsTask());
+        await prometheus.UntilDataAsync([Fired("LogClusterExchangeLate", "exchange=\"unbound\"")]);
         await prometheus.UntilDataAsync([Fired("LogClusterQueueRecordsLost", "group=\"workers\"")]);
         await FailPartitionAsync(cluster.Nodes[Survivor - 1], disk.Path);
         await cluster.Nodes[2].KillAsync();

@@ -38,17 +38,10 @@ internal sealed class QueueApplication : IAsyncDisposable
     public static async Task<QueueApplication> StartAsync(string bootstrap, bool hasDeadLetters, params string[] settings)
     {
         using var admin = StockClient.Admin(bootstrap);
-        await admin.CreateTopicsAsync([new() { Name = Topic, NumPartitions = 1 }]);
+        await StockClient.CreateAsync(bootstrap, Topic);
         if (hasDeadLetters)
         {
-            await admin.CreateTopicsAsync([
-                new()
-                {
-                    Name = DeadLetters,
-                    NumPartitions = 1,
-                    Configs = new() { ["errors.deadletterqueue.group.enable"] = "true" },
-                },
-            ]);
+            await StockClient.CreateAsync(bootstrap, DeadLetters, "errors.deadletterqueue.group.enable=true");
             settings = [.. settings, $"errors.deadletterqueue.topic.name={DeadLetters}", "errors.deadletterqueue.copy.record.enable=true"];
         }
 

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using System.Runtime.Loader;
 using System.Text;
 
 namespace LogCluster.Interop.Queues;
@@ -11,6 +12,11 @@ internal sealed partial class ShareWorker : IAsyncDisposable
 {
     private readonly Task _run;
     private volatile bool _isStopping;
+
+    /// <summary>The main build of librdkafka needs libsasl2.so.3, which Debian lacks. The package has another one without it.</summary>
+    static ShareWorker() =>
+        AssemblyLoadContext.Default.ResolvingUnmanagedDll += (assembly, name) =>
+            name is "librdkafka" ? NativeLibrary.Load("centos8-librdkafka", assembly, searchPath: null) : 0;
 
     /// <param name="onSent">Gets the records of each poll, and whether the brokers have confirmed their verdicts.</param>
     public ShareWorker(

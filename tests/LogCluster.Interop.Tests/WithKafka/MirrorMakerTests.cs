@@ -9,6 +9,7 @@ namespace LogCluster.Interop.WithKafka;
 
 /// <summary>
 /// MirrorMaker 2 copies a topic in each direction between a node and Kafka 4.4. If a target refuses a key, the copy loses its settings.
+/// An exchange becomes a plain topic.
 /// </summary>
 [Trait("Category", "Long")]
 public sealed class MirrorMakerTests : IDisposable
@@ -39,11 +40,13 @@ public sealed class MirrorMakerTests : IDisposable
             // Each side also has a key that only it knows.
             await FillAsync(own.Bootstrap, new(Settings) { ["flush.policy"] = "group" });
             await FillAsync(kafka, new(Settings) { ["remote.copy.lag.ms"] = "5" });
+            await FillAsync(own.Bootstrap, new(Settings) { ["exchange.type"] = "fanout", ["exchange.delay.ms"] = "3600000" }, "x");
             using var mirror = await StartMirrorAsync(own.Bootstrap, kafka, defaultsFrom);
             try
             {
                 await AssertCopiedAsync(own.Bootstrap, kafka, "own.t");
                 await AssertCopiedAsync(kafka, own.Bootstrap, "kafka.t");
+                await AssertCopiedAsync(own.Bootstrap, kafka, "own.x");
             }
             finally
             {
@@ -57,13 +60,13 @@ public sealed class MirrorMakerTests : IDisposable
         }
     }
 
-    private static async Task FillAsync(string bootstrap, Dictionary<string, string> settings)
+    private static async Task FillAsync(string bootstrap, Dictionary<string, string> settings, string topic = "t")
     {
         using var admin = StockClient.Admin(bootstrap);
         await admin.CreateTopicsAsync([
             new TopicSpecification
             {
-                Name = "t",
+                Name = topic,
                 NumPartitions = 1,
                 ReplicationFactor = 1,
                 Configs = settings,
@@ -72,7 +75,7 @@ public sealed class MirrorMakerTests : IDisposable
         using var producer = StockClient.Producer(bootstrap);
         for (var i = 0; i < Records; i++)
             await producer.ProduceAsync(
-                "t",
+                topic,
                 new()
                 {
                     Key = $"{i}",
@@ -102,7 +105,7 @@ public sealed class MirrorMakerTests : IDisposable
                 $"kafka.bootstrap.servers={kafka}",
                 "own->kafka.enabled=true",
                 "kafka->own.enabled=true",
-                "topics=t",
+                "topics=t,x",
                 "replication.factor=1",
                 $"use.defaults.from={defaultsFrom}",
                 .. internalTopics.Select(topic => $"{topic}.replication.factor=1"),
@@ -122,8 +125,9 @@ public sealed class MirrorMakerTests : IDisposable
                 await Task.Delay(TimeSpan.FromSeconds(1), patience.Token);
         }
 
-        Assert.Equal(Read(source, "t"), Read(target, copy));
-        var (original, copied) = (await DescribeAsync(source, "t"), await DescribeAsync(target, copy));
+        var name = copy.Split('.')[1];
+        Assert.Equal(Read(source, name), Read(target, copy));
+        var (original, copied) = (await DescribeAsync(source, name), await DescribeAsync(target, copy));
         // A node lists a key of another version only if the topic was given it.
         var expected = original.Values.Where(entry => !entry.IsReadOnly && (copied.ContainsKey(entry.Name) || !entry.IsDefault)).ToList();
         Assert.All(Settings.Keys, key => Assert.Contains(expected, entry => entry.Name == key));
