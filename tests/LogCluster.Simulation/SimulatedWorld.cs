@@ -101,7 +101,8 @@ public sealed class SimulatedWorld
         // Code on another thread has escaped from the simulation, so nothing after this would replay.
         if (Environment.CurrentManagedThreadId != _threadId)
             throw Fail($"code of context {context.Id} ran on a thread of its own: {Environment.StackTrace}");
-        if (_events.Count >= QueuedEventsMax)
+        // Only the caller of a timer can take an exception: one from a continuation would end the process.
+        if (_events.Count >= QueuedEventsMax && delay > TimeSpan.Zero && _failure is null)
             throw Fail($"code of context {context.Id} spins: {QueuedEventsMax} events are queued");
         var scheduled = new SimulatedEvent(context, action);
         var at = Now + (delay > TimeSpan.Zero ? delay : TimeSpan.Zero);
