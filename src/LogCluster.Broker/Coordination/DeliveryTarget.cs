@@ -36,7 +36,8 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
             {
                 Key = record.Key,
                 Headers = [.. record.Headers.Select(header => new ExchangeMessage.Header { Name = header.Key, Value = header.Value })],
-            }
+            },
+            record.SizeBytesMax
         );
         return fault is null ? null : $"refuses a record: {fault}";
     }

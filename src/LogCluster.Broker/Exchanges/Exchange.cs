@@ -28,6 +28,9 @@ internal sealed class Exchange
     /// <summary>The timestamp of the last batch that was read.</summary>
     private long _readUpToMs;
 
+    /// <summary>The removed messages that the running rewrite drops. They count until it ends, because a crash may come first.</summary>
+    private long _purgedBytes;
+
     public Exchange(Partition partition, ExchangeContext context)
     {
         (_partition, _context, _schedule, _outboxes) = (partition, context, new(context.Store, context.State), new(context));
@@ -81,13 +84,16 @@ internal sealed class Exchange
             _ = _partition.DeleteBelow(deletable);
         }
 
+        if (!Store.IsMerging)
+            (State.RemovedBytes, _purgedBytes) = (State.RemovedBytes - _purgedBytes, 0);
         if (deletable >= retainedFrom || log.SizeBytes <= 2 * (Store.LiveBytes - State.RemovedBytes))
             return;
         // Copies in an expired segment would keep it on the disk.
         if (retainedFrom == log.LogEndOffset)
             log.Roll(_context.NowMs);
+        if (!Store.IsMerging)
+            _purgedBytes = State.RemovedBytes;
         Store.RewriteBelow(retainedFrom);
-        State.RemovedBytes = 0;
     }
 
     /// <param name="id">Lists only the delayed and prepared messages with this id; empty for all.</param>

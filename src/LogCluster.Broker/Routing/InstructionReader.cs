@@ -75,10 +75,7 @@ internal sealed class InstructionReader(string exchange, ExchangeSettings settin
         {
             var index = records.Current.OffsetDelta;
             var message = ExchangeMessages.CopyOf(records.Current, withValue: false);
-            var fault =
-                records.Current.BodySizeBytes + ReservedBytes(message) > recordBytesMax
-                    ? "without compression, and with the headers of its delivery, it is larger than max.message.bytes"
-                    : FaultOf(message);
+            var fault = FaultOf(message, records.Current.BodySizeBytes);
             if (fault is not null)
                 return new(index, $"Exchange {exchange} refuses record {index}: {fault}.");
         }
@@ -87,8 +84,10 @@ internal sealed class InstructionReader(string exchange, ExchangeSettings settin
     }
 
     /// <summary>Null if the exchange takes the message; otherwise the end of a sentence.</summary>
-    public string? FaultOf(ExchangeMessage message)
+    public string? FaultOf(ExchangeMessage message, int sizeBytes)
     {
+        if (sizeBytes + ReservedBytes(message) > recordBytesMax)
+            return "without compression, and with the headers of its delivery, it is larger than max.message.bytes";
         try
         {
             var action = Read(message, appendedMs: 0);
@@ -160,15 +159,14 @@ internal sealed class InstructionReader(string exchange, ExchangeSettings settin
         (Math.Min(4_096, recordBytesMax / 2) / (message.Find(QueueHeaders.Origin) is null ? 1 : 2))
         + (message.Headers.Count * OutgoingHeaderBytes);
 
-    /// <summary>A retry that copies the headers of a delivered message does not prepare or replace it again.</summary>
-    private static ExchangeAction ActionOf(ExchangeMessage message)
+    /// <summary>A check-back or a dead letter from another exchange is not prepared again.</summary>
+    private ExchangeAction ActionOf(ExchangeMessage message)
     {
-        var isCopied =
-            message.Headers.FindLast(header => header.Name is QueueHeaders.Action or QueueHeaders.Origin)?.Name == QueueHeaders.Origin;
+        var isForwarded = message.Headers is [.., var last] && HopOf(last)?.Target == exchange;
         return message.Text(QueueHeaders.Action) switch
         {
             null => ExchangeAction.Send,
-            "replace" or "prepare" when isCopied => ExchangeAction.Send,
+            "prepare" when isForwarded => ExchangeAction.Send,
             "cancel" => ExchangeAction.Cancel,
             "replace" => ExchangeAction.Replace,
             "prepare" => ExchangeAction.Prepare,

@@ -39,13 +39,21 @@ internal sealed class Router(ExchangeSettings settings)
             ExchangeType.Fanout => _all,
             ExchangeType.Direct => [.. _byKey[KeyOf(message)]],
             ExchangeType.Topic => Matching(pattern => Matches(pattern, words)),
-            _ => Matching(pairs => pairs.All(pair => pair.Split('=', 2) is [var name, var value] && message.Text(name) == value)),
+            _ => Matching(pairs => Matches(pairs, message)),
         };
         return targets.Length == 0 && settings.AlternateTopic is { } alternate ? [alternate] : targets;
     }
 
     private string[] Matching(Func<string[], bool> matches) =>
         [.. _patterns.Where(binding => matches(binding.Parts)).Select(binding => binding.Topic).Distinct(StringComparer.Ordinal)];
+
+    private static bool Matches(string[] pairs, ExchangeMessage message)
+    {
+        var results = pairs
+            .Where(pair => pair is not ("x-match=any" or "x-match=all"))
+            .Select(pair => pair.Split('=', 2) is [var name, var value] && message.Text(name) == value);
+        return pairs.Contains("x-match=any", StringComparer.Ordinal) ? results.Contains(true) : !results.Contains(false);
+    }
 
     private static string[] Split(string text, char separator) => text.Length == 0 ? [] : text.Split(separator);
 

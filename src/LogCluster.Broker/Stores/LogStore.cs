@@ -16,6 +16,9 @@ internal sealed class LogStore
     /// <summary>Limits the number of small roots that a new leader reads.</summary>
     private const int RootCostBytes = 1_000;
 
+    /// <summary>A checkpoint lists all tables, so a large store writes fewer. This is about eight times an entry of that list.</summary>
+    private const long CostPerTableBytes = 300;
+
     private const int FullStoresMax = 8;
     private const int CheckpointDivisorMax = 64;
 
@@ -76,7 +79,9 @@ internal sealed class LogStore
     }
 
     /// <summary>A commit has something to do, even if the owner's state is the same.</summary>
-    public bool HasWork => _changes.Count > 0 || _wantsCheckpoint || _trees.Values.Any(tree => tree.IsMerging);
+    public bool HasWork => _changes.Count > 0 || _wantsCheckpoint || IsMerging;
+
+    public bool IsMerging => _trees.Values.Any(tree => tree.IsMerging);
 
     private static int CheckpointBytes => Knob.Of(6 << 20, min: 1 << 10);
 
@@ -105,7 +110,11 @@ internal sealed class LogStore
         foreach (var tree in _trees.Values.Where(tree => tree.IsMerging))
             _wantsCheckpoint |= tree.StepMerge();
         _costSinceCheckpoint += RootCostBytes + state.Length + UncommittedBytes;
-        if (_wantsCheckpoint || _costSinceCheckpoint >= CheckpointBytes / Math.Clamp(storeCount / FullStoresMax, 1, CheckpointDivisorMax))
+        var share = CheckpointBytes / Math.Clamp(storeCount / FullStoresMax, 1, CheckpointDivisorMax);
+        if (
+            _wantsCheckpoint
+            || _costSinceCheckpoint >= Math.Clamp(Runs.Sum(run => run.Tables.Count * CostPerTableBytes), share, CheckpointBytes)
+        )
             Checkpoint(state);
         else
             Address = _blobs.Append(

@@ -20,6 +20,7 @@ public sealed class ExchangeTests : IDisposable
     [InlineData("topic", "a:o.*.paid,a:#.paid,b:o.*", "o.eu.paid", "", "a")]
     [InlineData("topic", "a:o.#,b:o.*", "o", "", "a")]
     [InlineData("headers", "a:p=1&q=2,b:p=1&q=3", "", "p=1 q=2 r=0", "a")]
+    [InlineData("headers", "a:x-match=any&p=1&q=3,b:x-match=all&p=1&q=3", "", "p=1 q=2", "a")]
     public void A_record_reaches_each_matching_target_once(string type, string bindings, string key, string headers, string targets)
     {
         Create(("exchange.type", type), ("exchange.bindings", bindings), ("exchange.alternate.topic", "rest"));
@@ -299,16 +300,48 @@ public sealed class ExchangeTests : IDisposable
     [Fact]
     public void An_idle_exchange_stops_copying_its_messages_and_frees_cancelled_ones()
     {
-        StartWith(("log.retention.check.interval.ms", "1000"));
+        StartWith(("log.initial.task.delay.ms", "0"), ("log.retention.check.interval.ms", "1000"));
         Create(("retention.ms", "2000"), ("exchange.delay.ms", "3600000"));
         Put(new string('x', 500_000), "x-message-id=1");
-        _node.Wait(60);
+        _node.Wait(15);
         var end = _node.OffsetOf("x", -1);
         _node.Wait(20);
         Assert.Equal(end, _node.OffsetOf("x", -1));
         Put("", "x-message-id=1 x-action=cancel");
         _node.Wait(20);
         Assert.InRange(_node.OffsetOf("x", -2), end, long.MaxValue);
+    }
+
+    [Fact]
+    public void An_action_counts_wherever_it_stands_among_copied_headers()
+    {
+        Create(("exchange.check.topic", "b"));
+        Put("v", "x-message-id=2 x-action=prepare x-exchange-origin=x:0:0:a");
+        Put("", "x-message-id=2 x-action=rollback");
+        Assert.Empty(Arrived());
+    }
+
+    [Fact]
+    public void A_retry_of_one_tick_revives_no_schedule()
+    {
+        Create();
+        Put("tick", "x-message-id=1 x-cron=@every_second");
+        _node.Wait(2);
+        Put("", "x-message-id=1 x-action=cancel");
+        var count = Arrived().Count;
+        _node.Produce("x", _node.Read("a")[0]);
+        _node.Wait(5);
+        Assert.Equal(count + 1, Arrived().Count);
+    }
+
+    [Fact]
+    public void A_record_that_is_too_large_for_the_next_exchange_takes_no_others_with_it()
+    {
+        Create(("exchange.bindings", "y"), ("exchange.deadletter.topic", "rest"));
+        _node.Create("y", ("exchange.type", "fanout"), ("exchange.bindings", "a"), ("max.message.bytes", "20000"));
+        _node.Produce("x", Message("small"), Message(new string('x', 18_500)));
+        Assert.Equal(["small"], Arrived());
+        Assert.Single(Arrived("rest"));
     }
 
     [Fact]

@@ -36,6 +36,8 @@ internal static class QueueReader
 
         if (printed == 0)
             CommandContext.Errors.WriteLine("No records.");
+        else if (!context.IsGiven(options.Ack))
+            CommandContext.Errors.WriteLine($"Accepted {printed} records, so no worker gets them. To look only, omit --share-group.");
     }
 
     private static async Task AcknowledgeAsync(ShareConsumer consumer, AcknowledgeType verdict)
