@@ -341,6 +341,7 @@ public sealed class BrokerNode(
             InterBrokerBudget = runtime.Budgets.InterBroker,
             WaitingBudget = runtime.Budgets.Waiting,
             Groups = replicas.Groups.Coordinator,
+            GroupMonitor = replicas.Groups.Monitor,
             Queues = replicas.Queues.Parts,
             Exchanges = replicas.Exchanges.Led,
             Transactions = replicas.Transactions.Coordinator,

@@ -29,6 +29,7 @@ internal sealed class BrokerService : IDisposable
     private readonly BrokerLifecycle _lifecycle;
     private readonly ConnectionServer _server;
     private readonly LeaderRouter _lagRouter;
+    private readonly GroupSampler _sampler;
 
     public BrokerService(
         NodeRuntime runtime,
@@ -59,14 +60,8 @@ internal sealed class BrokerService : IDisposable
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter);
         environment.Queues.Services.Topics = environment.TopicCreator;
-        Groups = new GroupReports(
-            replicas.Groups.Coordinator,
-            environment.Queues,
-            replicas.Partitions,
-            environment.Metadata,
-            ends,
-            runtime.Time
-        );
+        _sampler = new(environment.Groups, environment.Queues, environment.Metadata, environment.Live, ends, runtime.Time);
+        Groups = new GroupReports(environment.Groups, _sampler, environment.GroupMonitor);
     }
 
     public GroupReports Groups { get; }
@@ -113,6 +108,7 @@ internal sealed class BrokerService : IDisposable
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
+        _ = _runtime.Loops.RunAsync("verdicts of groups", () => _environment.GroupMonitor.RunAsync(_sampler));
     }
 
     /// <summary>Has the controller hear at once what the next heartbeat says. From any thread.</summary>
@@ -172,6 +168,7 @@ internal sealed class BrokerService : IDisposable
     public void Dispose()
     {
         _lifecycle.Dispose();
+        _environment.GroupMonitor.Stop();
         _lagRouter.Dispose();
     }
 

@@ -21,6 +21,9 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
             }
             : this;
 
+    /// <summary>The group will skip the next records, or fall back to its <c>auto.offset.reset</c>.</summary>
+    public bool IsBeyondEnd => Committed > EndOffset;
+
     private long DoneCount { get; init; }
 
     /// <summary>The topics that a group reads, in order. Every partition of them counts, also one without a commit.</summary>
@@ -39,8 +42,9 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
         return new(partition, committed, end, records, records == 0 ? 0 : null);
     }
 
-    /// <summary>The sum of the records; null if one lag is unknown, because a partial sum would look healthy.</summary>
-    public static long? TotalOf(IEnumerable<PartitionLag> lags) => lags.Aggregate((long?)0, (sum, lag) => sum + lag.Records);
+    /// <summary>The sum over the partitions with a commit; null if one lag is unknown, because a partial sum would look healthy.</summary>
+    public static long? TotalOf(IEnumerable<PartitionLag> lags) =>
+        lags.Aggregate((long?)0, (sum, lag) => sum + (lag is { Committed: null, Records: not null } ? 0 : lag.Records));
 
     /// <summary>Adds the seconds, which are never negative, although clocks differ.</summary>
     /// <param name="firstUnreadMs">The timestamp of the record at <see cref="FirstUnreadOffset"/>; null or -1 if there is none.</param>

@@ -33,9 +33,9 @@ public static class ConsumerProtocol
     }
 
     /// <summary>Writes version 0, which every client reads: later versions have the same fields.</summary>
-    public static byte[] WriteAssignment(IEnumerable<TopicPartition> partitions)
+    public static byte[] WriteAssignment(IEnumerable<TopicPartition> partitions, ReadOnlyMemory<byte> userData = default)
     {
-        var assignment = new ConsumerProtocolAssignment { UserData = ReadOnlyMemory<byte>.Empty };
+        var assignment = new ConsumerProtocolAssignment { UserData = userData };
         foreach (var topic in partitions.GroupBy(partition => partition.Topic, partition => partition.Partition, StringComparer.Ordinal))
             assignment.AssignedPartitions.Add(new() { Topic = topic.Key, Partitions = [.. topic] });
         using var writer = new WireWriter();

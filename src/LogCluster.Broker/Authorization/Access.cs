@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 
 namespace LogCluster.Broker.Authorization;
 
@@ -119,10 +120,17 @@ public readonly struct Access
     }
 
     /// <summary>
-    /// The cluster delivers with its own permissions, so the caller that names the target of an exchange needs WRITE on it.
+    /// The cluster delivers with its own permissions, so the caller that names the target of an exchange needs WRITE on it. A source needs
+    /// READ.
     /// </summary>
     public Fault? CheckTargets(IEnumerable<(string Key, string? Value)> settings)
     {
+        foreach (var (_, value) in settings.Where(setting => setting.Key == ExchangeSource.Key))
+        {
+            if (CheckSource(value) is { } denial)
+                return denial;
+        }
+
         foreach (var target in settings.SelectMany(setting => ExchangeSettings.TargetsOf(setting.Key, setting.Value)))
         {
             if (Check(AclOperation.Write, Resource.Topic(target)) is { } denial)
@@ -131,4 +139,12 @@ public readonly struct Access
 
         return null;
     }
+
+    /// <summary>A new target gets the records of the exchange and of its source, so the caller needs READ on both.</summary>
+    public Fault? CheckNewTarget(string exchange) =>
+        Check(AclOperation.Read, Resource.Topic(exchange))
+        ?? CheckSource(_authorizer.Image?.ConfigsOf(ConfigResource.Topic(exchange)).GetValueOrDefault(ExchangeSource.Key));
+
+    private Fault? CheckSource(string? setting) =>
+        ExchangeSource.Parse(setting) is { } source ? Check(AclOperation.Read, Resource.Topic(source.Topic)) : null;
 }

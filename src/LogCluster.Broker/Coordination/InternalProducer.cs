@@ -52,7 +52,7 @@ internal sealed class InternalProducer(
         };
         var nowMs = runtime.NowMs;
         foreach (var record in records)
-            builder.Append(nowMs, record.Key, record.Value, record.Headers);
+            builder.Append(record.TimestampMs ?? nowMs, record.Key, record.Value, record.Headers);
         var batch = builder.Build().ToArray();
         return await router.CallAsync(
             new TopicPartition(topic, ticket.Target.Partition),
@@ -91,8 +91,13 @@ internal sealed record ProducerTicket(TopicIdPartition Target, long ProducerId, 
     public ProducerTicket After(int recordCount) => this with { Sequence = ProducerSequence.Add(Sequence, recordCount) };
 }
 
-/// <summary>A record for an <see cref="InternalProducer"/>, which gives it the current time.</summary>
-internal sealed record OutgoingRecord(ReadOnlyMemory<byte>? Key, ReadOnlyMemory<byte>? Value, IReadOnlyList<RecordHeader> Headers)
+/// <summary>A record for an <see cref="InternalProducer"/>, which gives it the current time unless it has a timestamp.</summary>
+internal sealed record OutgoingRecord(
+    ReadOnlyMemory<byte>? Key,
+    ReadOnlyMemory<byte>? Value,
+    IReadOnlyList<RecordHeader> Headers,
+    long? TimestampMs = null
+)
 {
     /// <summary>Enough for the lengths and deltas of a record, or the lengths of three headers.</summary>
     private const int OverheadBytes = 30;

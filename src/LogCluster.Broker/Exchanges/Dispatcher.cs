@@ -211,10 +211,10 @@ internal sealed class Dispatcher
         }
     }
 
-    private void Route(ExchangeMessage message)
+    public void Route(ExchangeMessage message)
     {
         // A retry that copies the headers must not prepare, replace or repeat the message again.
-        message.Headers.RemoveAll(header => header.Name is QueueHeaders.Action or QueueHeaders.Cron);
+        message.Headers.RemoveAll(header => !message.IsCopy && header.Name is QueueHeaders.Action or QueueHeaders.Cron);
         if (_exchange.Instructions.Router.TargetsOf(message) is [_, ..] targets)
         {
             _outboxes.Add(message, targets);

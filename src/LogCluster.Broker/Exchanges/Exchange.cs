@@ -24,6 +24,7 @@ internal sealed class Exchange
     private readonly MessageSchedule _schedule;
     private readonly Outboxes _outboxes;
     private readonly Dispatcher _dispatcher;
+    private readonly SourceReader? _source;
 
     /// <summary>The timestamp of the last batch that was read.</summary>
     private long _readUpToMs;
@@ -35,6 +36,7 @@ internal sealed class Exchange
     {
         (_partition, _context, _schedule, _outboxes) = (partition, context, new(context.Store, context.State), new(context));
         _dispatcher = new(context, _schedule, _outboxes);
+        _source = context.Source is { } source ? new(context, _dispatcher, source) : null;
         State.Position = Math.Max(State.Position, partition.Log.LogStartOffset);
         if (Store.IsIncomplete || !context.Rules.RepeatsShipments)
             Recount();
@@ -59,6 +61,13 @@ internal sealed class Exchange
             _dispatcher.FireDue(_context.Rules.HorizonMs(nowMs, State.Position >= endOffset ? nowMs : _readUpToMs));
         }
 
+        // A backlog waits in its source, not in the outboxes.
+        if (
+            _source is not null
+            && State.Unroutable == 0
+            && _outboxes.Busy.TrueForAll(outbox => outbox.Stored.Count == outbox.Stored.InFlight?.Count)
+        )
+            hasChanged |= _source.Advance();
         foreach (var outbox in _outboxes.Busy)
             hasChanged |= outbox.Advance();
         if (!hasChanged && !Store.HasWork)
@@ -110,6 +119,10 @@ internal sealed class Exchange
         var report = new ExchangeReport
         {
             Position = State.Position,
+            SourceLeft = _source?.LeftCount ?? 0,
+            SourceLost = State.SourceLost,
+            SourceId = State.SourceId,
+            SourceCopied = State.SourceCopied,
             Delayed = State.Delayed,
             Prepared = State.Prepared,
             InDoubt = State.InDoubt,
@@ -122,6 +135,8 @@ internal sealed class Exchange
                     .Select(outbox => $"target {outbox.Stored.Topic} {outbox.Obstacle}"),
             ],
         };
+        if (_source?.Obstacle is { } obstacle)
+            report.Obstacles.Add(obstacle);
         if (State.Unroutable > 0)
             report.Obstacles.Add("messages match no binding, and there is neither an alternate topic nor a dead-letter topic");
         if (State.Abandoned > 0)

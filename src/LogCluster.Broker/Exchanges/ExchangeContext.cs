@@ -29,6 +29,9 @@ internal sealed class ExchangeContext(Partition partition, LogStore store, Excha
     /// <summary>With the settings of the current turn.</summary>
     public InstructionReader Instructions { get; private set; } = (InstructionReader)partition.Settings.Rule!;
 
+    /// <summary>It never changes.</summary>
+    public ExchangeSource? Source { get; } = ((InstructionReader)partition.Settings.Rule!).Settings.Source;
+
     public ExchangeServices Node => node;
 
     public ExchangeRules Rules => node.Rules;
@@ -57,6 +60,7 @@ internal sealed record ExchangeServices(
     NodeReplication Replication,
     LiveConfig Live,
     InternalProducer Producer,
+    InternalConsumer Consumer,
     ExchangeRules Rules
 )
 {

@@ -129,6 +129,7 @@ internal sealed partial class ExchangeDriver(Partition partition, LeaderEpoch ep
                 Prepared = report.Prepared,
                 InDoubt = report.InDoubt,
                 Undelivered = report.Undelivered,
+                SourceLeft = report.SourceLeft,
                 LateMs = report.LateMs + (long)Tick.TotalMilliseconds,
                 Obstacles = [failure.Message.TrimEnd('.')],
             }

@@ -222,13 +222,16 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     {
         var message = ExchangeMessages.Decode(entry.Value);
         var headers = message.Headers.ConvertAll(header => new RecordHeader(header.Name, header.Value));
-        headers.Add(RecordHeader.OfText(QueueHeaders.Origin, new ExchangeHop(exchange.Id, message.Offset, stored.Topic).ToString()));
-        return new(entry.Key, message, new(message.Key, message.Value, headers));
+        var origin = message.IsCopy ? new(exchange.Source!.Topic, exchange.Id.Partition) : exchange.Id;
+        headers.Add(RecordHeader.OfText(QueueHeaders.Origin, new ExchangeHop(origin, message.Offset, stored.Topic).ToString()));
+        return new(entry.Key, message, new(message.Key, message.Value, headers, message.IsCopy ? message.TimestampMs : null));
     }
 
     private sealed record Parcel(StoreKey Key, ExchangeMessage Message, OutgoingRecord Record)
     {
         public int PartitionIn(ExchangeState.Shipment shipment) =>
-            Message.Key is { } key ? Partitioner.ForKey(key.Span, shipment.PartitionCount) : shipment.KeylessPartition;
+            Message.Key is { } key ? Partitioner.ForKey(key.Span, shipment.PartitionCount)
+            : Message.IsCopy ? (int)(Message.Offset % shipment.PartitionCount)
+            : shipment.KeylessPartition;
     }
 }

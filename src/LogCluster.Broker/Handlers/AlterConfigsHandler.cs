@@ -179,13 +179,12 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
             (response, resource, fault) => ResultsOf(response).Add(Answer(Describe(resource).Resource, fault))
         );
 
-    /// <summary>A new target of an exchange gets its records, so the caller must be allowed to read them.</summary>
     private static Fault? CheckAccess(RequestedChange change, Access access) =>
         access.Check(AclOperation.AlterConfigs, change.Resource.Protected)
         ?? access.CheckTargets(change.Added)
         ?? (
             change.Added.Any(setting => ExchangeSettings.TargetsOf(setting.Key, setting.Value).Any())
-                ? access.Check(AclOperation.Read, change.Resource.Protected)
+                ? access.CheckNewTarget(change.Resource.Protected.Name)
                 : null
         );
 

@@ -54,7 +54,7 @@ internal sealed class AlterShareGroupOffsetsHandler(BrokerEnvironment node)
             }
         }
         await _stateTopic.FindOrCreateAsync();
-        var failure = await node.Queues.Groups.AlterOffsetsAsync(request.GroupId, startOffsets);
+        var failure = await node.Queues.AlterOffsetsAsync(request.GroupId, startOffsets, context.Requester);
         return failure is null ? response : Rejected(failure);
     }
 
@@ -96,9 +96,10 @@ internal sealed class DeleteShareGroupOffsetsHandler(BrokerEnvironment node)
                     }
             );
         }
-        var failure = await node.Queues.Groups.DeleteOffsetsAsync(
+        var failure = await node.Queues.DeleteOffsetsAsync(
             request.GroupId,
-            [.. response.Responses.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => topic.TopicId)]
+            [.. response.Responses.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => topic.TopicId)],
+            context.Requester
         );
         return failure is null ? response : Rejected(failure);
     }

@@ -34,8 +34,12 @@ internal sealed class ConsumerGroupHeartbeatHandler(BrokerEnvironment node)
         if (ConsumerGroupApis.CheckEnabled(node) is { } fault)
             return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
         var access = context.Access;
-        return await node.Groups.Consumers.HeartbeatAsync(request, context.Version, GroupApis.ClientOf(context), topic =>
-            access.Allows(AclOperation.Describe, Resource.Topic(topic))
+        return await node.Groups.Consumers.HeartbeatAsync(
+            request,
+            context.Version,
+            GroupApis.ClientOf(context),
+            topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)),
+            context.Requester
         );
     }
 }

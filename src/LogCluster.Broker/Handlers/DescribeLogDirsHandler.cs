@@ -88,6 +88,7 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
             OffsetLag = Math.Max(partition.HighWatermark.Current - partition.Log.LogEndOffset, 0),
             DamagedOffset = partition.Faults.Damage?.Offset ?? -1,
             DamagedFile = partition.Faults.Damage?.File ?? "",
+            WasTruncated = partition.Log.RecoveryReport.DamagedFiles.Count > 0,
             EndOffset = IsInDoubt(partition) ? partition.Log.LogEndOffset : -1,
             LatestEpoch = IsInDoubt(partition) ? partition.Log.LeaderEpochs.Latest.Value : -1,
         };

@@ -1,7 +1,7 @@
 using LogCluster.Broker.Authorization;
+using LogCluster.Broker.Queues;
 using LogCluster.Broker.Requests;
 using LogCluster.Coordinators.Groups;
-using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
@@ -54,7 +54,7 @@ internal static class GroupApis
             );
     }
 
-    public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, ShareGroupService shares, MemoryBudget waiting) =>
+    public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, Queueing queues, MemoryBudget waiting) =>
         [
             new JoinGroupHandler(groups, waiting),
             new SyncGroupHandler(groups, waiting),
@@ -62,7 +62,7 @@ internal static class GroupApis
             new LeaveGroupHandler(groups),
             new ListGroupsHandler(groups),
             new DescribeGroupsHandler(groups),
-            new DeleteGroupsHandler(groups, shares),
+            new DeleteGroupsHandler(groups, queues),
         ];
 }
 
@@ -104,7 +104,7 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
 
     private async ValueTask<JoinGroupResponse> JoinAsync(JoinGroupRequest request, RequestContext context)
     {
-        var joining = groups.JoinAsync(request, context.Version, GroupApis.ClientOf(context));
+        var joining = groups.JoinAsync(request, context.Version, GroupApis.ClientOf(context), context.Requester);
         context.ReleaseRequest();
         var response = await joining;
         if (context.Version < NullProtocolVersion)
@@ -216,8 +216,7 @@ internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandle
 }
 
 /// <summary>DeleteGroups 0-3: deletes groups without members, together with their committed offsets.</summary>
-internal sealed class DeleteGroupsHandler(GroupCoordinator groups, ShareGroupService shares)
-    : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
+internal sealed class DeleteGroupsHandler(GroupCoordinator groups, Queueing queues) : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
 {
     protected override Verdict Authorize(DeleteGroupsRequest request, RequestContext context) =>
         Split(
@@ -234,8 +233,8 @@ internal sealed class DeleteGroupsHandler(GroupCoordinator groups, ShareGroupSer
         // A share group first loses its states. If that fails, the coordinator refuses to delete it.
         await request
             .GroupsNames.Distinct(StringComparer.Ordinal)
-            .Select(id => shares.DeleteOffsetsAsync(id, topicIds: null))
+            .Select(id => queues.DeleteOffsetsAsync(id, topicIds: null, context.Requester))
             .InOrderAsync();
-        return await groups.DeleteGroupsAsync(request);
+        return await groups.DeleteGroupsAsync(request, context.Requester);
     }
 }

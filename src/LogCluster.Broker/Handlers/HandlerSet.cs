@@ -11,7 +11,7 @@ internal static class HandlerSet
     public static IReadOnlyList<IApiHandler> ForBroker(BrokerEnvironment node, Random random) =>
         [
             .. OfEveryNode(node),
-            .. GroupApis.Of(node.Groups, node.Queues.Groups, node.WaitingBudget),
+            .. GroupApis.Of(node.Groups, node.Queues, node.WaitingBudget),
             .. ConsumerGroupApis.Of(node),
             .. StreamsGroupApis.Of(node),
             .. TransactionApis.Of(node),

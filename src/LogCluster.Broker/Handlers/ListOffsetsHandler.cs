@@ -1,3 +1,4 @@
+using LogCluster.Broker.Groups;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -29,6 +30,13 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
     {
         if (request.ReplicaId != ConsumerReplicaId && !context.Access.IsNode)
             request.ReplicaId = ConsumerReplicaId;
+        // A search for the first record may read thousands of batches.
+        foreach (
+            var partition in request
+                .Topics.SelectMany(topic => topic.Partitions)
+                .Where(partition => partition.FromOffset >= 0 && !context.Access.IsNode)
+        )
+            partition.FromOffset = -1;
         return Split(
             request.Topics,
             topic => context.Access.Check(AclOperation.Describe, Resource.Topic(topic.Name)),
@@ -87,6 +95,12 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
             response.ErrorCode = ErrorCode.UnsupportedVersion;
         if (response.ErrorCode != ErrorCode.None)
             return response;
+        if (wanted.FromOffset >= 0)
+        {
+            (response.Offset, response.Timestamp) = FirstRecord.Find(partition, wanted.FromOffset);
+            return response;
+        }
+
         try
         {
             var readCommitted = request.IsolationLevel == 1;

@@ -93,10 +93,7 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
         try
         {
             var created = await broker.TopicCreator.CreateWithDefaultsAsync(missing, context.Call);
-            if (context.IsAudited)
-                context.Audit(
-                    created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}")
-                );
+            context.Audit(created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}"));
             foreach (var result in created.Topics.Where(result => result.ErrorCode != ErrorCode.None))
                 failures[result.Name] =
                     result.ErrorCode == ErrorCode.InvalidTopicException ? result.ErrorCode : ErrorCode.UnknownTopicOrPartition;

@@ -50,7 +50,7 @@ internal sealed class OffsetCommitHandler(BrokerEnvironment broker) : ApiHandler
         if (known.Count == 0)
             return response;
         request.Topics = known;
-        var committed = await broker.Groups.CommitOffsetsAsync(request, context.Version);
+        var committed = await broker.Groups.CommitOffsetsAsync(request, context.Version, context.Requester);
         foreach (var topic in committed.Topics)
             ResultOf(response, topic.Name, topic.TopicId).Partitions.AddRange(topic.Partitions);
         return response;

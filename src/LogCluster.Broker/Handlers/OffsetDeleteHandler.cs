@@ -53,7 +53,7 @@ internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler
 
         // Ask the group even if nothing is left to delete: a missing group is the first error to report.
         request.Topics = known;
-        var response = await broker.Groups.DeleteOffsetsAsync(request);
+        var response = await broker.Groups.DeleteOffsetsAsync(request, context.Requester);
         if (response.ErrorCode == ErrorCode.None)
             Merge(response, unknown);
         return response;

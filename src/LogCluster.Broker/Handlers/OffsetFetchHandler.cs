@@ -1,6 +1,8 @@
+using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Requests;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Handlers;
@@ -29,7 +31,28 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
         var response = new OffsetFetchResponse();
         foreach (var group in running)
             response.Groups.Add(await group);
+        if (request.WantsNotes)
+            await response
+                .Groups.Where(group => group.ErrorCode == ErrorCode.None)
+                .DistinctBy(group => group.GroupId, StringComparer.Ordinal)
+                .Select(group => AddNotesAsync(group, context.Access))
+                .InOrderAsync();
+        foreach (
+            var partition in request.WantsCommitTimes
+                ? []
+                : response.Groups.SelectMany(group => group.Topics).SelectMany(topic => topic.Partitions)
+        )
+            partition.CommitTimestamp = -1;
         return response;
+    }
+
+    private async Task<ErrorCode> AddNotesAsync(OffsetFetchResponse.OffsetFetchResponseGroup group, Access access)
+    {
+        var notes = await broker.GroupMonitor.NotesOfAsync(group.GroupId, topic =>
+            access.Allows(AclOperation.Describe, Resource.Topic(topic))
+        );
+        group.Notes = VersionPrefix.Encode(notes);
+        return group.ErrorCode = notes is null ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.None;
     }
 
     private async Task<OffsetFetchResponse> FetchOneAsync(OffsetFetchRequest request, RequestContext context)

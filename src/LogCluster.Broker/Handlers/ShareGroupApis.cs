@@ -40,7 +40,7 @@ internal sealed class ShareGroupHeartbeatHandler(BrokerEnvironment node)
         if (ShareGroupApis.CheckEnabled(node) is { } fault)
             return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
         await _stateTopic.FindOrCreateAsync();
-        return await node.Queues.Groups.HeartbeatAsync(request, GroupApis.ClientOf(context));
+        return await node.Queues.Groups.HeartbeatAsync(request, GroupApis.ClientOf(context), context.Requester);
     }
 }
 

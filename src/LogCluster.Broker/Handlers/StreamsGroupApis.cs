@@ -42,7 +42,7 @@ internal sealed class StreamsGroupHeartbeatHandler(BrokerEnvironment node)
     {
         if (StreamsGroupApis.CheckEnabled(node) is { } fault)
             return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
-        var result = await node.Groups.Streams.HeartbeatAsync(request, context.Version, GroupApis.ClientOf(context));
+        var result = await node.Groups.Streams.HeartbeatAsync(request, context.Version, GroupApis.ClientOf(context), context.Requester);
         if (result.MissingTopics.Count > 0)
         {
             var failure = await CreateAsync(result.MissingTopics, context);
@@ -63,10 +63,7 @@ internal sealed class StreamsGroupHeartbeatHandler(BrokerEnvironment node)
         {
             var call = context.Call with { Version = ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion };
             var created = await node.TopicCreator.CreateAsync(new() { Topics = [.. topics] }, call);
-            if (context.IsAudited)
-                context.Audit(
-                    created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}")
-                );
+            context.Audit(created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}"));
             return created.Topics.Find(topic => topic.ErrorCode is not (ErrorCode.None or ErrorCode.TopicAlreadyExists)) is { } failed
                 ? $"{failed.Name} cannot be created: {failed.ErrorMessage}"
                 : null;

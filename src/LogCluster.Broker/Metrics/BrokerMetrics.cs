@@ -6,7 +6,9 @@ using LogCluster.Broker.Partitions;
 using LogCluster.Broker.Queues;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Diagnosis;
 using LogCluster.Networking;
 
 namespace LogCluster.Broker.Metrics;
@@ -249,30 +251,53 @@ internal sealed class GroupMetrics
         );
         meter.CreateObservableGauge(
             "logcluster.group.lag.records",
-            () => Series(_figures?.LagRecords, "group"),
+            () =>
+                Series(group => group.Partitions is [] ? null : PartitionLag.TotalOf(group.Partitions.Select(partition => partition.Lag))),
             null,
             "Records that a group has not committed yet."
         );
         meter.CreateObservableGauge(
             "logcluster.group.committed.offset",
-            () => Series(_figures?.Committed, "group"),
+            () => Series(group => group.Partitions is [] ? null : SumOfPositions(group)),
             null,
             "The sum of a group's committed offsets. It stands still while the group makes no progress."
         );
         meter.CreateObservableGauge(
             "logcluster.group.active",
-            () => Series(_figures?.Active, "group"),
+            () => Series(group => Math.Sign(group.Members.Count)),
             null,
             "1 while a group has members."
+        );
+        meter.CreateObservableGauge(
+            "logcluster.group.lag",
+            () => Series(group => (long?)group.Partitions.Max(partition => partition.Lag.LagSeconds)),
+            "s",
+            "The age of a group's oldest unread record, by its timestamp."
+        );
+        meter.CreateObservableGauge(
+            "logcluster.group.verdict",
+            () =>
+                groups.Verdicts.Select(verdict => new Measurement<long>(
+                    1,
+                    new("group", verdict.Group),
+                    new("verdict", $"{verdict.Condition}")
+                )),
+            null,
+            "1 for the verdict of logctl groups diagnose."
         );
     }
 
     public async Task RefreshAsync() => _figures = await _groups.FiguresAsync(_groupsMax);
 
-    private static IEnumerable<Measurement<long>> Series(IReadOnlyDictionary<string, long>? values, string label) =>
-        values is null
-            ? []
-            : values.Select(value => new Measurement<long>(value.Value, new KeyValuePair<string, object?>(label, value.Key)));
+    /// <summary>At most the largest number: clients may commit any offset.</summary>
+    private static long SumOfPositions(GroupSample group) =>
+        long.CreateSaturating(group.Partitions.Aggregate(Int128.Zero, (sum, partition) => sum + Math.Max(0, partition.Position)));
+
+    private IEnumerable<Measurement<long>> Series(Func<GroupSample, long?> measure) =>
+        from sample in _figures?.Samples ?? []
+        let value = measure(sample)
+        where value is not null
+        select new Measurement<long>(value.Value, new KeyValuePair<string, object?>("group", sample.Group));
 }
 
 /// <summary>

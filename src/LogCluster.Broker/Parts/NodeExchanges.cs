@@ -14,7 +14,14 @@ internal sealed class NodeExchanges : INodePart, IDisposable
     {
         _router = new LeaderRouter(node.Self, "exchanges", NodeQueues.RequestTimeout, node.Replication, node.Runtime);
         var producer = new InternalProducer(node.Partitions, _router, producerIds, node.Replication, node.Runtime);
-        var services = new ExchangeServices(node.Runtime, node.Replication, node.Live, producer, node.Probe.Exchanges);
+        var services = new ExchangeServices(
+            node.Runtime,
+            node.Replication,
+            node.Live,
+            producer,
+            new(node.Partitions, _router),
+            node.Probe.Exchanges
+        );
         Led = new(node.Self, node.Partitions, services);
         services.Metrics = node.Metrics?.Observe(Led, node.Config.Int("logcluster.metrics.topics.max"));
     }

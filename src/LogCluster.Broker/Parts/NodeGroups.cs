@@ -25,10 +25,18 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
         (_node, _logger) = (node, node.Runtime.Logging.Of(LogArea.Groups));
         var settings = node.Probe.Groups(GroupSettings.From(node.Config));
         Coordinator = new GroupCoordinator(settings, this, node.Runtime.Time, node.Runtime.OwnRandom());
+        Monitor = new(
+            Coordinator,
+            node.Config.Long("logcluster.diagnosis.window.ms"),
+            node.Config.Int("logcluster.metrics.groups.max"),
+            node.Runtime.Time
+        );
         _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.Probe.CoordinatorLog, node.Runtime.Time);
     }
 
     public GroupCoordinator Coordinator { get; }
+
+    public GroupMonitor Monitor { get; }
 
     public NodeConfig Config => _node.Live.Current;
 
@@ -52,10 +60,17 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
     public void OnRebalanced(GroupRebalance rebalance)
     {
         _logger.Report(rebalance);
+        Monitor.OnRebalanced(rebalance.GroupId);
         _node.Metrics?.Rebalanced(rebalance);
     }
 
-    public void OnWaiting(GroupWait wait) => _logger.Report(wait);
+    public void OnWaiting(GroupWait wait)
+    {
+        _logger.Report(wait);
+        Monitor.OnWaiting(wait);
+    }
+
+    public void OnJoined(string groupId, ClientIdentity client) => Monitor.OnJoined(groupId, client);
 
     public override void OnMoved(PartitionList partitions) => _logger.LogGroupsMoved(partitions);
 

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Quotas;
+using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
@@ -96,7 +97,7 @@ internal abstract class ApiHandler<TRequest, TResponse> : IApiHandler
             var response = verdict.Refusal ?? await HandleAsync(request, context);
             if (response is null)
                 return verdict.IsAllowed ? null : throw new InvalidFrameException($"A {Key} request without a response was denied.");
-            if (verdict.Refusal is null && context.IsAudited)
+            if (verdict.Refusal is null)
                 context.Audit(ChangesOf(request, response));
             verdict.Amend?.Invoke(response);
             return context.Write(response, context.Version);
@@ -164,8 +165,7 @@ internal sealed class RequestContext(
     /// <summary>For a request that goes on to the controller.</summary>
     public ClientCall Call => new(Caller, ClientId, Version);
 
-    /// <summary>The node audits a change if it has an authorizer, or if the caller has logged in.</summary>
-    public bool IsAudited => Table.Authorizer.Policy is not null || Caller.Principal != Principal.Anonymous;
+    public Requester Requester => new(Caller, ClientId ?? "", change => Audit([change]));
 
     /// <summary>
     /// The next request of the connection starts when this completes. A pipelined handler that has to wait before it appends sets it before

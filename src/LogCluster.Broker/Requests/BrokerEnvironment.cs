@@ -2,6 +2,7 @@ using LogCluster.Broker.Authorization;
 using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Coordination;
 using LogCluster.Broker.Exchanges;
+using LogCluster.Broker.Groups;
 using LogCluster.Broker.Logging;
 using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Partitions;
@@ -117,4 +118,6 @@ internal sealed record BrokerEnvironment
             ? ErrorCode.NotLeaderOrFollower
             : ErrorCode.UnknownTopicOrPartition;
     }
+
+    public required GroupMonitor GroupMonitor { get; init; }
 }

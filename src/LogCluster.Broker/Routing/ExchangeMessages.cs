@@ -46,6 +46,8 @@ internal static class ExchangeMessages
         {
             Offset = message.Offset,
             DueMs = nowMs,
+            IsCopy = message.IsCopy,
+            TimestampMs = message.IsCopy ? nowMs : 0,
             Id = message.Id,
             Key = message.Key,
             Value = message.Value,

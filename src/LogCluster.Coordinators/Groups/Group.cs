@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
+using LogCluster.Core.Diagnosis;
 using LogCluster.Metadata.Images;
 using LogCluster.StateMachines;
 
@@ -31,6 +32,16 @@ internal abstract class Group(string id)
 
     /// <summary>Offsets of such a topic neither expire nor can be deleted. True in case of doubt.</summary>
     public abstract bool IsSubscribed(string topic);
+
+    /// <summary>An operator wants the members to have no partitions.</summary>
+    public bool IsHeldIn(MetadataImage image) =>
+        image.ConfigsOf(new ConfigResource(ConfigResource.GroupType, Id)).TryGetValue(GroupSample.HeldKey, out var text)
+        && bool.Parse(text);
+
+    /// <summary>The hold has taken effect, so the offsets may change as if there were no members.</summary>
+    public bool IsPaused(GroupDecisionBuilder decision) => IsHeldIn(decision.Image) && (IsEmpty || HasRevokedAll(decision));
+
+    protected abstract bool HasRevokedAll(GroupDecisionBuilder decision);
 
     public abstract ErrorCode ValidateCommit(CommitAttempt commit, GroupSettings settings);
 
@@ -82,15 +93,28 @@ internal sealed record CommitAttempt(
     public bool IsAnonymous => Epoch < 0 && MemberId.Length == 0 && InstanceId is null;
 
     /// <summary>A client that is not a member may commit for a group that does not exist, which creates it.</summary>
-    public ErrorCode Validate(Group? group, GroupSettings settings)
+    public ErrorCode Validate(Group? group, GroupDecisionBuilder decision)
     {
-        var error = group?.ValidateCommit(this, settings) ?? (Epoch < 0 ? ErrorCode.None : ErrorCode.GroupIdNotFound);
+        var error = group?.ValidateCommit(this, decision.Settings) ?? (Epoch < 0 ? ErrorCode.None : ErrorCode.GroupIdNotFound);
+        if (error == ErrorCode.UnknownMemberId && IsAnonymous && group!.IsPaused(decision))
+            return ErrorCode.None;
         return !KnowsMemberEpochs && error is ErrorCode.GroupIdNotFound or ErrorCode.StaleMemberEpoch ? ErrorCode.IllegalGeneration : error;
     }
 }
 
 /// <summary>A group of any kind, for metrics and reports. Immutable. Type and state have the names that ListGroups returns.</summary>
-public sealed record GroupSummary(string Type, string State, IReadOnlyList<MemberSummary> Members);
+public sealed record GroupSummary(string Type, string State, IReadOnlyList<MemberSummary> Members)
+{
+    public bool IsHeld { get; init; }
+
+    /// <inheritdoc cref="Group.IsPaused"/>
+    public bool IsPaused { get; init; }
+
+    public long ExpectedDelayMs { get; init; }
+
+    /// <summary>Without those of deleted topics. A share group has none.</summary>
+    public required IReadOnlyDictionary<TopicPartition, long> Offsets { get; init; }
+}
 
 /// <summary>A member and the partitions that it reads now. Immutable.</summary>
 public sealed record MemberSummary(string Id, string? InstanceId, ClientIdentity Client, IReadOnlyList<TopicPartition> Partitions);

@@ -5,8 +5,10 @@ using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.Streams;
 using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
 using LogCluster.Replication;
 using LogCluster.StateMachines;
 
@@ -79,7 +81,12 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         }
     }
 
-    public async Task<JoinGroupResponse> JoinAsync(JoinGroupRequest request, short version, ClientIdentity client)
+    public async Task<JoinGroupResponse> JoinAsync(
+        JoinGroupRequest request,
+        short version,
+        ClientIdentity client,
+        Requester? requester = null
+    )
     {
         if (request.GroupId.Length == 0)
             return JoinReplies.Rejected(request.MemberId, ErrorCode.InvalidGroupId);
@@ -88,7 +95,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         var join = JoinCommand.From(request, version, client, UniqueId());
         return await _shards.RunAsync(
             request.GroupId,
-            machine => machine.Decide(join.GroupId, (group, decision) => ClassicRequests.Join(group, join, decision)),
+            machine => machine.Decide(join.GroupId, (group, decision) => ClassicRequests.Join(group, join, decision), requester),
             error => JoinReplies.Rejected(join.MemberId, error),
             timeout: null
         );
@@ -137,10 +144,10 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     }
 
     /// <summary>The caller has resolved both name and id of every topic.</summary>
-    public Task<OffsetCommitResponse> CommitOffsetsAsync(OffsetCommitRequest request, short version) =>
+    public Task<OffsetCommitResponse> CommitOffsetsAsync(OffsetCommitRequest request, short version, Requester? requester = null) =>
         _shards.RunAsync(
             request.GroupId,
-            machine => machine.CommitOffsets(request, version),
+            machine => machine.CommitOffsets(request, version, requester),
             error => OffsetCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
             settings.CommitTimeout
         );
@@ -220,32 +227,32 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             };
     }
 
-    public async Task<OffsetDeleteResponse> DeleteOffsetsAsync(OffsetDeleteRequest request)
+    public async Task<OffsetDeleteResponse> DeleteOffsetsAsync(OffsetDeleteRequest request, Requester? requester = null)
     {
         if (request.GroupId.Length == 0)
             return new OffsetDeleteResponse { ErrorCode = ErrorCode.InvalidGroupId };
         return await _shards.RunAsync(
             request.GroupId,
-            machine => machine.DeleteOffsets(request),
+            machine => machine.DeleteOffsets(request, requester),
             error => new OffsetDeleteResponse { ErrorCode = error },
             settings.CommitTimeout
         );
     }
 
     /// <summary>Deletes each group separately. The results have the order of the request.</summary>
-    public async Task<DeleteGroupsResponse> DeleteGroupsAsync(DeleteGroupsRequest request)
+    public async Task<DeleteGroupsResponse> DeleteGroupsAsync(DeleteGroupsRequest request, Requester? requester = null)
     {
-        var running = request.GroupsNames.Distinct(StringComparer.Ordinal).Select(DeleteGroupAsync).ToList();
+        var running = request.GroupsNames.Distinct(StringComparer.Ordinal).Select(id => DeleteGroupAsync(id, requester)).ToList();
         var response = new DeleteGroupsResponse();
         foreach (var result in running)
             response.Results.Add(await result);
         return response;
     }
 
-    private Task<DeleteGroupsResponse.DeletableGroupResult> DeleteGroupAsync(string groupId) =>
+    private Task<DeleteGroupsResponse.DeletableGroupResult> DeleteGroupAsync(string groupId, Requester? requester) =>
         _shards.RunAsync(
             groupId,
-            machine => machine.DeleteGroup(groupId),
+            machine => machine.DeleteGroup(groupId, requester),
             error => new DeleteGroupsResponse.DeletableGroupResult { GroupId = groupId, ErrorCode = error },
             settings.CommitTimeout
         );
@@ -262,11 +269,11 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <summary>Null if the group does not exist, or this node cannot serve it now.</summary>
     public Task<GroupSummary?> SummarizeAsync(string groupId) =>
-        RunAsync(
-            groupId,
-            (group, decision) => group is null ? null : new GroupSummary(group.Type, group.StateName, [.. group.Summarize(decision.Image)]),
-            _ => null
-        );
+        RunAsync(groupId, (group, decision) => group is null ? null : GroupDescriptions.Summary(group, decision), _ => null);
+
+    /// <summary>The last resets and deletions, oldest first, also of a deleted group. Null if this node cannot serve it now.</summary>
+    public Task<List<OffsetChangeValue>?> ChangesOfAsync(string groupId) =>
+        RunAsync<List<OffsetChangeValue>?>(groupId, (_, decision) => decision.Table.Journal.Of(groupId), _ => null);
 
     /// <summary>
     /// Describes each group, in the order of the request. A repeated group is described once: its name takes a few bytes of the request,
@@ -305,10 +312,15 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// Runs a command that writes through <see cref="GroupDecisionBuilder.Apply"/> only. It also runs while the log rejects appends, so
     /// heartbeats keep their sessions then.
     /// </summary>
-    internal Task<T> RunAsync<T>(string groupId, Func<Group?, GroupDecisionBuilder, T> command, Func<ErrorCode, T> reject) =>
+    internal Task<T> RunAsync<T>(
+        string groupId,
+        Func<Group?, GroupDecisionBuilder, T> command,
+        Func<ErrorCode, T> reject,
+        Requester? requester = null
+    ) =>
         _shards.RunAsync(
             groupId,
-            machine => machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision))),
+            machine => machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision)), requester),
             reject,
             settings.CommitTimeout,
             mayWrite: false
@@ -357,3 +369,13 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 /// <summary>The sender of a request, as groups store it.</summary>
 /// <param name="Host">A slash and the IP address, which is Java's notation for an address without a host name.</param>
 public readonly record struct ClientIdentity(string ClientId, string Host);
+
+/// <summary>The sender of a request, for the audit log and the history of offsets.</summary>
+/// <param name="Audit">Logs a change in its name, such as "created group/billing". From any thread.</param>
+public sealed record Requester(Caller Caller, string ClientId, Action<string> Audit)
+{
+    /// <summary>By the client ids of logctl, of Kafka's admin client and of rpk.</summary>
+    public bool IsTool => ClientId is "logctl" or "rpk" || ClientId.StartsWith("adminclient-", StringComparison.Ordinal);
+
+    public override string ToString() => $"{Excerpt.Of($"{Caller.Principal}")} at {Caller.Host} ({Excerpt.Of(ClientId)})";
+}

@@ -32,6 +32,9 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 
     public GroupRules Rules => Settings.Rules;
 
+    /// <summary>Null for a timer, and for a command that changes nothing that people ask about.</summary>
+    public Requester? Requester { get; init; }
+
     private long _bytes;
 
     public int RecordCount => _records.Count;

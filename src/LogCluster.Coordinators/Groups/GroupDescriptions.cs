@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Core;
+using LogCluster.Core.Diagnosis;
 using LogCluster.Protocol;
 
 namespace LogCluster.Coordinators.Groups;
@@ -69,4 +70,18 @@ internal static class GroupDescriptions
             (dead.ErrorCode, dead.ErrorMessage) = NotOfType(groupId, found, "classic");
         return dead;
     }
+
+    public static GroupSummary Summary(Group group, GroupDecisionBuilder decision) =>
+        new(group.Type, group.StateName, [.. group.Summarize(decision.Image)])
+        {
+            IsHeld = group.IsHeldIn(decision.Image),
+            IsPaused = group.IsPaused(decision),
+            ExpectedDelayMs = decision.ConfigOf(group.Id).Long(GroupSample.ExpectedDelayKey),
+            Offsets = decision
+                .Table.Find(group.Id)!
+                .Offsets.All.Where(one =>
+                    one.Offset.Offset >= 0 && decision.Image.FindTopic(one.Topic) is { } topic && !one.Offset.BelongsToOtherTopic(topic.Id)
+                )
+                .ToDictionary(one => new TopicPartition(one.Topic, one.Partition), one => one.Offset.Offset),
+        };
 }

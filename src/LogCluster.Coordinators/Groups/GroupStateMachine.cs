@@ -70,10 +70,11 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
             () => 0,
             later =>
                 GroupSweep.Start(
-                    [.. _table.All.Select(entry => entry.Id)],
+                    [.. _table.All.Select(entry => entry.Id).Union(_table.Journal.GroupIds, StringComparer.Ordinal)],
                     later,
                     (groupId, step) =>
                     {
+                        _table.Journal.Expire(groupId, step);
                         if (_table.Find(groupId) is { } entry)
                             OffsetExpiry.Sweep(entry, _table.Pending, step);
                     },
@@ -82,16 +83,23 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         );
 
     /// <summary>Runs a command on one group, which is null if it does not exist. The reply depends on that group only.</summary>
-    public Decision<TReply> Decide<TReply>(string groupId, Func<Group?, GroupDecisionBuilder, Decision<TReply>> command)
+    public Decision<TReply> Decide<TReply>(
+        string groupId,
+        Func<Group?, GroupDecisionBuilder, Decision<TReply>> command,
+        Requester? requester = null
+    )
     {
         var entry = _table.Find(groupId);
-        return command(entry?.Group, DecisionFor(entry));
+        var decided = command(entry?.Group, DecisionFor(entry, requester));
+        if (entry is null && _table.Find(groupId) is not null)
+            requester?.Audit($"created group/{groupId}");
+        return decided;
     }
 
-    public Decision<OffsetCommitResponse> CommitOffsets(OffsetCommitRequest request, short version)
+    public Decision<OffsetCommitResponse> CommitOffsets(OffsetCommitRequest request, short version, Requester? requester = null)
     {
         var entry = _table.Find(request.GroupId);
-        var decision = DecisionFor(entry);
+        var decision = DecisionFor(entry, requester);
         return decision.Reply(OffsetCommits.Decide(entry, request, version, decision));
     }
 
@@ -142,17 +150,17 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return NewDecision(dependsOn).Reply(OffsetFetches.Read(groupId, entry, _table.Pending, topics, requireStable));
     }
 
-    public Decision<OffsetDeleteResponse> DeleteOffsets(OffsetDeleteRequest request)
+    public Decision<OffsetDeleteResponse> DeleteOffsets(OffsetDeleteRequest request, Requester? requester = null)
     {
         var entry = _table.Find(request.GroupId);
-        var decision = NewDecision(Math.Max(DependsOn(entry), entry?.CommitsEndOffset ?? 0));
+        var decision = NewDecision(Math.Max(DependsOn(entry), entry?.CommitsEndOffset ?? 0), requester);
         return decision.Reply(OffsetDeletions.Decide(entry, _table.Pending, request, decision));
     }
 
-    public Decision<DeleteGroupsResponse.DeletableGroupResult> DeleteGroup(string groupId)
+    public Decision<DeleteGroupsResponse.DeletableGroupResult> DeleteGroup(string groupId, Requester? requester = null)
     {
         var entry = _table.Find(groupId);
-        var decision = DecisionFor(entry);
+        var decision = DecisionFor(entry, requester);
         return decision.Reply(GroupDeletions.Decide(groupId, entry, _table.Pending, decision));
     }
 
@@ -176,14 +184,14 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return decision.Reply(default(NoReply));
     }
 
-    private GroupDecisionBuilder DecisionFor(GroupEntry? entry) => NewDecision(DependsOn(entry));
+    private GroupDecisionBuilder DecisionFor(GroupEntry? entry, Requester? requester = null) => NewDecision(DependsOn(entry), requester);
 
     private long DependsOn(GroupEntry? entry) =>
         entry?.Group is { GroupEndOffset: > 0 } group ? group.GroupEndOffset : _table.RemovalEndOffset;
 
-    private GroupDecisionBuilder NewDecision(long dependsOn)
+    private GroupDecisionBuilder NewDecision(long dependsOn, Requester? requester = null)
     {
         Invariant.Check(_led is not null);
-        return new GroupDecisionBuilder(_led, dependsOn);
+        return new GroupDecisionBuilder(_led, dependsOn) { Requester = requester };
     }
 }

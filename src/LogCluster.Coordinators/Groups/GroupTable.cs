@@ -19,6 +19,8 @@ internal sealed class GroupTable
 
     public PendingOffsets Pending { get; } = new();
 
+    public OffsetJournal Journal { get; } = new();
+
     /// <summary>In the order of their ids.</summary>
     public IEnumerable<GroupEntry> All => _groups.Values;
 
@@ -41,6 +43,7 @@ internal sealed class GroupTable
     {
         _groups.Clear();
         Pending.Clear();
+        Journal.Clear();
         RemovalEndOffset = 0;
     }
 
@@ -68,6 +71,9 @@ internal sealed class GroupTable
                 break;
             case LegacyOffsetCommitKey offset:
                 ApplyOffset(new OffsetKey(offset.Group, offset.Topic, offset.Partition), Upgrade((LegacyOffsetCommitValue?)value), record);
+                break;
+            case OffsetChangeKey change:
+                Journal.Apply(change, (OffsetChangeValue?)value);
                 break;
             case GroupMetadataKey group:
                 ApplyGroup(group.Group, (GroupMetadataValue?)value, record);

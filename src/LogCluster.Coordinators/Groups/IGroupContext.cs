@@ -17,6 +17,9 @@ public interface IGroupContext : ICoordinatorContext
 
     /// <summary>Called once during a rebalance that waits long for some members.</summary>
     void OnWaiting(GroupWait wait) { }
+
+    /// <summary>A client has joined a group, or made it rebalance.</summary>
+    void OnJoined(string groupId, ClientIdentity client) { }
 }
 
 /// <summary>A rebalance that has ended: the members know their assignments, or the last one has left.</summary>
@@ -74,4 +77,7 @@ public enum RebalanceCause
 
     /// <summary>The group went back to the classic protocol.</summary>
     Downgraded,
+
+    /// <summary>An operator has held or released a classic group.</summary>
+    HoldChanged,
 }

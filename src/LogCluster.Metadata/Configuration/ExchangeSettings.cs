@@ -1,3 +1,5 @@
+using LogCluster.Core;
+
 namespace LogCluster.Metadata.Configuration;
 
 /// <summary>The configuration of an exchange: a topic whose records the cluster delivers to other topics. Immutable.</summary>
@@ -33,6 +35,7 @@ public sealed class ExchangeSettings
     public IReadOnlyList<Binding> Bindings { get; }
 
     public string? AlternateTopic { get; }
+    public ExchangeSource? Source => ExchangeSource.Parse(_topic.Text(ExchangeSource.Key));
 
     public string? DeadLetterTopic { get; }
 
@@ -68,6 +71,8 @@ public sealed class ExchangeSettings
     {
         if (_topic.Effective("cleanup.policy").Source == ConfigSource.DynamicTopic && _topic.HasPolicy("compact"))
             return "An exchange cannot be compacted: it would lose messages that have the same key.";
+        if (Source is null && _topic.Text(ExchangeSource.Key) is not "")
+            return $"{ExchangeSource.Key} has the form TOPIC:FROM-TO,FROM-TO, with a range of offsets for each partition.";
         var form = Type switch
         {
             ExchangeType.Fanout when Bindings.Any(binding => binding.Pattern is not null) => "TOPIC",

@@ -19,6 +19,12 @@ internal sealed class ExchangeGraph(MetadataImage image)
             );
         if (!isExchange)
             return null;
+        if (
+            image.FindTopic(topic) is not null
+            && values.GetValueOrDefault(ExchangeSource.Key)
+                != image.ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(ExchangeSource.Key)
+        )
+            return Invalid($"{ExchangeSource.Key} cannot change after the exchange was created.");
         var targets = TargetsIn(values).ToList();
         if (
             targets

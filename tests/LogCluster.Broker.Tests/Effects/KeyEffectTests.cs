@@ -115,6 +115,8 @@ public sealed class KeyEffectTests
             ]
         ),
         ("LogCluster.Broker.Tests/Effects/TuningKeyTests.cs", ["group.consumer.regex.refresh.interval.ms"]),
+        ("LogCluster.Interop.Tests/Monitoring/GroupIncidentTests.cs", ["logcluster.diagnosis.window.ms", "consumption.expected.delay.ms"]),
+        ("LogCluster.Cli.Tests/Live/BacklogTests.cs", ["consumption.held"]),
         (
             "LogCluster.Broker.Tests/Exchanges/ExchangeTests.cs",
             [
@@ -127,6 +129,7 @@ public sealed class KeyEffectTests
                 "exchange.deduplication.window.ms",
                 "exchange.delay.ms",
                 "exchange.id.header",
+                "exchange.source",
                 "exchange.type",
             ]
         ),

@@ -345,6 +345,25 @@ public sealed class ExchangeTests : IDisposable
     }
 
     [Fact]
+    public void A_source_gives_the_committed_records_of_its_range_and_no_instructions()
+    {
+        _node.Create("source");
+        _node.Produce("source", Message("before"), Message("deleted"), Message("first", "x-delay-ms=60000 x-action=cancel"));
+        _node.Begin("source", "aborted")(false);
+        _node.Wait(1);
+        _node.Produce("source", Message("last"), Message("after"));
+        Assert.Equal(ErrorCode.None, _node.Trim("source", 2));
+        Create(("exchange.source", "source:1-6"));
+        Assert.Equal(["first", "last"], Arrived());
+        _node.Restart();
+        Assert.Equal(
+            ["source:0:2:a cancel", "source:0:5:a "],
+            _node.Read("a").Select(copy => $"{copy[QueueHeaders.Origin]} {copy[QueueHeaders.Action]}")
+        );
+        Assert.Equal(ErrorCode.InvalidConfig, _node.TryConfigure(ConfigResource.TopicType, "x", "exchange.source", "source:0-7").ErrorCode);
+    }
+
+    [Fact]
     public void A_retry_with_copied_headers_is_no_half_message()
     {
         Create(("exchange.check.topic", "b"));

@@ -45,6 +45,9 @@ internal sealed class FaultRun(TestCluster cluster, int count, int victim, FileK
             return $"BEFORE THE FAULT: {early}";
         // The journal has no file before its first record.
         cluster.Run(async () => await new TopicClient(cluster, "u").ProduceAsync(asked: 1, "journaled"));
+        // After the start of three nodes, the victim may still be catching up.
+        if (count > 1)
+            cluster.World.RunFor(TimeSpan.FromSeconds(1));
         if (!Strike())
             return null;
         var during = Look();

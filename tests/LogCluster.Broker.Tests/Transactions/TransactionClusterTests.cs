@@ -140,6 +140,8 @@ public sealed class TransactionClusterTests : IDisposable
             await _cluster.UntilAsync(next, "CompleteCommit");
             Assert.Equal(["first", "a"], await leader.ReadCommittedAsync("t"));
             Assert.Equal(["t-0=5"], await next.CommittedAsync(_cluster.Group));
+            // The leader of the partition may learn of the new coordinator later than the client.
+            await _cluster.Nodes.Delay(TimeSpan.FromSeconds(1));
             await TransactionCluster.EndAsync(next, await _cluster.BeginAsync(next, isOld: false, "b", 6, producer, sequence: 0));
             await _cluster.UntilAsync(next, "CompleteCommit");
             Assert.Equal(["first", "a", "b"], await leader.ReadCommittedAsync("t"));

@@ -1,6 +1,7 @@
 using LogCluster.Core.Wire;
 using LogCluster.Golden;
 using LogCluster.Golden.Messages;
+using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.Protocol.Tests;
 
@@ -33,6 +34,9 @@ public sealed class GoldenTests
             typeof(StoreIndex),
             typeof(StorePage),
             typeof(QueueNotes),
+            typeof(GroupNotes),
+            typeof(OffsetChangeKey),
+            typeof(OffsetChangeValue),
         ];
         foreach (var type in MessageType.All.ExceptBy(own, type => type.Class))
         {

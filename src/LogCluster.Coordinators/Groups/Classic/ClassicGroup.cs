@@ -66,6 +66,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// <summary>True when a member joined since the delay of the initial rebalance was last extended.</summary>
     public bool MemberJoinedInitially { get; set; }
 
+    /// <summary>A hold has replaced the assignment of this generation; null if another coordinator began it.</summary>
+    public bool? IsEmptied { get; set; }
+
     public HostTimer? JoinTimer { get; set; }
 
     public HostTimer? SyncTimer { get; set; }
@@ -280,6 +283,8 @@ internal sealed class ClassicGroup(string id) : Group(id)
         );
 
     public override IEnumerable<StateRecord> Tombstones() => [GroupRecords.GroupTombstone(Id)];
+
+    protected override bool HasRevokedAll(GroupDecisionBuilder decision) => Holds.HasRevokedAll(this, decision.NowMs);
 
     public override void Resume(GroupDecisionBuilder decision) => Sessions.Resume(this, decision);
 

@@ -7,6 +7,9 @@ namespace LogCluster.Coordinators.Groups.Classic;
 /// <summary>Decides JoinGroup: whether the member may join, and whether that starts a rebalance.</summary>
 internal static class Joins
 {
+    /// <summary>A cooperative member joins again right after it has revoked partitions, as part of the same rebalance.</summary>
+    private const int FollowUpMsMax = 1_000;
+
     public static Decision<JoinGroupResponse> Decide(ClassicGroup group, JoinCommand join, GroupDecisionBuilder decision)
     {
         if (!HasRoomFor(group, join.MemberId, decision.Settings.SizeMax))
@@ -38,6 +41,7 @@ internal static class Joins
 
     private static Decision<JoinGroupResponse> JoinNew(ClassicGroup group, JoinCommand join, GroupDecisionBuilder decision)
     {
+        decision.Context.OnJoined(group.Id, join.Client);
         if (join.InstanceId is { } instanceId)
         {
             return group.FindStatic(instanceId) is { } oldId
@@ -102,6 +106,8 @@ internal static class Joins
     )
     {
         var waiting = Update(member, join, decision);
+        if (group.State == ClassicGroupState.Stable && decision.NowMs - group.StateTimestampMs > FollowUpMsMax)
+            decision.Context.OnJoined(group.Id, join.Client);
         Rebalances.PrepareOrComplete(group, new(RebalanceCause.MemberJoinedAgain, $"member {member.Id} joined again"), decision);
         return decision.Defer(waiting);
     }

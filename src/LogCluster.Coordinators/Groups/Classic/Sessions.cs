@@ -23,6 +23,7 @@ internal static class Sessions
             return ErrorCode.UnknownMemberId;
         var member = group.Find(memberId)!;
         Restart(group, member, member.SessionTimeoutMs, decision);
+        Holds.Follow(group, decision);
         return group.State == ClassicGroupState.PreparingRebalance ? ErrorCode.RebalanceInProgress : ErrorCode.None;
     }
 

@@ -52,6 +52,8 @@ internal static class Syncs
         PendingRequests.ReplyToSync(member, new SyncGroupResponse { ErrorCode = ErrorCode.RebalanceInProgress }, decision);
         if (decision.Rules.MayKeepAssignment && !group.IsLeader(member.Id))
             return decision.Reply(Assigned(group, member.Assignment));
+        if (group.IsLeader(member.Id))
+            sync = Holds.Apply(group, sync, decision);
         // Writes before it defers the reply: if the record is too large, the command fails and no member waits.
         if (group.IsLeader(member.Id))
             decision.Write(GroupRecords.Group(group, decision.NowMs, other => sync.Assignments.GetValueOrDefault(other.Id)));

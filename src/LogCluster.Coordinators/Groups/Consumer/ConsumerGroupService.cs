@@ -22,7 +22,8 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
         ConsumerGroupHeartbeatRequest request,
         short version,
         ClientIdentity client,
-        Func<string, bool> mayDescribe
+        Func<string, bool> mayDescribe,
+        Requester? requester = null
     )
     {
         if (version < OwnMemberIdVersion && request is { MemberId: "", MemberEpoch: ModernMember.JoinEpoch })
@@ -33,7 +34,8 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
         return coordinator.RunAsync(
             request.GroupId,
             (group, decision) => ConsumerHeartbeats.Decide(group, heartbeat, decision),
-            error => new() { ErrorCode = error }
+            error => new() { ErrorCode = error },
+            requester
         );
     }
 

@@ -66,7 +66,7 @@ internal static class ConsumerHeartbeats
         // A new regular expression raises the epoch when it is resolved.
         var hasOtherMatches = member.Regex != before.Regex && (member.Regex.Length == 0 || group.MatchesOf(member.Regex) is not null);
         if (hasOtherMatches || !member.Topics.Equals(before.Topics) || assignor != group.AssignorOf(decision.Context.Config))
-            group.BumpEpoch(Membership.Subscribed(member.Id, isNew), decision);
+            group.OnSubscribed(member, isNew, decision);
     }
 
     /// <summary>Updates the target assignment, and moves the member as far towards it as it can go now.</summary>

@@ -48,6 +48,7 @@ internal static class Membership
             if (group.FindStatic(instanceId) is not { } old || (old.Id == memberId && old.Epoch != ModernMember.StaticLeaveEpoch))
                 return;
             var member = old with { Id = memberId, Epoch = ModernMember.JoinEpoch, PreviousEpoch = ModernMember.JoinEpoch };
+            decision.Context.OnJoined(group.Id, member.Client);
             var records = group.Records;
             decision.Apply([
                 .. group.TombstonesOf(old.Id),
@@ -56,6 +57,17 @@ internal static class Membership
                 records.CurrentAssignment(memberId, member),
             ]);
             group.RestartSession(member, decision);
+        }
+
+        public void OnSubscribed(TMember member, bool isNew, GroupDecisionBuilder decision)
+        {
+            group.BumpEpoch(
+                isNew
+                    ? new(RebalanceCause.MemberJoined, $"member {member.Id} joined")
+                    : new(RebalanceCause.SubscriptionChanged, $"member {member.Id} changed its subscription"),
+                decision
+            );
+            decision.Context.OnJoined(group.Id, member.Client);
         }
 
         /// <summary>Writes the next current assignment of a member.</summary>
@@ -145,11 +157,6 @@ internal static class Membership
 
     private static Fault Unknown(string memberId, string groupId) =>
         new(ErrorCode.UnknownMemberId, $"Member {Excerpt.Of(memberId)} is not a member of group {Excerpt.Of(groupId)}.");
-
-    public static RebalanceReason Subscribed(string memberId, bool isNew) =>
-        isNew
-            ? new(RebalanceCause.MemberJoined, $"member {memberId} joined")
-            : new(RebalanceCause.SubscriptionChanged, $"member {memberId} changed its subscription");
 
     public static RebalanceReason Left(string memberId) => new(RebalanceCause.MemberLeft, $"member {memberId} left");
 

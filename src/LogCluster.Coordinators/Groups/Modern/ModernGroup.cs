@@ -47,12 +47,12 @@ internal abstract class ModernGroup(string id) : Group(id)
     public override void Delete(long nowMs) => Activity.End();
 
     /// <summary>
-    /// Changes when one of the topics is created, deleted or given more partitions. Kafka has another function, so a group that moves
-    /// between the two gets one more epoch.
+    /// Changes when one of the topics is created, deleted or given more partitions, and with a hold. Kafka has another function, so a group
+    /// that moves between the two gets one more epoch.
     /// </summary>
     public long HashOfTopics(MetadataImage image)
     {
-        var hash = 0UL;
+        var hash = IsHeldIn(image) ? 1UL : 0UL;
         foreach (var topic in Topics.Select(image.FindTopic).OfType<TopicImage>())
             hash = unchecked(hash + topic.Id.High + (((topic.Id.Low * 2) + 1) * (ulong)topic.Partitions.Count));
         return unchecked((long)hash);

@@ -31,7 +31,8 @@ internal static class Reconciliation
             var rules = decision.Settings.MemberRules;
             if (!HasRevoked(member.Revoking))
                 return member;
-            var target = group.WantedBy(member, decision.Image).ToList();
+            // The target stays as it is, so each member gets its partitions back after the hold.
+            var target = group.IsHeldIn(decision.Image) ? [] : group.WantedBy(member, decision.Image).ToList();
             var lost = member.Assigned.RemoveRange(target);
             var kept = member.Assigned.RemoveRange(lost.Keys);
             if (!HasRevoked(lost))
@@ -89,6 +90,8 @@ internal abstract class OwningGroup<TMember, T>(string id) : ModernGroup<TMember
 
     /// <summary>The member has to wait for the item until another member has revoked it.</summary>
     public abstract bool HasOtherOwner(TMember member, T item);
+
+    protected override bool HasRevokedAll(GroupDecisionBuilder decision) => !Members.Any(member => member.Owned.Any());
 }
 
 /// <summary>A member that owns partitions or tasks. Immutable.</summary>

@@ -25,7 +25,13 @@ internal static class TargetAssignments
         public void FollowMetadata(GroupDecisionBuilder decision)
         {
             if (group.Activity.CheckedImageOffset != decision.Image.NextOffset && group.HashOfTopics(decision.Image) != group.MetadataHash)
-                group.BumpEpoch(new(RebalanceCause.TopicsChanged, "its topics changed"), decision);
+                group.BumpEpoch(
+                    new(
+                        RebalanceCause.TopicsChanged,
+                        group.IsHeldIn(decision.Image) ? "it is held" : "its topics changed, or a hold ended"
+                    ),
+                    decision
+                );
             group.Activity.CheckedImageOffset = decision.Image.NextOffset;
         }
 

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
@@ -27,10 +28,48 @@ internal static class OffsetCommits
                 (topic, partition) => (topic.Name, new TopicIdPartition(topic.TopicId, partition.PartitionIndex))
             )
         );
-        if (commit.Validate(entry?.Group, decision.Settings) is var error and not ErrorCode.None)
+        if (commit.Validate(entry?.Group, decision) is var error and not ErrorCode.None)
             return Rejected(request, error);
         entry?.Group?.OnCommitted(request.MemberId, decision);
+        if (entry?.Group is not { } group)
+            decision.Requester?.Audit($"created group/{request.GroupId}");
+        else if (commit.IsAnonymous)
+            NoteReset(group, entry.Offsets, request, decision);
         return new OffsetCommitResponse { Topics = [.. request.Topics.Select(topic => Commit(request, topic, decision))] };
+    }
+
+    /// <summary>
+    /// Consumers that assign partitions themselves send the same request, but only move forwards, in a group without members.
+    /// </summary>
+    private static void NoteReset(Group group, OffsetTable offsets, OffsetCommitRequest request, GroupDecisionBuilder decision)
+    {
+        var moves = (
+            from topic in request.Topics
+            from partition in topic.Partitions
+            where !(partition.CommittedMetadata?.Length > decision.Settings.OffsetMetadataLengthMax)
+            let move = OffsetJournal.MoveOf(
+                topic.Name,
+                partition.PartitionIndex,
+                offsets.Find(topic.Name, partition.PartitionIndex),
+                partition.CommittedOffset
+            )
+            where move.From != move.To
+            select move
+        ).ToList();
+        if (
+            moves.Count == 0
+            || decision.Requester is not { } requester
+            || !(requester.IsTool || moves.Exists(move => move.To < move.From || HadMembersSince(move)))
+        )
+            return;
+        decision.Table.Journal.Write(group.Id, moves, decision);
+        requester.Audit(
+            $"reset the offsets of group/{group.Id}: "
+                + $"{Excerpt.OfNames(moves.ConvertAll(move => $"{move.Topic}-{move.Partition} from {move.From} to {move.To}"))}"
+        );
+
+        bool HadMembersSince(OffsetChangeValue.Move move) =>
+            group.GroupEndOffset > (offsets.Find(move.Topic, move.Partition)?.RecordOffset ?? 0);
     }
 
     public static OffsetCommitResponse Rejected(OffsetCommitRequest request, ErrorCode error) =>

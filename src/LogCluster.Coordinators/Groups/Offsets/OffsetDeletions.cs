@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
@@ -18,7 +19,7 @@ internal static class OffsetDeletions
             return new OffsetDeleteResponse { ErrorCode = ErrorCode.GroupIdNotFound };
         if (group.ValidateOffsetDeletion() is var error and not ErrorCode.None)
             return new OffsetDeleteResponse { ErrorCode = error };
-        var response = new OffsetDeleteResponse();
+        var (response, isPaused) = (new OffsetDeleteResponse(), group.IsPaused(decision));
         foreach (var topic in request.Topics)
         {
             var result = new OffsetDeleteResponse.OffsetDeleteResponseTopic { Name = topic.Name };
@@ -28,7 +29,7 @@ internal static class OffsetDeletions
                     new()
                     {
                         PartitionIndex = partition.PartitionIndex,
-                        ErrorCode = decision.Rules.MayDeleteOffset(group.IsSubscribed(topic.Name))
+                        ErrorCode = decision.Rules.MayDeleteOffset(group.IsSubscribed(topic.Name) && !isPaused)
                             ? Delete(entry, pending, topic.Name, partition.PartitionIndex, decision)
                             : ErrorCode.GroupSubscribedToTopic,
                     }
@@ -38,6 +39,12 @@ internal static class OffsetDeletions
             response.Topics.Add(result);
         }
 
+        var moves =
+            from topic in response.Topics
+            from partition in topic.Partitions
+            where partition.ErrorCode == ErrorCode.None
+            select OffsetJournal.MoveOf(topic.Name, partition.PartitionIndex, entry.Offsets.Find(topic.Name, partition.PartitionIndex), -1);
+        decision.Table.Journal.Write(entry.Id, moves, decision);
         return response;
     }
 
@@ -46,12 +53,16 @@ internal static class OffsetDeletions
     /// </summary>
     public static bool DeleteAll(GroupEntry entry, PendingOffsets pending, GroupDecisionBuilder decision)
     {
-        foreach (var (topic, partition, _) in entry.Offsets.All)
+        var moves = new List<OffsetChangeValue.Move>();
+        foreach (var (topic, partition, offset) in entry.Offsets.All.TakeWhile(_ => !decision.IsFull))
         {
-            if (decision.IsFull)
-                return false;
             decision.Write(GroupRecords.OffsetTombstone(entry.Id, topic, partition));
+            moves.Add(OffsetJournal.MoveOf(topic, partition, offset, -1));
         }
+
+        decision.Table.Journal.Write(entry.Id, moves, decision);
+        if (moves.Count < entry.Offsets.All.Count())
+            return false;
 
         foreach (var (key, _) in pending.Of(entry.Id).Where(offset => entry.Offsets.Find(offset.Key.Topic, offset.Key.Partition) is null))
             decision.Write(GroupRecords.OffsetTombstone(entry.Id, key.Topic, key.Partition));

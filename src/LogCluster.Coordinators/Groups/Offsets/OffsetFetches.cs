@@ -61,6 +61,7 @@ internal static class OffsetFetches
                 result.CommittedOffset = committed.Offset;
                 result.CommittedLeaderEpoch = committed.LeaderEpoch.Value;
                 result.Metadata = committed.Metadata;
+                result.CommitTimestamp = committed.CommitTimestampMs;
             }
 
             return result;

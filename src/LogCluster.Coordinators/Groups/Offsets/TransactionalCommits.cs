@@ -35,7 +35,7 @@ internal static class TransactionalCommits
             )
         );
         if (refusal == ErrorCode.None)
-            refusal = commit.Validate(entry?.Group, decision.Settings);
+            refusal = commit.Validate(entry?.Group, decision);
         return refusal == ErrorCode.None
             ? Respond(request, partition => Commit(request, partition.Topic, partition.Offset, topicIdOf, decision))
             : Rejected(request, refusal);

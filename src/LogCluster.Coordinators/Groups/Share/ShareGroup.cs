@@ -85,6 +85,8 @@ internal sealed class ShareGroup(string id) : ModernGroup<ShareMember, ValueSet<
 
     protected override IEnumerable<StateRecord> OwnTombstones() =>
         [GroupRecords.Of(new ShareGroupStatePartitionMetadataKey { GroupId = Id }, null)];
+
+    protected override bool HasRevokedAll(GroupDecisionBuilder decision) => Members.All(member => member.Assigned.Count == 0);
 }
 
 /// <summary>A member of a share group. Immutable.</summary>

@@ -5,6 +5,7 @@ using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.Coordinators.Groups.Share;
 
@@ -13,7 +14,11 @@ namespace LogCluster.Coordinators.Groups.Share;
 public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates states)
 {
     /// <summary>Waits for the states of new partitions, so that the first member gets its partitions with its first response.</summary>
-    public async Task<ShareGroupHeartbeatResponse> HeartbeatAsync(ShareGroupHeartbeatRequest request, ClientIdentity client)
+    public async Task<ShareGroupHeartbeatResponse> HeartbeatAsync(
+        ShareGroupHeartbeatRequest request,
+        ClientIdentity client,
+        Requester? requester = null
+    )
     {
         var flaw = Membership.FlawOf(request.GroupId, request.MemberId, request.MemberEpoch, null, request.RackId);
         if (request is { MemberEpoch: ModernMember.JoinEpoch, SubscribedTopicNames: null or [] })
@@ -23,7 +28,8 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
         var (response, change) = await coordinator.RunAsync(
             request.GroupId,
             (group, decision) => ShareHeartbeats.Decide(group, request, client, decision),
-            error => (new() { ErrorCode = error }, null)
+            error => (new() { ErrorCode = error }, null),
+            requester
         );
         return response
             ?? await CompleteAsync(
@@ -74,6 +80,20 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
             group.Changes.Begin(group, new Dictionary<TopicIdPartition, long>(), topicIds ?? group.Partitions.TopicIds, decision)
         );
 
+    /// <summary>Adds a change of the start offsets to the history, after it was made.</summary>
+    public Task<ErrorCode> NoteChangeAsync(string groupId, IReadOnlyList<OffsetChangeValue.Move> moves, Requester requester) =>
+        coordinator.RunAsync(
+            groupId,
+            (_, decision) =>
+            {
+                decision.Table.Journal.Write(groupId, moves, decision, isQueue: true);
+                decision.Apply();
+                return ErrorCode.None;
+            },
+            error => error,
+            requester
+        );
+
     private async Task<Fault?> ChangeAsync(string groupId, bool creates, Func<ShareGroup, GroupDecisionBuilder, StateChange> begin)
     {
         if (groupId.Length == 0)
@@ -87,7 +107,7 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
                 found ??= ShareHeartbeats.Create(groupId, decision);
             if (found is not ShareGroup group)
                 return (GroupDescriptions.NotOfType(groupId, found, ShareGroup.TypeName), null);
-            if (!group.IsEmpty)
+            if (!group.IsEmpty && !(creates && group.IsPaused(decision)))
                 return (new(ErrorCode.NonEmptyGroup, "The group is not empty."), null);
             return group.Changes.IsBusy(decision) ? (FaultOf(ErrorCode.CoordinatorLoadInProgress), null) : (null, begin(group, decision));
         }

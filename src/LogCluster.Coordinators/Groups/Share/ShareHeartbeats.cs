@@ -42,7 +42,7 @@ internal static class ShareHeartbeats
             decision.Apply(group.Records.Member(member.Id, member));
         group.RestartSession(member, decision);
         if (!member.Topics.Equals(before?.Topics))
-            group.BumpEpoch(Membership.Subscribed(member.Id, isNew: before is null), decision);
+            group.OnSubscribed(member, isNew: before is null, decision);
         group.FollowMetadata(decision);
         var change = group.Changes.BeginMissing(group, decision);
         return (change is null ? Respond(group, request, decision) : null, change);
@@ -52,6 +52,7 @@ internal static class ShareHeartbeats
     {
         if (group.Find(request.MemberId) is not { } before)
             return new() { ErrorCode = ErrorCode.UnknownMemberId };
+        group.FollowMetadata(decision);
         if (!group.Changes.IsBusy(decision))
             group.UpdateTarget(decision);
         var member = before;
@@ -61,7 +62,7 @@ internal static class ShareHeartbeats
             {
                 Epoch = group.AssignmentEpoch,
                 PreviousEpoch = member.Epoch,
-                Assigned = group.TargetOf(member.Id) ?? new([]),
+                Assigned = (group.IsHeldIn(decision.Image) ? null : group.TargetOf(member.Id)) ?? new([]),
             };
             group.Advance(member, decision);
         }

@@ -11,7 +11,12 @@ namespace LogCluster.Coordinators.Groups.Streams;
 /// </summary>
 public sealed class StreamsGroupService(GroupCoordinator coordinator)
 {
-    public Task<StreamsHeartbeatResult> HeartbeatAsync(StreamsGroupHeartbeatRequest request, short version, ClientIdentity client)
+    public Task<StreamsHeartbeatResult> HeartbeatAsync(
+        StreamsGroupHeartbeatRequest request,
+        short version,
+        ClientIdentity client,
+        Requester? requester = null
+    )
     {
         var topology = request.Topology is { } declared ? StreamsTopology.From(declared) : null;
         if ((FlawOf(request) is { } flaw ? new(ErrorCode.InvalidRequest, flaw) : topology?.Validate()) is { } fault)
@@ -20,7 +25,8 @@ public sealed class StreamsGroupService(GroupCoordinator coordinator)
         return coordinator.RunAsync(
             request.GroupId,
             (group, decision) => StreamsHeartbeats.Decide(group, heartbeat, decision),
-            error => StreamsHeartbeats.Rejected(new(error, null))
+            error => StreamsHeartbeats.Rejected(new(error, null)),
+            requester
         );
     }
 

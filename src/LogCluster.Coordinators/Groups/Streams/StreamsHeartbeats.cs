@@ -97,7 +97,7 @@ internal static class StreamsHeartbeats
             decision.Apply(group.Records.Member(member.Id, member));
         group.RestartSession(member, decision);
         if (member.ProcessId != before?.ProcessId || !member.Tags.Equals(before.Tags))
-            group.BumpEpoch(Membership.Subscribed(member.Id, isNew: before is null), decision);
+            group.OnSubscribed(member, isNew: before is null, decision);
         if (StandbyPolicy.From(config) != group.Standbys)
             group.BumpEpoch(new(RebalanceCause.SubscriptionChanged, "its settings for standby tasks changed"), decision);
         group.FollowMetadata(decision);

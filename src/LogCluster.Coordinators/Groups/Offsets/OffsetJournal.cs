@@ -1,0 +1,85 @@
+using LogCluster.Protocol.GroupRecords;
+
+namespace LogCluster.Coordinators.Groups.Offsets;
+
+/// <summary>
+/// The last resets and deletions of each group. Each has a record with a key of its own, so it outlives compaction and the group itself
+/// (decision 0019).
+/// </summary>
+internal sealed class OffsetJournal
+{
+    private const int ChangesPerGroupMax = 10;
+
+    /// <summary>Well below the size of a batch.</summary>
+    private const int RecordBytesMax = 400 << 10;
+
+    private readonly SortedDictionary<string, SortedList<int, OffsetChangeValue>> _byGroup = new(StringComparer.Ordinal);
+
+    public IEnumerable<string> GroupIds => _byGroup.Keys;
+
+    /// <summary>Oldest first. The caller must not change them.</summary>
+    public List<OffsetChangeValue> Of(string groupId) => [.. ChangesOf(groupId).Values];
+
+    public void Apply(OffsetChangeKey key, OffsetChangeValue? value)
+    {
+        var changes = _byGroup[key.Group] = ChangesOf(key.Group);
+        if (value is null)
+            changes.Remove(key.Serial);
+        else
+            changes[key.Serial] = value;
+        if (changes.Count == 0)
+            _byGroup.Remove(key.Group);
+    }
+
+    /// <param name="to">-1 for a deletion.</param>
+    public static OffsetChangeValue.Move MoveOf(string topic, int partition, CommittedOffset? from, long to) =>
+        new()
+        {
+            Topic = topic,
+            TopicId = from?.TopicId ?? default,
+            Partition = partition,
+            From = from?.Offset ?? -1,
+            To = to,
+            Metadata = from?.Metadata ?? "",
+        };
+
+    /// <summary>Writes nothing if no offset moves, or without a requester.</summary>
+    public void Write(string groupId, IEnumerable<OffsetChangeValue.Move> moves, GroupDecisionBuilder decision, bool isQueue = false)
+    {
+        if (decision.Requester is not { } requester || moves.Where(move => move.From != move.To).ToList() is not [_, ..] moved)
+            return;
+        var serials = ChangesOf(groupId).Keys;
+        var key = KeyOf(groupId, serials.LastOrDefault() + 1);
+        var change = new OffsetChangeValue
+        {
+            Timestamp = decision.NowMs,
+            Caller = $"{requester}",
+            IsQueue = isQueue,
+            Moves = moved,
+        };
+        if (!Fits())
+            moved.ForEach(move => move.Metadata = "");
+        if (!Fits())
+            moved.Clear();
+        decision.Write(GroupRecords.Of(key, change));
+        foreach (var serial in serials.SkipLast(ChangesPerGroupMax - 1))
+            decision.Write(GroupRecords.Of(KeyOf(groupId, serial), null));
+
+        bool Fits() => GroupRecords.Of(key, change).SizeBytesMax <= RecordBytesMax;
+    }
+
+    public void Expire(string groupId, GroupDecisionBuilder decision)
+    {
+        foreach (
+            var (serial, _) in ChangesOf(groupId)
+                .Where(change => decision.NowMs - change.Value.Timestamp >= decision.Settings.OffsetsRetentionMs)
+        )
+            decision.Write(GroupRecords.Of(KeyOf(groupId, serial), null));
+    }
+
+    public void Clear() => _byGroup.Clear();
+
+    private SortedList<int, OffsetChangeValue> ChangesOf(string groupId) => _byGroup.GetValueOrDefault(groupId) ?? [];
+
+    private static OffsetChangeKey KeyOf(string groupId, int serial) => new() { Group = groupId, Serial = serial };
+}
