@@ -1,7 +1,9 @@
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Clients;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Scenarios;
 using LogCluster.Simulation.Transactions;
 
@@ -9,7 +11,8 @@ namespace LogCluster.Simulation.Consumers;
 
 /// <summary>
 /// Runs a consumer group (KIP-848) of up to 100 members on one node or three, under faults. In half of the seeds some members are classic
-/// ones, so the group migrates both ways. After the repair, and after each further change, the group must become balanced in time.
+/// ones, so the group migrates both ways. After the repair, and after each further change, the group must become balanced in time. A third
+/// of the seeds hold it meanwhile.
 /// </summary>
 public static class ConsumerScenario
 {
@@ -65,9 +68,17 @@ public static class ConsumerScenario
             .ToList();
         var twin = Start(memberCount, classicPercent == 0 ? "instance-0" : null);
         world.RunFor(TimeSpan.FromSeconds(5));
+        var holds = world.Seed % 3 == 0 ? new Holder(workload, ["true", "false", "true"]).Start() : null;
         world.RunUntil(nemesis.Start(), WorkMax, "the work");
         world.RunUntil(nemesis.Repair(), WorkMax, "the repair");
         (workload.Common.IsEnding, twin.Leaves) = (true, true);
+        if (holds is not null)
+        {
+            world.RunUntil(holds, WorkMax, "the hold");
+            Converge(isHeld: true);
+            world.RunUntil(new Holder(workload, ["false"]).Start(), WorkMax, "the release");
+        }
+
         Converge();
 
         members[random.Next(memberCount)].Leaves = random.Next(2) == 0;
@@ -88,11 +99,11 @@ public static class ConsumerScenario
             return member;
         }
 
-        void Converge()
+        void Converge(bool isHeld = false)
         {
             var owned = members.Where(member => member.Leaves is null).Select(member => member.Settled);
             var deadline = world.Now + ConvergenceMax;
-            while (!IsBalanced([.. owned], PartitionCountOf(workload.Cluster)))
+            while (!IsBalanced([.. owned], isHeld ? 0 : PartitionCountOf(workload.Cluster)))
             {
                 if (runs.Find(run => run.IsFaulted) is { Exception: { } failure })
                     throw failure;
@@ -111,6 +122,18 @@ public static class ConsumerScenario
         !owned.Contains(null)
         && owned.Max(set => set!.Count) - owned.Min(set => set!.Count) <= 1
         && owned.SelectMany(set => set!).Order().SequenceEqual(Enumerable.Range(0, partitionCount));
+
+    private sealed class Holder(ClusterWorkload workload, string[] values) : PatientClient(workload, $"holder-{values[^1]}")
+    {
+        protected override async Task RunAsync()
+        {
+            foreach (var value in values)
+            {
+                await Delay(Random.Next(8_000));
+                await ConfigureAsync(ConfigResource.GroupType, SimulatedConsumer.GroupId, ("consumption.held", value));
+            }
+        }
+    }
 
     private sealed class PartitionAdder(ClusterWorkload workload) : CoordinatorClient(workload, "partition-adder")
     {

@@ -23,7 +23,7 @@ internal sealed class SimulatedConsumer(
     /// <summary>The session timeout and the rebalance timeout.</summary>
     public const int TimeoutMs = 8_000;
 
-    private const string GroupId = "group";
+    public const string GroupId = "group";
     private const string Topic = ClusterPlan.GroupTopic;
     private const short OffsetsVersion = 9;
 

@@ -10,12 +10,13 @@ namespace LogCluster.Simulation.Exchanges;
 
 /// <summary>
 /// Runs an exchange with two targets, one of them compacted, under faults, moves and a short retention. In some seeds the clocks step both
-/// ways. The producer delays, cancels, repeats, prepares and aborts messages.
+/// ways. The producer delays, cancels, repeats, prepares and aborts messages. A second exchange copies a source topic.
 /// </summary>
 public static class ExchangeScenario
 {
     private const string Exchange = "exchange";
     private const int CheckIntervalMs = 4_000;
+    private const int BacklogSize = 150;
 
     /// <param name="mistake">A name from <see cref="MistakenExchangeRules"/>; null plants no mistake.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
@@ -25,7 +26,7 @@ public static class ExchangeScenario
         var workload = MessageScenario.Create(
             world,
             new() { Exchanges = MistakenExchangeRules.Find(mistake) },
-            ["plain", "compacted", "dead", "checks"],
+            ["plain", "compacted", "dead", "checks", "source", "copies"],
             excluded: [ClusterFault.ClockJump],
             ("log.retention.check.interval.ms", "1000"),
             ("log.cleaner.backoff.ms", "2000")
@@ -42,10 +43,12 @@ public static class ExchangeScenario
         protected override async Task RunAsync()
         {
             var id = await CreateAsync();
+            var backlog = await BeginCopyingAsync();
             for (; !Shared.IsEnding; await Delay(Random.Next(400)))
             {
                 var followUps = _followUps.FindAll(_ => Random.Next(4) == 0);
                 _followUps.RemoveAll(followUps.Contains);
+                await FillSourceAsync(backlog, Random.Next(3));
                 await ProduceAsync(
                     id,
                     [.. followUps.Select(one => one.Record), .. Enumerable.Range(0, Random.Next(1, 7)).Select(_ => NextMessage())]
@@ -63,6 +66,7 @@ public static class ExchangeScenario
             }
 
             await DrainAsync(id);
+            await CheckCopiesAsync(backlog);
             var dead = await ReadAllAsync("dead");
             foreach (var topic in new[] { "plain", "compacted" })
                 ledger.Check(topic, PartitionsOf(topic).Count, await ReadAllAsync(topic), dead, isCompacted: topic == "compacted");
@@ -83,17 +87,55 @@ public static class ExchangeScenario
                 ("exchange.check.interval.ms", $"{CheckIntervalMs}"),
                 ("exchange.check.attempts", "1"),
             ];
+            return await CreateAsync(Exchange, settings);
+        }
+
+        /// <summary>The range reaches beyond the log, so the copying goes on through all faults.</summary>
+        private async Task<Queue<TextRecord>> BeginCopyingAsync()
+        {
+            await CreateAsync(
+                "copier",
+                [
+                    .. Cluster.Plan.Topics[0].Configs(),
+                    ("exchange.type", "fanout"),
+                    ("exchange.bindings", "copies"),
+                    ("exchange.source", $"source:0-{BacklogSize}"),
+                ]
+            );
+            return new(Enumerable.Range(0, BacklogSize).Select(number => new TextRecord($"{number % 7}", $"{number}")));
+        }
+
+        private async Task FillSourceAsync(Queue<TextRecord> backlog, int countMax)
+        {
+            if (Math.Min(countMax, backlog.Count) is > 0 and var count)
+                await ProduceAsync(PartitionsOf("source")[0], [.. Enumerable.Range(0, count).Select(_ => backlog.Dequeue())]);
+        }
+
+        private async Task CheckCopiesAsync(Queue<TextRecord> backlog)
+        {
+            await FillSourceAsync(backlog, BacklogSize);
+            while ((await ReadAllAsync("copies")).Count < BacklogSize)
+                await Delay(1_000);
+            if (!ByKey(await ReadAllAsync("copies")).SequenceEqual(ByKey(await ReadAllAsync("source"))))
+                throw World.Fail("the copies differ from their source");
+
+            static IEnumerable<(string, long)> ByKey(List<TextRecord> records) =>
+                records.OrderBy(record => record.Key, StringComparer.Ordinal).Select(record => (record.Value, record.TimestampMs));
+        }
+
+        private async Task<TopicIdPartition> CreateAsync(string name, (string Name, string Value)[] settings)
+        {
             var topic = new CreateTopicsRequest.CreatableTopic
             {
-                Name = Exchange,
+                Name = name,
                 NumPartitions = 1,
                 ReplicationFactor = (short)Cluster.Ids.Count,
             };
             Array.ForEach(settings, setting => topic.Configs.Add(new() { Name = setting.Name, Value = setting.Value }));
             await RepeatAsync(AnyNode, new CreateTopicsRequest { Topics = [topic] }, version: 7, _ =>
-                Cluster.Truth.Newest.IsExchange(Exchange) ? ErrorCode.None : ErrorCode.UnknownTopicOrPartition
+                Cluster.Truth.Newest.IsExchange(name) ? ErrorCode.None : ErrorCode.UnknownTopicOrPartition
             );
-            return PartitionsOf(Exchange)[0];
+            return PartitionsOf(name)[0];
         }
 
         private TextRecord NextMessage()
