@@ -37,6 +37,8 @@ public sealed class AdminClient : IDisposable
         Transactions = new(Cluster, Offsets, Commits, Groups);
         OpenTransactions = new(Cluster, Transactions);
         Lag = new(Cluster, Groups, Commits, Offsets);
+        Notes = new(Cluster);
+        Holds = new(Cluster, Groups, Notes, Configs);
     }
 
     public Cluster Cluster { get; }
@@ -74,6 +76,8 @@ public sealed class AdminClient : IDisposable
     public HangingTransactions OpenTransactions { get; }
 
     public LagClient Lag { get; }
+    public NotesClient Notes { get; }
+    public HoldClient Holds { get; }
 
     public void Dispose() => Cluster.Dispose();
 }

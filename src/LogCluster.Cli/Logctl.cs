@@ -117,8 +117,11 @@ internal static class CommandTree
         root.Subcommands.Add(PartitionsCommand.Create(common));
         root.Subcommands.Add(ProduceCommand.Create(common));
         root.Subcommands.Add(ConsumeCommand.Create(common));
+        root.Subcommands.Add(SearchCommand.Create(common));
+        root.Subcommands.Add(TraceCommand.Create(common));
         root.Subcommands.Add(GroupsCommand.Create(common));
         root.Subcommands.Add(OffsetsCommand.Create(common));
+        root.Subcommands.Add(BacklogCommand.Create(common));
         root.Subcommands.Add(DeadLettersCommand.Create(common));
         root.Subcommands.Add(ExchangesCommand.Create(common));
         root.Subcommands.Add(TransactionsCommand.Create(common));

@@ -78,4 +78,23 @@ public sealed class OnKafkaTests(KafkaNode kafka) : IClassFixture<KafkaNode>
         var refused = await logctl.RunAsync($"migrate check {directory.Write("bad.properties", "authorizer.class.name=com.example.Own")}");
         Assert.Contains("com.example.Own", refused.EndedWith(1).Lines[^1], StringComparison.Ordinal);
     }
+
+    [KafkaToolsFact]
+    public Task One_record_is_found_in_every_way() =>
+        InspectionScenarios.One_record_is_found_in_every_way(Logctl, kafka.Bootstrap, kafka.NewName("stack"));
+
+    [KafkaToolsFact]
+    public Task Moves_of_a_group_are_remembered_and_undone() =>
+        InspectionScenarios.Moves_of_a_group_are_remembered_and_undone(Logctl, kafka.NewName("undone"));
+
+    [KafkaToolsFact]
+    public Task A_skipped_record_is_traced_through_its_dead_letter() =>
+        InspectionScenarios.A_skipped_record_is_traced_through_its_dead_letter(Logctl, kafka.NewName("traced"));
+
+    [KafkaToolsFact]
+    public Task A_member_that_hangs_is_named() =>
+        InspectionScenarios.A_member_that_hangs_is_named(Logctl, kafka.Bootstrap, kafka.NewName("hung"));
+
+    [KafkaToolsFact]
+    public async Task A_hold_says_that_it_needs_LogCluster() => (await Logctl.RunAsync("groups hold any")).Failed(1, "needs LogCluster");
 }

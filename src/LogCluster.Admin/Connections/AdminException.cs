@@ -23,4 +23,10 @@ public enum AdminFault
     DamagedRecords,
     MovesUnfinished,
     MoveTargetLost,
+
+    /// <summary>The group has members, and the cluster could hold it.</summary>
+    GroupNotHeld,
+
+    /// <summary>A fan-out cannot be completed.</summary>
+    FanOutBroken,
 }

@@ -47,6 +47,9 @@ public sealed class GapCollector
     /// <summary>A broker that runs, but is unreachable at its advertised address.</summary>
     public WrongAdvertisedAddress? WrongAddress { get; set; }
 
+    /// <summary>Brokers that this client cannot reach, although the controller hears from them; null until a check has asked.</summary>
+    public IReadOnlySet<int>? RunningElsewhere { get; set; }
+
     public void AddBroker(int id)
     {
         lock (_brokers)
@@ -83,7 +86,7 @@ public sealed class GapCollector
             var gaps = new ClusterGaps([.. _brokers], HasNoController, HasLeaderless, WrongAddress, [.. _copied]);
             _brokers.Clear();
             _copied.Clear();
-            (HasNoController, HasLeaderless, WrongAddress) = (false, false, null);
+            (HasNoController, HasLeaderless, WrongAddress, RunningElsewhere) = (false, false, null, null);
             return gaps;
         }
     }

@@ -86,7 +86,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         {
             cancellation.ThrowIfCancellationRequested();
             var letters = await new DeadLetterClient(admin).RestoreAsync(
-                [.. chunk.Where(letter => !_arrived.Contains(NameOf(letter)))],
+                [.. chunk.Where(letter => !_arrived.Contains(letter.Record.Address))],
                 cancellation
             );
             GoneCount += letters.RemoveAll(letter => letter.IsPointer);
@@ -140,7 +140,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                 NowMs,
                 letter.Record.Key,
                 letter.Record.Value,
-                [.. headers, RecordHeader.OfText(QueueHeaders.RedriveOf, NameOf(letter))]
+                [.. headers, RecordHeader.OfText(QueueHeaders.RedriveOf, letter.Record.Address)]
             );
         }
 
@@ -150,8 +150,5 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     }
 
     private string TargetOf(DeadLetter letter) =>
-        target ?? letter.Topic ?? throw new AdminException($"Dead letter {NameOf(letter)} does not name its origin.");
-
-    private static string NameOf(DeadLetter letter) =>
-        $"{letter.Record.Partition.Topic}:{letter.Record.Partition.Partition}:{letter.Record.Offset}";
+        target ?? letter.Topic ?? throw new AdminException($"Dead letter {letter.Record.Address} does not name its origin.");
 }

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
+using LogCluster.Core.Diagnosis;
 
 namespace LogCluster.Admin.DeadLetters;
 
@@ -13,7 +14,7 @@ internal sealed partial class RedriveLedger(Dictionary<TopicPartition, List<Redr
 {
     public IEnumerable<RedriveRun> Interrupted => runs.Values.SelectMany(list => list).Where(run => run.SendingSinceMs is not null);
 
-    public static string GroupOf(string topic) => $"redrive.{topic}";
+    public static string GroupOf(string topic) => GroupSample.RedrivePrefix + topic;
 
     public static async Task<RedriveLedger> ReadAsync(AdminClient admin, string topic)
     {

@@ -13,6 +13,7 @@ public sealed class ExchangeClient(AdminClient admin)
     public const string TypeKey = "exchange.type";
     public const string BindingsKey = "exchange.bindings";
     private const string IdHeaderKey = "exchange.id.header";
+    private static readonly string[] SideTopicKeys = ["exchange.alternate.topic", "exchange.deadletter.topic", "exchange.check.topic"];
 
     /// <summary>The name of the exchange that delays records for a topic.</summary>
     public static string DelaysOf(string topic) => $"{topic}.delayed";
@@ -21,10 +22,9 @@ public sealed class ExchangeClient(AdminClient admin)
     public async Task<List<ExchangeInfo>> FindAsync(IEnumerable<string>? names = null)
     {
         var topics = (await admin.Cluster.DescribeAsync(names)).Topics;
-        var configs = (await admin.Configs.ReadTopicsAsync(topics.Keys, TypeKey, BindingsKey, IdHeaderKey)).ToDictionary(
-            config => (config.Topic, config.Key),
-            config => config.Value
-        );
+        var configs = (
+            await admin.Configs.ReadTopicsAsync(topics.Keys, [TypeKey, BindingsKey, IdHeaderKey, ExchangeSource.Key, .. SideTopicKeys])
+        ).ToDictionary(config => (config.Topic, config.Key), config => config.Value);
         return
         [
             .. topics
@@ -36,7 +36,14 @@ public sealed class ExchangeClient(AdminClient admin)
                         .GetValueOrDefault((topic.Name, BindingsKey), "")
                         .Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries),
                     configs.GetValueOrDefault((topic.Name, IdHeaderKey), QueueHeaders.MessageId)
-                )),
+                )
+                {
+                    Source = ExchangeSource.Parse(configs.GetValueOrDefault((topic.Name, ExchangeSource.Key))),
+                    SideTopics =
+                    [
+                        .. SideTopicKeys.Select(key => configs.GetValueOrDefault((topic.Name, key), "")).Where(name => name.Length > 0),
+                    ],
+                }),
         ];
     }
 
@@ -47,7 +54,8 @@ public sealed class ExchangeClient(AdminClient admin)
         (await admin.Cluster.DescribeAsync([name])).Require(name);
         // This throws if the user may not see the settings.
         await admin.Configs.ReadAsync(ResourceName.Topic(name), TypeKey);
-        throw new AdminException($"Topic {name} is not an exchange.");
+        var hint = await FindAsync([DelaysOf(name)]) is [] ? "" : $" Did you mean {DelaysOf(name)}?";
+        throw new AdminException($"Topic {name} is not an exchange.{hint}");
     }
 
     /// <summary>Asks the leader of each partition. Needs the permission READ.</summary>
@@ -91,4 +99,13 @@ public sealed class ExchangeClient(AdminClient admin)
 
 /// <summary>A topic whose records the cluster delivers to other topics.</summary>
 /// <param name="Bindings">Each as TOPIC, or TOPIC:PATTERN.</param>
-public sealed record ExchangeInfo(TopicInfo Topic, string Type, IReadOnlyList<string> Bindings, string IdHeader);
+public sealed record ExchangeInfo(TopicInfo Topic, string Type, IReadOnlyList<string> Bindings, string IdHeader)
+{
+    public ExchangeSource? Source { get; init; }
+
+    /// <summary>Its alternate, dead-letter and check-back topics.</summary>
+    public IReadOnlyList<string> SideTopics { get; init; } = [];
+
+    /// <summary>All topics that it writes to.</summary>
+    public IEnumerable<string> Targets => Bindings.Select(binding => binding.Split(':')[0]).Union(SideTopics, StringComparer.Ordinal);
+}

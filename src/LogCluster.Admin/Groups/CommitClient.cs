@@ -34,6 +34,7 @@ public sealed class CommitClient(Cluster cluster)
                         Topics = [],
                         Groups = [new() { GroupId = group, Topics = null }],
                         RequireStable = isStable,
+                        WantsCommitTimes = true,
                     },
                     VersionMax
                 );
@@ -73,7 +74,12 @@ public sealed class CommitClient(Cluster cluster)
         var found = new Dictionary<string, SortedDictionary<TopicPartition, GroupOffset>>(StringComparer.Ordinal);
         if (coordinator.Negotiate(ApiKey.OffsetFetch, VersionMax) < BatchedVersion)
             return found;
-        var request = new OffsetFetchRequest { Topics = [], Groups = [] };
+        var request = new OffsetFetchRequest
+        {
+            Topics = [],
+            Groups = [],
+            WantsCommitTimes = true,
+        };
         foreach (var group in groups)
             request.Groups.Add(new() { GroupId = group, Topics = null });
         using var response = await coordinator.SendAsync(request, VersionMax);
@@ -100,7 +106,10 @@ public sealed class CommitClient(Cluster cluster)
                         partition.CommittedOffset,
                         partition.CommittedLeaderEpoch,
                         partition.Metadata
-                    );
+                    )
+                    {
+                        CommittedAtMs = partition.CommitTimestamp < 0 ? null : partition.CommitTimestamp,
+                    };
             }
         }
 
@@ -155,14 +164,19 @@ public sealed class CommitClient(Cluster cluster)
         return error;
     }
 
-    public async Task CommitAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets)
-    {
-        var commits = new SortedDictionary<TopicPartition, GroupOffset>(
-            offsets.ToDictionary(entry => entry.Key, entry => new GroupOffset(entry.Value, -1, null))
+    public Task CommitAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets) =>
+        CommitAsync(
+            group,
+            offsets.OrderBy(entry => entry.Key).ToDictionary(entry => entry.Key, entry => new GroupOffset(entry.Value, -1, null)),
+            isQueue: false
         );
-        var error = await TryCommitAsync(group, commits);
+
+    /// <param name="isQueue">If the group does not exist, it becomes a share group.</param>
+    public async Task CommitAsync(string group, IReadOnlyDictionary<TopicPartition, GroupOffset> offsets, bool isQueue)
+    {
+        var error = isQueue ? ErrorCode.GroupIdNotFound : await TryCommitAsync(group, offsets);
         if (error == ErrorCode.GroupIdNotFound)
-            error = await _queues.TryAlterAsync(group, offsets);
+            error = await _queues.TryAlterAsync(group, offsets.ToDictionary(entry => entry.Key, entry => entry.Value.Offset));
         if (error == ErrorCode.UnknownMemberId)
             throw new AdminException($"Group {group} has a member again, so nothing was committed ({error.Name()}).");
         error.ThrowIfError($"Offsets of group {group}");
@@ -240,4 +254,7 @@ public readonly record struct GroupOffset(long Offset, int LeaderEpoch, string? 
 {
     /// <summary>Null unless this is the start offset of a share group.</summary>
     public QueueState? Queue { get; init; }
+
+    /// <summary>Null on Apache Kafka, which does not tell.</summary>
+    public long? CommittedAtMs { get; init; }
 }

@@ -1,4 +1,5 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Core.Diagnosis;
 using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Groups;
@@ -208,7 +209,7 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     public SortedDictionary<TopicPartition, GroupOffset>? CopiedOffsets { get; init; }
 
     /// <summary>Members of the newer protocols go on reading during a rebalance.</summary>
-    public bool IsRebalancing => State is "PreparingRebalance" or "CompletingRebalance" or "Assigning" or "Reconciling";
+    public bool IsRebalancing => GroupSample.IsRebalance(State);
 
     /// <summary>The topics that the members ask for, which need not exist. Empty for a classic group.</summary>
     public IEnumerable<string> Subscribed => Members.SelectMany(member => member.Topics).Distinct(StringComparer.Ordinal);
@@ -222,11 +223,12 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     public bool IsActive => Members.Count > 0 || State is not ("Empty" or "Dead");
 
     /// <summary>Throws <see cref="AdminException"/> and names the members, if there are any: they would overwrite the change.</summary>
-    public void RequireInactive()
+    public void RequireInactive(AdminFault fault = AdminFault.Other)
     {
         if (IsActive)
             throw new AdminException(
-                $"Group {Group} is {State}, so only its members can change its offsets: stop {string.Join(", ", Members)} first."
+                $"Group {Group} is {State}, so only its members can change its offsets: stop {string.Join(", ", Members)} first.",
+                fault
             );
     }
 }

@@ -8,23 +8,39 @@ namespace LogCluster.Admin.Groups;
 public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitClient commitClient, OffsetClient offsetClient)
 {
     /// <summary>The lag of these groups, or of all if none is named. Throws <see cref="AdminException"/> for an unknown group.</summary>
-    public async Task<LagReport> ReportAsync(IReadOnlyList<string> names, CancellationToken cancellation)
+    /// <param name="isWanted">Selects partitions, and omits groups without one of them. Null for all.</param>
+    public async Task<LagReport> ReportAsync(
+        IReadOnlyList<string> names,
+        CancellationToken cancellation,
+        Func<TopicPartition, bool>? isWanted = null
+    )
     {
         var (lags, gaps) = await cluster.WithGapsAsync(async () =>
-            await MeasureAsync(await groupClient.DescribeManyAsync(names, cancellation), cancellation)
-        );
+        {
+            var groups = await MeasureAsync(await groupClient.DescribeManyAsync(names, cancellation));
+            if (isWanted is not null)
+                groups =
+                [
+                    .. groups
+                        .Select(group => group with { Partitions = [.. group.Partitions.Where(lag => isWanted(lag.Partition))] })
+                        .Where(group => group.Partitions.Count > 0),
+                ];
+            return await WithAgesAsync(groups, cancellation);
+        });
         return new LagReport(lags, gaps);
     }
 
-    /// <summary>Reads commits before high watermarks, so records that arrive in between count as lag. Skips deleted topics.</summary>
-    public async Task<List<GroupLag>> MeasureAsync(IReadOnlyList<GroupDescription> groups, CancellationToken cancellation)
+    /// <summary>
+    /// Reads commits before high watermarks, so records that arrive in between count as lag. Skips deleted topics, and finds no ages.
+    /// </summary>
+    internal async Task<List<GroupLag>> MeasureAsync(IReadOnlyList<GroupDescription> groups)
     {
         var commits = await commitClient.OfAsync(groups);
         var metadata = await cluster.DescribeAsync(PartitionLag.TopicsOf(commits.SelectMany(own => own.Keys), groups.SelectMany(Assigned)));
         var places = metadata.Topics.Values.SelectMany(topic => topic.Places).ToList();
         var ends = await offsetClient.FindKnownAsync(places, OffsetClient.Latest);
         var starts = await offsetClient.FindKnownAsync(places.Where(place => ends.ContainsKey(place.Id)), OffsetClient.Earliest);
-        return await WithAgesAsync([.. groups.Zip(commits, LagOf)], cancellation);
+        return [.. groups.Zip(commits, LagOf)];
 
         GroupLag LagOf(GroupDescription group, SortedDictionary<TopicPartition, GroupOffset> committed)
         {
@@ -55,7 +71,7 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
 
     private async Task<List<GroupLag>> WithAgesAsync(List<GroupLag> groups, CancellationToken cancellation)
     {
-        var timestamps = await FetchFirstUnreadAsync(groups.SelectMany(group => group.Partitions), cancellation);
+        var timestamps = await FetchFirstUnreadAsync(groups.SelectMany(group => group.Partitions), stableEnds: null, cancellation);
         var nowMs = cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
         return groups.ConvertAll(group => group with { Partitions = [.. group.Partitions.Select(WithAge)] });
 
@@ -67,18 +83,28 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     /// The timestamps, in ms, of the first unread records; none where only transaction markers are left. A fetch names one offset of each
     /// partition, so it serves the groups within a megabyte from there. The next fetch skips to the next group.
     /// </summary>
-    private async Task<Dictionary<(TopicPartition, long), long>> FetchFirstUnreadAsync(
+    /// <param name="stableEnds">The last stable offsets, if only committed records count.</param>
+    internal async Task<Dictionary<(TopicPartition, long), long>> FetchFirstUnreadAsync(
         IEnumerable<PartitionLag> lags,
+        IReadOnlyDictionary<TopicPartition, ListedOffset>? stableEnds,
         CancellationToken cancellation
     )
     {
-        var fetcher = new RecordFetcher(cluster, new FetchSettings { PartitionBytesMax = 1 << 20, MaxWaitMs = 0 });
+        var fetcher = new RecordFetcher(
+            cluster,
+            new FetchSettings
+            {
+                PartitionBytesMax = 1 << 20,
+                MaxWaitMs = 0,
+                IsCommittedOnly = stableEnds is not null,
+            }
+        );
         var wanted = new Dictionary<TopicPartition, Queue<long>>();
         foreach (var behind in lags.Where(lag => lag.FirstUnreadOffset is not null).GroupBy(lag => lag.Partition))
         {
             wanted[behind.Key] = new(behind.Select(lag => lag.FirstUnreadOffset!.Value).Order());
             fetcher.Positions[behind.Key] = wanted[behind.Key].Peek();
-            fetcher.Ends[behind.Key] = behind.First().EndOffset!.Value;
+            fetcher.Ends[behind.Key] = stableEnds?.GetValueOrDefault(behind.Key).Offset ?? behind.First().EndOffset!.Value;
         }
 
         var timestamps = new Dictionary<(TopicPartition, long), long>();

@@ -1,6 +1,6 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.Groups;
+using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Nodes;
 
 namespace LogCluster.Admin.Health;
@@ -9,6 +9,9 @@ namespace LogCluster.Admin.Health;
 public abstract record Finding
 {
     private Finding() { }
+
+    /// <summary>It concerns an application, a risk or the past, and is no problem of the cluster.</summary>
+    public bool IsWarning => this is GroupUnwell or TopologyNotReady or SingleReplicas or LogsTruncated;
 
     public sealed record NoService : Finding;
 
@@ -38,6 +41,10 @@ public abstract record Finding
 
     public sealed record AllInSync : Finding;
 
+    public sealed record SingleReplicas(IReadOnlyList<string> Topics) : Finding;
+
+    public sealed record Moving(IReadOnlyList<TopicPartition> Partitions) : Finding;
+
     public sealed record ControllersUnknown : Finding;
 
     public sealed record NoActiveController(int Responding, int Total) : Finding;
@@ -56,6 +63,8 @@ public abstract record Finding
 
     public sealed record BrokerOutOfService(BrokerState Broker) : Finding;
 
+    public sealed record UnreachableFromHere(BrokerInfo Broker) : Finding;
+
     public sealed record BrokerUnregistered(int Id) : Finding;
 
     public sealed record DiskFailed(LogDirectoryInfo Disk) : Finding;
@@ -63,6 +72,8 @@ public abstract record Finding
     public sealed record DiskFull(LogDirectoryInfo Disk) : Finding;
 
     public sealed record LogDamaged(TopicPartition Partition, NodeId Broker, long Offset, string File) : Finding;
+
+    public sealed record LogsTruncated(NodeId Broker, IReadOnlyList<TopicPartition> Partitions) : Finding;
 
     public sealed record DisksInOrder(int Count, double? FullestPercent) : Finding;
 
@@ -90,13 +101,11 @@ public abstract record Finding
 
     public sealed record MustNotStop(string Reason) : Finding;
 
-    public sealed record GroupsCounted(int Count, int Active) : Finding;
+    public sealed record GroupsCounted(int Count, int Active, int Behind) : Finding;
 
-    public sealed record EndlessRebalance(string Group, double Seconds, NodeId Coordinator, IReadOnlyList<MemberInfo> Awaited) : Finding;
+    public sealed record GroupUnwell(DiagnosedGroup Group) : Finding;
 
     public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
-
-    public sealed record GroupStuck(string Group, IReadOnlyList<PartitionLag> Late) : Finding;
 
     public sealed record MessagesWait(string Owner, string Reason) : Finding;
 

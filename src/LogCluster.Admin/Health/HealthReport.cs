@@ -6,6 +6,9 @@ namespace LogCluster.Admin.Health;
 public sealed record HealthCheck(string Area, Finding? Summary, IReadOnlyList<Finding> Problems)
 {
     public bool IsHealthy => Problems.Count == 0;
+
+    /// <summary>They leave the cluster healthy.</summary>
+    public IReadOnlyList<Finding> Warnings { get; init; } = [];
 }
 
 /// <summary>All checks of a cluster. Each still shows what it can find out while others fail.</summary>
@@ -43,9 +46,11 @@ public static class HealthReport
             await CheckAsync("disks", () => NodeChecks.DisksAsync(admin, diskPercentMax)),
             await CheckAsync("transactions", () => TransactionChecks.RunAsync(admin)),
             await CheckAsync("groups", () => GroupChecks.RunAsync(admin, cancellation)),
-            .. new[] { await CheckAsync("exchanges", () => ExchangeChecks.RunAsync(admin)) }.Where(check =>
-                check.Summary is not null || !check.IsHealthy
-            ),
+            .. new[]
+            {
+                await CheckAsync("moves", () => PartitionChecks.MovesAsync(admin)),
+                await CheckAsync("exchanges", () => ExchangeChecks.RunAsync(admin)),
+            }.Where(check => check.Summary is not null || !check.IsHealthy),
             .. hasTls ? [await CheckAsync("certificates", () => NodeChecks.CertificatesAsync(admin.Cluster))] : Array.Empty<HealthCheck>(),
         ];
     }
@@ -59,7 +64,10 @@ public static class HealthReport
         try
         {
             var (summary, problems) = await check();
-            return new HealthCheck(area, summary, problems);
+            return new HealthCheck(area, summary, problems.FindAll(found => !found.IsWarning))
+            {
+                Warnings = problems.FindAll(found => found.IsWarning),
+            };
         }
         catch (Exception e) when (e is AdminException or IOException)
         {

@@ -1,6 +1,7 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Exchanges;
+using LogCluster.Core.Diagnosis;
 
 namespace LogCluster.Admin.Health;
 
@@ -11,6 +12,8 @@ public static class MigrationCheck
 
     private static readonly string[] OwnGroupKeys =
     [
+        GroupSample.ExpectedDelayKey,
+        GroupSample.HeldKey,
         "share.max.records.per.second",
         "share.ordering",
         "share.record.ttl.header.enable",
@@ -94,11 +97,7 @@ public static class MigrationCheck
             config.Value == "group"
         );
         List<Finding> found = [.. journaled.Select(config => new Finding.OwnSetting(ResourceName.Topic(config.Topic), config.Key))];
-        foreach (
-            var group in (await admin.Groups.ListAsync())
-                .Where(group => group.Type == "share")
-                .Select(group => ResourceName.Group(group.Group))
-        )
+        foreach (var group in (await admin.Groups.ListAsync()).Select(group => ResourceName.Group(group.Group)))
         {
             var configs = await ConfigClient.ReadAllAsync(await admin.Cluster.AnyAsync(), group, OwnGroupKeys);
             found.AddRange(
@@ -111,7 +110,9 @@ public static class MigrationCheck
         foreach (var exchange in exchanges)
         {
             if (
-                (await client.ReportAsync(exchange)).Values.Sum(report => report.Delayed + report.Prepared + report.Undelivered)
+                (await client.ReportAsync(exchange)).Values.Sum(report =>
+                    report.Delayed + report.Prepared + report.Undelivered + report.SourceLeft
+                )
                 is > 0
                     and var count
             )

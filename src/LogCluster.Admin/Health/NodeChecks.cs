@@ -52,8 +52,24 @@ public static class NodeChecks
                 .Select(voter => new Finding.ControllerLate(voter.Id, voter.Silence)),
         ];
 
+    /// <summary>The silent brokers that have fetched the metadata log since this client failed to reach them.</summary>
+    internal static async Task<IReadOnlySet<int>> FindRunningElsewhereAsync(Cluster cluster)
+    {
+        if (cluster.Gaps.RunningElsewhere is { } known)
+            return known;
+        var silent = await cluster.FindSilentAsync();
+        if (silent.Count == 0 || !await cluster.HasControllerAsync())
+            return new HashSet<int>();
+        await Task.Delay(TimeSpan.FromSeconds(ResponseSecondsMax), cluster.Time);
+        var quorum = await cluster.TryDescribeQuorumAsync();
+        return cluster.Gaps.RunningElsewhere = silent
+            .Where(id => id != cluster.Gaps.WrongAddress?.Broker && quorum?.SecondsSinceFetch(id) < ResponseSecondsMax)
+            .ToHashSet();
+    }
+
     public static async Task<(Finding? Summary, List<Finding> Problems)> BrokersAsync(AdminClient admin)
     {
+        var elsewhere = await FindRunningElsewhereAsync(admin.Cluster);
         var brokers = await admin.Nodes.DescribeBrokersAsync();
         var known = brokers.Select(broker => broker.Info.Id.Value).ToHashSet();
         var missing = (await admin.Cluster.DescribeAsync(null))
@@ -70,7 +86,8 @@ public static class NodeChecks
                     .Select(broker =>
                         admin.Cluster.Gaps.WrongAddress is { } wrong && wrong.Broker == broker.Info.Id.Value
                             ? (Finding)new Finding.WrongAddress(wrong)
-                            : new Finding.BrokerOutOfService(broker)
+                        : !broker.IsFenced && elsewhere.Contains(broker.Info.Id.Value) ? new Finding.UnreachableFromHere(broker.Info)
+                        : new Finding.BrokerOutOfService(broker)
                     ),
                 .. missing.Select(id => new Finding.BrokerUnregistered(id)),
             ]
@@ -87,6 +104,8 @@ public static class NodeChecks
                 problems.Add(new Finding.DiskFailed(directory));
             else if (directory.UsedPercent > percentMax)
                 problems.Add(new Finding.DiskFull(directory));
+            if (directory.Logs.Where(log => log.WasTruncated).Select(log => log.Partition).ToList() is [_, ..] truncated)
+                problems.Add(new Finding.LogsTruncated(directory.Broker, truncated));
             problems.AddRange(
                 directory
                     .Logs.Where(log => log.Damage is not null)

@@ -1,9 +1,10 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Health;
 
 /// <summary>
-/// Checks of leaders and replicas. A broker that does not respond counts as gone, although the controller may not know yet.
+/// Checks of leaders and replicas. A broker that does not respond counts as gone, unless the controller still hears from it.
 /// </summary>
 internal static class PartitionChecks
 {
@@ -12,7 +13,7 @@ internal static class PartitionChecks
     {
         var (places, _) = await PlacesAsync(admin);
         // Clients cannot use a wrong advertised address either.
-        var unreachable = await admin.Cluster.FindSilentAsync();
+        var unreachable = await FindDownAsync(admin.Cluster);
         var unreadable = places.Where(place => place.Info.IsOfflineWithout(unreachable)).ToList();
         // Only a controller can remove a silent replica from an ISR, and until then no record with acks=all is committed.
         var isStuck = unreachable.Count > 0 && !await admin.Cluster.HasControllerAsync();
@@ -68,11 +69,27 @@ internal static class PartitionChecks
         var (places, silent) = await PlacesAsync(admin);
         var lagging = places.Where(place => place.Info.InSyncWithout(silent) < place.Info.Replicas.Count).ToList();
         var tooFew = await BelowMinimumAsync(admin, lagging, silent);
+        // The new replicas of a move are expected to lag.
+        var adding = (lagging.Count == 0 ? [] : await FindMovesAsync(admin)).ToDictionary(move => move.Partition, move => move.Adding);
+        lagging.RemoveAll(place =>
+            adding.TryGetValue(place.Id, out var added)
+            && place.Info.Replicas.Except(added).All(id => place.Info.InSync.Contains(id) && !silent.Contains(id))
+        );
+        var isAlone = (await admin.Cluster.DescribeAsync([])).Brokers.Count == 1;
+        var single = places.FindAll(place => place.Info.Replicas.Count == 1 && !isAlone);
         return (
             new Finding.AllInSync(),
-            [.. Problem(tooFew, ids => new Finding.BelowMinInSync(ids)), .. Problem(lagging, ids => new Finding.UnderReplicated(ids))]
+            [
+                .. Problem(tooFew, ids => new Finding.BelowMinInSync(ids)),
+                .. Problem(lagging, ids => new Finding.UnderReplicated(ids)),
+                .. Problem(single, ids => new Finding.SingleReplicas([.. ids.Select(id => id.Topic).Distinct(StringComparer.Ordinal)])),
+            ]
         );
     }
+
+    /// <summary>Without a summary while nothing moves.</summary>
+    public static async Task<(Finding? Summary, List<Finding> Problems)> MovesAsync(AdminClient admin) =>
+        (await FindMovesAsync(admin) is [_, ..] moves ? new Finding.Moving([.. moves.Select(move => move.Partition)]) : null, []);
 
     private static async Task<List<PartitionPlace>> BelowMinimumAsync(
         AdminClient admin,
@@ -88,11 +105,18 @@ internal static class PartitionChecks
     private static async Task<(List<PartitionPlace> Places, IReadOnlySet<int> Silent)> PlacesAsync(AdminClient admin)
     {
         var metadata = await admin.Cluster.DescribeAsync(null);
-        var silent = (await admin.Cluster.FindSilentAsync()).ToHashSet();
+        var silent = await FindDownAsync(admin.Cluster);
         if (admin.Cluster.Gaps.WrongAddress is { } wrong)
             silent.Remove(wrong.Broker);
         return ([.. metadata.Topics.Values.OrderBy(topic => topic.IsInternal).SelectMany(topic => topic.Places)], silent);
     }
+
+    private static async Task<HashSet<int>> FindDownAsync(Cluster cluster) =>
+        [.. (await cluster.FindSilentAsync()).Except(await NodeChecks.FindRunningElsewhereAsync(cluster))];
+
+    /// <summary>Only a controller knows them.</summary>
+    private static async Task<IReadOnlyList<MoveUnderWay>> FindMovesAsync(AdminClient admin) =>
+        await admin.Cluster.TryDescribeQuorumAsync() is null ? [] : await admin.Reassignments.ListAsync();
 
     private static List<Finding> Problem(List<PartitionPlace> places, Func<List<TopicPartition>, Finding> finding) =>
         places.Count == 0 ? [] : [finding(places.ConvertAll(place => place.Id))];

@@ -15,6 +15,12 @@ public sealed record ConsumedRecord(
     IReadOnlyList<KeyValuePair<string, byte[]?>> Headers
 )
 {
+    /// <summary>Null unless the producer was idempotent.</summary>
+    public (long Id, short Epoch, bool IsTransactional)? Producer { get; init; }
+
+    /// <summary>TOPIC:PARTITION:OFFSET.</summary>
+    public string Address => $"{Partition.Topic}:{Partition.Partition}:{Offset}";
+
     public static ConsumedRecord From(TopicPartition partition, in RecordBatchHeader batch, in RecordView record)
     {
         var headers = new List<KeyValuePair<string, byte[]?>>(record.Headers.Count);
@@ -29,7 +35,10 @@ public sealed record ConsumedRecord(
             record.Key.ToArray(),
             record.Value.ToArray(),
             headers
-        );
+        )
+        {
+            Producer = batch.HasProducerId ? (batch.ProducerId, batch.ProducerEpoch, batch.IsTransactional) : null,
+        };
     }
 
     /// <summary>The value of the last header of this name; null without one.</summary>

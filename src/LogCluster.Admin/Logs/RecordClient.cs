@@ -54,4 +54,19 @@ public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
             fetcher.Positions[partition] = wanted.FirstOrDefault(end);
         }
     }
+
+    /// <summary>All committed records of the partition of an internal topic that stores a key; none without the topic.</summary>
+    internal async IAsyncEnumerable<ConsumedRecord> ReadShardAsync(
+        string topic,
+        string key,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        var metadata = await cluster.DescribeAsync([topic]);
+        if (metadata.Errors.GetValueOrDefault(topic) == ErrorCode.UnknownTopicOrPartition)
+            yield break;
+        var fetcher = await OpenAsync([new(topic, KeyPartitioner.PartitionOf(key, metadata.Require(topic).Partitions.Count))]);
+        await foreach (var record in fetcher.ReadAsync(cancellation))
+            yield return record;
+    }
 }

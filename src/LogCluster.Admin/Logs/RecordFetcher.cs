@@ -131,7 +131,9 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
             Ends[id] = partition.HighWatermark;
         if (partition.Records.IsNull)
             return;
-        var aborted = new AbortedTransactions(settings.IsCommittedOnly ? partition.AbortedTransactions : null);
+        var aborted = new AbortedBatches(
+            settings.IsCommittedOnly ? partition.AbortedTransactions?.Select(one => (one.ProducerId, one.FirstOffset)) : null
+        );
         var batches = new RecordBatchEnumerator(partition.Records.Memory.Span);
         while (batches.MoveNext())
         {
@@ -232,33 +234,4 @@ public sealed record FetchSettings
 
     /// <summary>Omits records of open and aborted transactions.</summary>
     public bool IsCommittedOnly { get; init; }
-}
-
-/// <summary>
-/// Finds the batches of one partition that belong to aborted transactions (KIP-98): those of a producer between the first offset in the
-/// response and the abort marker. The caller passes the batches in order.
-/// </summary>
-internal sealed class AbortedTransactions(IEnumerable<FetchResponse.AbortedTransaction>? reported)
-{
-    private readonly Queue<FetchResponse.AbortedTransaction> _upcoming = new(
-        (reported ?? []).OrderBy(transaction => transaction.FirstOffset)
-    );
-    private readonly HashSet<long> _open = [];
-
-    public bool Hides(in RecordBatchView batch)
-    {
-        while (_upcoming.TryPeek(out var next) && next.FirstOffset <= batch.LastOffset)
-            _open.Add(_upcoming.Dequeue().ProducerId);
-        if (!batch.Header.IsTransactional || !_open.Contains(batch.Header.ProducerId))
-            return false;
-        if (batch.Header.IsControl && IsAbort(batch))
-            _open.Remove(batch.Header.ProducerId);
-        return true;
-    }
-
-    private static bool IsAbort(in RecordBatchView batch)
-    {
-        using var records = new RecordReader(batch);
-        return records.MoveNext() && EndTransactionMarker.TryRead(records.Current, out var marker) && !marker.IsCommit;
-    }
 }

@@ -76,6 +76,7 @@ public sealed class DirectoryClient(Cluster cluster)
                     {
                         Damage = partition.DamagedOffset < 0 ? null : (partition.DamagedOffset, partition.DamagedFile),
                         IsFuture = partition.IsFutureKey,
+                        WasTruncated = partition.WasTruncated,
                     })
                 ),
             ]
@@ -117,4 +118,7 @@ public readonly record struct LogSize(TopicPartition Partition, long Bytes)
 
     /// <summary>The replica moves here from another log directory of its broker.</summary>
     public bool IsFuture { get; init; }
+
+    /// <summary>The last start of a node of LogCluster has truncated it at a damaged batch.</summary>
+    public bool WasTruncated { get; init; }
 }

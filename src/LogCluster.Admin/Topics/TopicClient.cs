@@ -176,4 +176,19 @@ public sealed class TopicClient(Cluster cluster)
         using var response = await controller.SendAsync(new CreateTopicsRequest { TimeoutMs = cluster.TimeoutMs, Topics = [topic] });
         response.Body.Topics[0].ErrorCode.ThrowIfError($"Topic {name}", response.Body.Topics[0].ErrorMessage);
     }
+
+    /// <summary>Deletes by id, so that a new topic with the same name survives. Returns the result for each.</summary>
+    public async Task<List<DeleteTopicsResponse.DeletableTopicResult>> DeleteAsync(IReadOnlyList<TopicInfo> topics)
+    {
+        var controller = await cluster.ControllerAsync();
+        using var response = await controller.SendAsync(
+            new DeleteTopicsRequest
+            {
+                TimeoutMs = cluster.TimeoutMs,
+                Topics = [.. topics.Select(topic => new DeleteTopicsRequest.DeleteTopicState { TopicId = topic.Id })],
+                TopicNames = [.. topics.Select(topic => topic.Name)],
+            }
+        );
+        return response.Body.Responses;
+    }
 }

@@ -41,13 +41,7 @@ internal sealed class DumpOutput(OutputFormat format, TextWriter output) : IDisp
         _line.SetLength(0);
         using (var json = new Utf8JsonWriter(_line, JsonText.Options))
         {
-            RecordJson.Write(json, record, bytes, writer =>
-            {
-                if (decoded is null)
-                    return;
-                writer.WritePropertyName("decoded");
-                decoded.Write(writer);
-            });
+            RecordJson.Write(json, record, bytes, writer => decoded?.WriteProperty(writer));
         }
 
         _array?.BeginItem();

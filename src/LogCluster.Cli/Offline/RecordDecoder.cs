@@ -139,6 +139,12 @@ internal sealed record DecodedRecord(string Type)
 
     public string? Fault { get; init; }
 
+    public void WriteProperty(Utf8JsonWriter json)
+    {
+        json.WritePropertyName("decoded");
+        Write(json);
+    }
+
     public void Write(Utf8JsonWriter json)
     {
         json.WriteStartObject();

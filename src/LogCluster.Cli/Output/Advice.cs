@@ -5,7 +5,9 @@ namespace LogCluster.Cli.Output;
 /// <summary>Puts failures and gaps into words, with the command or option that helps.</summary>
 internal static class Advice
 {
-    public static string Explain(Exception failure) =>
+    public static string Explain(Exception failure) => Terminal.Escape(WithRemedy(failure), keepsLines: true);
+
+    private static string WithRemedy(Exception failure) =>
         failure is not AdminException e
             ? failure.Message
             : e.Fault switch
@@ -19,6 +21,8 @@ internal static class Advice
                 AdminFault.MovesUnfinished =>
                     $"{e.Message} To go on, run the same command again. Running moves continue and stay throttled: "
                         + "logctl partitions moves lists them, and logctl partitions move --cancel stops them.",
+                AdminFault.FanOutBroken => $"{e.Message} End it with --cancel.",
+                AdminFault.GroupNotHeld => $"{e.Message} Or let them wait meanwhile: logctl groups hold",
                 AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the move: logctl partitions move --help",
                 _ => e.Message,
             };

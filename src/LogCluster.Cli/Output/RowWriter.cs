@@ -38,8 +38,6 @@ internal abstract class RowWriter : IDisposable
 /// </summary>
 internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowWriter
 {
-    private const int WidthMax = 10_000;
-
     private readonly List<object?[]> _rows = [];
 
     public override void Write(params object?[] values) => _rows.Add(values);
@@ -53,52 +51,48 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
             return;
         }
 
-        var table = new Table().NoBorder();
-        table.ShowHeaders = true;
-        for (var i = 0; i < columns.Length; i++)
+        // Spectre's own table takes ten seconds for the 100,000 rows of a large cluster.
+        List<Cell[]> lines =
+        [
+            [.. columns.Select(column => CellOf(Title(column)))],
+            .. _rows.Select(row => Array.ConvertAll(row, CellOf)),
+        ];
+        var layout = columns
+            .Select(
+                (_, i) =>
+                    (
+                        Width: lines.Max(cells => cells[i].Width),
+                        IsRight: _rows.TrueForAll(row => Shown.ValueOf(row[i]) is null or int or long or double)
+                    )
+            )
+            .ToList();
+        var line = new StringBuilder();
+        foreach (var cells in lines)
         {
-            var column = new TableColumn(new Text(Title(columns[i])))
-            {
-                NoWrap = true,
-                Padding = new Padding(0, 0, i + 1 < columns.Length ? 2 : 0, 0),
-            };
-            if (_rows.TrueForAll(row => Shown.ValueOf(row[i]) is null or int or long or double))
-                column.Alignment = Justify.Right;
-            table.AddColumn(column);
+            foreach (var (cell, (width, isRight)) in cells.Zip(layout))
+                line.Append(' ', isRight ? width - cell.Width : 0).Append(cell.Text).Append(' ', 2 + (isRight ? 0 : width - cell.Width));
+            output.WriteLine(line.ToString().AsSpan().TrimEnd());
+            line.Clear();
         }
 
-        foreach (var row in _rows)
-            table.AddRow(row.Select(Cell));
-        using var text = new StringWriter();
-        var console = AnsiConsole.Create(
-            new AnsiConsoleSettings
-            {
-                Out = new AnsiConsoleOutput(text),
-                Ansi = Terminal.HasColours ? AnsiSupport.Yes : AnsiSupport.No,
-                ColorSystem = Terminal.HasColours ? ColorSystemSupport.Standard : ColorSystemSupport.NoColors,
-                Interactive = InteractionSupport.No,
-            }
-        );
-        console.Profile.Width = WidthMax;
-        console.Write(table);
-        foreach (var line in text.ToString().Split('\n', StringSplitOptions.RemoveEmptyEntries))
-            output.Write($"{line.TrimEnd()}\n");
         output.Flush();
     }
 
-    private static Text Cell(object? value) =>
-        value is not Shown shown
-            ? new Text(CellText.Of(value))
-            : new Text(
-                shown.Text ?? CellText.Of(shown.Value),
-                shown.Tone switch
-                {
-                    Tone.Good => new Style(Color.Green),
-                    Tone.Warning => new Style(Color.Yellow),
-                    Tone.Bad => new Style(Color.Red),
-                    _ => Style.Plain,
-                }
-            );
+    private static Cell CellOf(object? value)
+    {
+        var text = Terminal.Escape((value as Shown)?.Text ?? CellText.Of(Shown.ValueOf(value)));
+        int? colour = (value as Shown)?.Tone switch
+        {
+            Tone.Good => 32,
+            Tone.Warning => 93,
+            Tone.Bad => 91,
+            _ => null,
+        };
+        return new(
+            colour is not null && Terminal.HasColours ? $"\e[{colour}m{text}\e[0m" : text,
+            Ascii.IsValid(text) ? text.Length : text.GetCellWidth()
+        );
+    }
 
     /// <summary><c>logStartOffset</c> becomes <c>LOG START OFFSET</c>.</summary>
     private static string Title(string column)
@@ -113,6 +107,8 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
 
         return title.ToString();
     }
+
+    private readonly record struct Cell(string Text, int Width);
 }
 
 /// <summary>CSV as in RFC 4180, but with plain line feeds.</summary>
@@ -131,7 +127,7 @@ internal sealed class CsvRowWriter : RowWriter
 
     private void WriteLine(IEnumerable<string> fields)
     {
-        _output.Write(string.Join(',', fields.Select(Quote)));
+        _output.Write(Terminal.ForStdout(string.Join(',', fields.Select(Quote))));
         _output.Write('\n');
     }
 

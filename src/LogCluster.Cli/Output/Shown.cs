@@ -80,13 +80,3 @@ internal sealed record Shown(object? Value, string? Text = null, Tone Tone = Ton
     /// <summary>One decimal below ten, none above.</summary>
     private static string Short(double value) => value.ToString(Math.Abs(value) < 9.95 ? "0.#" : "0", CultureInfo.InvariantCulture);
 }
-
-/// <summary>What the terminal can show.</summary>
-internal static class Terminal
-{
-    /// <summary>False for pipes, for TERM=dumb, and when the user wants none (https://no-color.org).</summary>
-    public static bool HasColours { get; } =
-        !Console.IsOutputRedirected
-        && string.IsNullOrEmpty(Environment.GetEnvironmentVariable("NO_COLOR"))
-        && Environment.GetEnvironmentVariable("TERM") is not (null or "" or "dumb");
-}

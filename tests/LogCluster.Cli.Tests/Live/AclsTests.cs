@@ -22,6 +22,8 @@ public sealed class AclsTests
         var logctl = new Logctl(broker.Bootstrap);
         (await logctl.RunAsync("topics create salaries")).Succeeded();
         (await logctl.RunAsync("produce salaries", "1")).Succeeded();
+        await logctl.LinesAsync("offsets commit payroll --offset salaries:0=1 --execute");
+        await logctl.LinesAsync("exchanges create copier --config exchange.source=salaries:0-0");
         (await logctl.RunAsync("offsets commit payroll --offset salaries:0=0 --execute")).Succeeded();
         foreach (var page in new[] { "/metrics", "/log", "/groups/payroll/lag" })
             Assert.Contains("salaries", await http.GetStringAsync(page), StringComparison.Ordinal);
@@ -42,6 +44,9 @@ public sealed class AclsTests
         (await logctl.RunAsync("acls check alice write topic/salaries")).EndedWith(1);
         (await logctl.RunAsync("acls check root write topic/salaries")).Succeeded();
         (await logctl.RunAsync("produce salaries", "2")).Failed(1, "do not allow your user");
+        (await logctl.RunAsync("exchanges create leak --config exchange.source=salaries:0-1")).Failed(1, "TOPIC_AUTHORIZATION_FAILED");
+        (await logctl.RunAsync("config alter topic/copier --set exchange.bindings=mine")).Failed(1, "TOPIC_AUTHORIZATION_FAILED");
+        (await logctl.RunAsync("offsets undo payroll")).Failed(1, "topics that you may not describe");
         Assert.DoesNotContain("salaries", await http.GetStringAsync("/groups/payroll/lag"), StringComparison.Ordinal);
         Assert.Equal(HttpStatusCode.Forbidden, (await http.GetAsync("/log")).StatusCode);
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text.RegularExpressions;
 using LogCluster.Cli.Tests.Support;
 using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Processes;
@@ -14,7 +15,7 @@ public sealed class HealthTests
     [Fact]
     public async Task Health_names_a_full_disk_and_a_group_that_is_stuck()
     {
-        await using var node = await BrokerProcess.StartAsync();
+        await using var node = await BrokerProcess.StartAsync("logcluster.diagnosis.window.ms=2000");
         var logctl = new Logctl(node.Bootstrap);
         (await logctl.RunAsync("topics create orders")).Succeeded();
         Assert.Contains(
@@ -35,19 +36,20 @@ public sealed class HealthTests
                 string.Concat(Enumerable.Range(0, Records).Select(i => $"a line that fills the pipe {i}\n"))
             )
         ).Succeeded();
+        await logctl.LinesAsync("offsets commit billing --offset orders:0=0 --execute");
         using var member = logctl.Start("consume orders --group billing --follow");
         try
         {
             var stuck = "";
             for (var clock = Stopwatch.StartNew(); clock.Elapsed < TimeSpan.FromSeconds(90) && stuck.Length == 0; )
             {
-                var groups = (await logctl.RunAsync("health --disk-full 100 -o jsonl")).Objects.Single(check =>
-                    check.GetProperty("area").GetString() == "groups"
-                );
-                stuck = groups.GetProperty("healthy").GetBoolean() ? "" : groups.GetProperty("details").ToString();
+                var groups = (await logctl.RunAsync("health --disk-full 100 -o jsonl"))
+                    .Succeeded()
+                    .Objects.Single(check => check.GetProperty("area").GetString() == "groups");
+                stuck = string.Concat(groups.GetProperty("warnings").EnumerateArray());
             }
 
-            Assert.Contains("billing has members but commits nothing", stuck, StringComparison.Ordinal);
+            Assert.Contains("billing is stuck at offset ", stuck, StringComparison.Ordinal);
         }
         finally
         {
@@ -106,5 +108,39 @@ public sealed class HealthTests
         var waiting = logctl.RunAsync("health --wait 80s --disk-full 100");
         await node.StartAgainAsync();
         (await waiting).Succeeded();
+    }
+
+    [Fact]
+    public async Task A_broker_that_only_this_client_cannot_reach_is_not_called_offline()
+    {
+        await using var cluster = await BrokerCluster.StartAsync(3, id => id == 3 ? ["advertised.listeners=PLAINTEXT://127.0.0.1:1"] : []);
+        var logctl = new Logctl(cluster.Nodes[0].Bootstrap);
+        await logctl.LinesAsync("topics create far --assignment 3 --config min.insync.replicas=1");
+        await logctl.LinesAsync("partitions move far --to 2 --execute");
+        var told = "";
+        for (var attempt = 0; attempt < 5 && !told.Contains("broker 3 runs", StringComparison.Ordinal); attempt++)
+            told = (await logctl.RunAsync("health --disk-full 100")).Output;
+        Assert.Contains("broker 3 runs, but 127.0.0.1:1 cannot be reached from here", told, StringComparison.Ordinal);
+        Assert.True(Regex.IsMatch(told, "(?s)leaders +ok.*replicas +ok.*moves +ok +1 partition on the way"), told);
+        await logctl.LinesAsync("topics create lonely --assignment 1");
+        Assert.Matches("warning +these topics have one replica.*lonely", (await logctl.RunAsync("health --disk-full 100")).Output);
+    }
+
+    [Fact]
+    public async Task A_log_that_the_start_truncated_is_a_warning()
+    {
+        await using var node = await BrokerProcess.StartAsync();
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync("topics create orders");
+        await logctl.LinesAsync("produce orders", "first");
+        await logctl.LinesAsync("produce orders", "second");
+        await node.KillAsync();
+        using (var segment = File.OpenHandle(Directory.GetFiles($"{node.DataDirectory}/orders-0", "*.log")[0], access: FileAccess.Write))
+            await RandomAccess.WriteAsync(segment, "xx"u8.ToArray(), fileOffset: 68);
+        await node.StartAgainAsync();
+        Assert.Matches(
+            "warning +broker 1 has 1 partition truncated .*orders-0",
+            (await logctl.RunAsync("health --disk-full 100")).Succeeded().Output
+        );
     }
 }

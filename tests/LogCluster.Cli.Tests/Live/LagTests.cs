@@ -22,14 +22,15 @@ public sealed class LagTests
             (await logctl.RunAsync($"produce orders -p {partition}", string.Join('\n', Enumerable.Range(0, 100)))).Succeeded();
         // The other partition has no commit.
         (await logctl.RunAsync("offsets commit billing --offset orders:0=10 --execute")).Succeeded();
-        await AllSayAsync(190);
+        await AllSayAsync(90, apart: 100);
         (await logctl.RunAsync("topics trim orders --to 30 --execute")).Succeeded();
-        await AllSayAsync(140);
+        await AllSayAsync(70, apart: 70);
 
-        async Task AllSayAsync(long lag)
+        async Task AllSayAsync(long lag, long apart)
         {
             var total = (await logctl.RunAsync("offsets lag --total -o jsonl")).Succeeded().Objects.Single();
             Assert.Equal(lag, total.GetProperty("lag").GetInt64());
+            Assert.Equal(apart, total.GetProperty("recordsWithoutCommit").GetInt64());
             using var page = JsonDocument.Parse(await http.GetStringAsync("/groups/billing/lag"));
             Assert.Equal(lag, page.RootElement.GetProperty("lag").GetInt64());
             Assert.Contains(

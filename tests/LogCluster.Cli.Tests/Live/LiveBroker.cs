@@ -38,7 +38,7 @@ public sealed class LiveBroker : IAsyncLifetime
     public async Task InitializeAsync()
     {
         // Tests write records with timestamps of years ago, which retention would delete at its next check.
-        _broker = await BrokerProcess.StartAsync("log.retention.ms=-1");
+        _broker = await BrokerProcess.StartAsync("log.retention.ms=-1", "logcluster.diagnosis.window.ms=2000");
         Logctl = new Logctl(_broker.Bootstrap);
     }
 

@@ -35,6 +35,7 @@ public sealed class ScriptedIncidentTests
                     .. id == Small ? [$"log.dirs={{data}},{disk.Path}"] : Array.Empty<string>(),
                 ],
             "offsets.topic.num.partitions=1",
+            "logcluster.diagnosis.window.ms=2000",
             "group.initial.rebalance.delay.ms=0"
         );
         var logctl = new Logctl(cluster.Bootstrap);
@@ -65,7 +66,8 @@ public sealed class ScriptedIncidentTests
         using var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).Build();
         consumer.Subscribe("orders");
         consumer.Commit(consumer.Consume(Patience));
-        Assert.Contains("billing has members but commits nothing", await ProblemsAsync(logctl, "groups"), StringComparison.Ordinal);
+        await logctl.UntilAsync("Stuck", "groups diagnose billing", "verdict");
+        Assert.Contains("billing is stuck at offset 1 of orders-", (await logctl.RunAsync("health")).Output, StringComparison.Ordinal);
         await UntilSumAsync("logcluster_group_lag_records{group=\"billing\"}", sum => sum is > 0 and < Partitions * 2, 1, 2, 3);
         Assert.Equal(1, await SumAsync("logcluster_group_committed_offset{group=\"billing\"}", 1, 2, 3));
         await UntilLoggedAsync(cluster, "Group billing rebalanced in ", " left. Generation: 2, members: 0");

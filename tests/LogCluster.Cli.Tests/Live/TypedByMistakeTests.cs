@@ -311,7 +311,7 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         (await Logctl.RunAsync(typed)).Failed(1, "GROUP_ID_NOT_FOUND");
 
     [Fact]
-    public async Task Partitions_without_a_commit_count_with_all_their_records()
+    public async Task Partitions_without_a_commit_count_apart()
     {
         var topic = await live.NewTopicAsync(2);
         foreach (var partition in new[] { 0, 1 })
@@ -321,8 +321,8 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         Assert.Equal([2, 3], lag.Select(row => row.GetProperty("lag").GetInt64()));
         Assert.Equal(System.Text.Json.JsonValueKind.Null, lag[1].GetProperty("committed").ValueKind);
         Assert.Equal(
-            5,
-            (await Logctl.RunAsync($"offsets lag {topic} --total -o jsonl")).Succeeded().Objects.Single().GetProperty("lag").GetInt64()
+            ["2 1 3"],
+            await Logctl.ColumnsAsync($"offsets lag {topic} --total", "lag", "partitionsWithoutCommit", "recordsWithoutCommit")
         );
     }
 

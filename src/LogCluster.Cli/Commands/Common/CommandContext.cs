@@ -14,6 +14,9 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     private AdminClient? _admin;
     private ClusterGaps? _gaps;
 
+    /// <summary>Waits for the end of the command: "No topics." would be wrong before an error.</summary>
+    private string? _emptiness;
+
     public CancellationToken Cancellation => cancellation;
 
     public OutputFormat Format => parsed.GetValue(common.Output);
@@ -37,7 +40,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
         _admin ??= Connect(
             Target,
             TimeSpan.FromSeconds(parsed.GetValue(common.TimeoutSeconds)),
-            ReferenceEquals(Error, Console.Error) ? awaited => Errors.WriteLine($"Waiting for {awaited}") : null
+            ReferenceEquals(Error, Console.Error) ? awaited => Errors.WriteLine($"Waiting for {Terminal.Escape(awaited)}") : null
         );
 
     /// <summary>A client on the real network and clock. The caller disposes it.</summary>
@@ -100,6 +103,9 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     private bool Report(string introduction)
     {
+        if (_emptiness is not null)
+            Error.WriteLine(_emptiness);
+        _emptiness = null;
         var gaps = _gaps ?? _admin?.Cluster.Gaps.Take();
         _gaps = null;
         if (gaps is null || Advice.Explain(gaps, introduction) is not { } sentences)
@@ -124,7 +130,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     public RowWriter List(string none, params string[] columns)
     {
         var rows = Rows(columns);
-        rows.WhenEmpty = () => Error.WriteLine(none);
+        rows.WhenEmpty = () => _emptiness = none;
         return rows;
     }
 

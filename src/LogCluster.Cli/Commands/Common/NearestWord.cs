@@ -25,6 +25,8 @@ internal static class NearestWord
         ("dlq", "deadletters"),
         ("transactions", "txn"),
         ("seek", "reset"),
+        ("pause", "hold"),
+        ("resume", "release"),
         ("trim-prefix", "trim"),
         ("transfer-leadership", "elect-leader"),
         ("read", "consume"),

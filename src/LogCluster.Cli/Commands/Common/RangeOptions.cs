@@ -23,3 +23,23 @@ internal sealed class RangeOptions
             TypedPosition.Parse("--to", context.Get(_to) ?? "latest")
         );
 }
+
+/// <summary><c>--count N</c>, with a default.</summary>
+internal static class CountOption
+{
+    public static Option<int> Create(string description, int byDefault)
+    {
+        var option = new Option<int>("--count", "-n")
+        {
+            Description = description,
+            HelpName = "N",
+            DefaultValueFactory = _ => byDefault,
+        };
+        option.Validators.Add(result =>
+        {
+            if (result.Tokens is [var token] && int.TryParse(token.Value, out var count) && count < 1)
+                result.AddError("--count must be at least 1.");
+        });
+        return option;
+    }
+}

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
+using LogCluster.Cli.Commands.Groups;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
@@ -30,6 +31,12 @@ internal static class FindingText
             Finding.UncleanElectionPossible f => $"to go on without {Brokers(f.Absent)}, and lose the records that no other broker has: "
                 + "logctl partitions elect-leader --all --unclean --execute",
             Finding.AllInSync => "all are in sync",
+            Finding.SingleReplicas f => $"these topics have one replica, so they stop with its broker: {Excerpt.OfNames([.. f.Topics])}",
+            Finding.Moving f => $"{Partitions(f.Partitions, "on the way to other brokers")}. See: logctl partitions moves",
+            Finding.UnreachableFromHere f => $"broker {f.Broker.Id} runs, but {f.Broker.Address} cannot be reached from here",
+            Finding.LogsTruncated f =>
+                $"broker {f.Broker} has {Partitions(f.Partitions, "truncated at a damaged batch during its last start")}. "
+                    + "Files named *.damaged have the rest",
             Finding.ControllersUnknown => "this cluster does not describe its controllers",
             Finding.NoActiveController f => "no controller leads" + (f.Total == 0 ? "" : $": {f.Responding} of {f.Total} respond"),
             Finding.ControllerSilent f => $"controller {f.Controller} does not respond",
@@ -66,21 +73,16 @@ internal static class FindingText
             Finding.NoTakeover => "no active controller responds, so no other node could take over",
             Finding.MayStop f => string.Join(' ', ["It may stop now.", .. f.Safety.Interruptions]),
             Finding.MustNotStop f => f.Reason,
-            Finding.GroupsCounted f => $"{f.Count} groups, {f.Active} with members",
-            Finding.EndlessRebalance f => $"{f.Group} has been rebalancing for more than {Shown.Duration(f.Seconds)}; "
-                + (
-                    f.Awaited.Count > 0
-                        ? $"it waits for {string.Join(", ", f.Awaited)} to revoke partitions"
-                        : $"the log of broker {f.Coordinator} says why"
-                ),
+            Finding.GroupsCounted f => $"{f.Count} groups, {f.Active} with members"
+                + (f.Behind > 0 ? $"; {f.Behind} behind for reasons not known yet, see: logctl groups diagnose" : ""),
+            Finding.GroupUnwell f => VerdictText.Of(f.Group).ToString(),
             Finding.TopologyNotReady f => $"{f.Group} cannot start: "
                 + (
                     f.Missing.Count > 0
                         ? $"its source topics {Excerpt.OfNames([.. f.Missing])} do not exist"
                         : "a topic is missing, or joined topics differ in their partitions; the application logs which"
                 ),
-            Finding.GroupStuck f => $"{f.Group} has members but commits nothing: {PartitionLag.TotalOf(f.Late)} unread records, "
-                + $"{Shown.Duration(f.Late.Max(lag => lag.LagSeconds) ?? 0)} behind",
+
             Finding.MessagesWait f => $"records of {f.Owner} wait: {f.Reason}",
             Finding.ExchangesOnTime f => $"none of {f.Count} is late",
             Finding.ExchangeNotDrained f =>

@@ -42,7 +42,8 @@ internal static class HealthCommand
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "health",
-            "Checks controllers, brokers, partitions, disks and groups. The exit code is 1 if something is wrong.",
+            "Checks controllers, brokers, partitions, disks and groups. "
+                + "The exit code is 1 for a problem of the cluster, not for a warning.",
             "logctl health",
             "logctl health --wait 2m && deploy",
             "logctl health --watch 5",
@@ -118,33 +119,21 @@ internal static class HealthCommand
 
     public static int Show(CommandContext context, IReadOnlyList<HealthCheck> checks)
     {
-        using (var rows = context.Rows("area", "healthy|state", "details"))
+        var isTable = context.Format == OutputFormat.Table;
+        using var rows = isTable ? context.Rows("area", "state", "details") : context.Rows("area", "healthy", "details", "warnings");
+        foreach (var check in checks)
         {
-            foreach (var check in checks)
+            List<string> details = check.IsHealthy ? [FindingText.Of(check.Summary)] : [.. check.Problems.Select(FindingText.Of)];
+            if (!isTable)
             {
-                IReadOnlyList<string> details = check.IsHealthy
-                    ? [FindingText.Of(check.Summary)]
-                    : [.. check.Problems.Select(FindingText.Of)];
-                // In a table each problem has a line of its own.
-                foreach (
-                    var (line, isFirst) in context.Format == OutputFormat.Table
-                        ? details.Select((detail, at) => ((object)detail, at == 0))
-                        : [(details, true)]
-                )
-                    rows.Write(
-                        isFirst ? check.Area : "",
-                        new Shown(
-                            check.IsHealthy,
-                            isFirst
-                                ? check.IsHealthy
-                                    ? "ok"
-                                    : "PROBLEM"
-                                : "",
-                            check.IsHealthy ? Tone.Good : Tone.Bad
-                        ),
-                        line
-                    );
+                rows.Write(check.Area, check.IsHealthy, details, check.Warnings.Select(FindingText.Of));
+                continue;
             }
+
+            rows.Write(check.Area, check.IsHealthy ? new Shown("ok", Tone: Tone.Good) : new Shown("PROBLEM", Tone: Tone.Bad), details[0]);
+            details[1..].ForEach(detail => rows.Write("", "", detail));
+            foreach (var warning in check.Warnings)
+                rows.Write("", new Shown("warning", Tone: Tone.Warning), FindingText.Of(warning));
         }
 
         return checks.All(check => check.IsHealthy) ? ExitCode.Done : ExitCode.Failed;

@@ -1,5 +1,7 @@
 using System.CommandLine;
+using LogCluster.Admin;
 using LogCluster.Admin.Groups;
+using LogCluster.Admin.Positions;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 
@@ -9,10 +11,13 @@ namespace LogCluster.Cli.Commands.Groups;
 internal static class GroupsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("groups", "Lists, describes and deletes consumer groups.", "logctl groups list", "logctl groups describe billing --watch")
+        new("groups", "Lists, diagnoses, holds and deletes groups.", "logctl groups list", "logctl groups describe billing --watch")
         {
             GroupsListCommand.Create(common),
             GroupsDescribeCommand.Create(common),
+            GroupsDiagnoseCommand.Create(common),
+            GroupsHoldCommand.Hold(common),
+            GroupsHoldCommand.Release(common),
             GroupsDeleteCommand.Create(common),
         };
 }
@@ -102,12 +107,7 @@ internal static class GroupsDescribeCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var names = new Argument<string[]>("group")
-        {
-            Description = "Names of the groups. Default: all groups.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+        var names = GroupArgument.Many();
         var members = new Option<bool>("--members") { Description = "One row for each member, without the lag." };
         var watch = WatchOption.Create();
         return new LogctlCommand(
@@ -165,7 +165,7 @@ internal static class GroupsDescribeCommand
                     lag.Partition.Partition,
                     lag.Committed,
                     lag.EndOffset,
-                    lag.Records,
+                    LagCell.ShowRecords(lag),
                     LagCell.ShowSeconds(lag.LagSeconds),
                     member?.MemberId,
                     member?.ClientId,
@@ -306,4 +306,66 @@ internal static class GroupsDeleteCommand
             ExecuteOption.Remind(context, execute);
         });
     }
+}
+
+/// <summary><c>logctl groups hold</c> and <c>release</c>.</summary>
+internal static class GroupsHoldCommand
+{
+    public static LogctlCommand Hold(CommonOptions common) =>
+        Create(
+            common,
+            "hold",
+            "Takes all partitions from the members, which wait without an error. Its offsets can then be changed.",
+            async (admin, group) =>
+            {
+                await admin.Holds.HoldAsync(group);
+                if ((await admin.Groups.DescribeAsync(group)).ProtocolType is "")
+                    await CommandContext.Errors.WriteLineAsync(
+                        "Note: this group never had members. Consumers that assign partitions themselves go on reading."
+                    );
+                return "held";
+            }
+        );
+
+    public static LogctlCommand Release(CommonOptions common) =>
+        Create(common, "release", "Ends a hold: the members go on from the committed offsets.", async (admin, group) =>
+        {
+            if (await BacklogFanOut.FindTopicAsync(admin, group) is { } topic)
+                throw new LogctlException(
+                    $"Group {group} is held for a fan-out. Go on with it, or add --cancel: "
+                        + $"logctl backlog fan-out {Terminal.Quote(group)} {topic} --execute"
+                );
+            var wasHeld = await admin.Holds.ReleaseAsync(group);
+            return wasHeld ? "released" : $"was not held, and is {(await admin.Groups.DescribeAsync(group)).State}";
+        });
+
+    private static LogctlCommand Create(
+        CommonOptions common,
+        string verb,
+        string description,
+        Func<AdminClient, string, Task<string>> change
+    )
+    {
+        var name = GroupArgument.One();
+        return new LogctlCommand(verb, description, $"logctl groups {verb} billing") { name }.WithChange(common, async context =>
+        {
+            var outcome = await change(context.Admin, context.Get(name));
+            using var rows = context.Rows("group", "action");
+            rows.Write(context.Get(name), outcome);
+        });
+    }
+}
+
+/// <summary>The argument that names groups.</summary>
+internal static class GroupArgument
+{
+    public static Argument<string> One() => new("group") { Description = "Name of the group." };
+
+    public static Argument<string[]> Many() =>
+        new("group")
+        {
+            Description = "Names of the groups. Default: all groups.",
+            Arity = ArgumentArity.ZeroOrMore,
+            DefaultValueFactory = _ => [],
+        };
 }

@@ -16,4 +16,12 @@ internal static class LagCell
                 : seconds is >= LateSeconds ? Tone.Warning
                 : Tone.Plain
         );
+
+    public static Shown ShowRecords(PartitionLag lag) =>
+        lag.IsBeyondEnd ? new(lag.EndOffset - lag.Committed, "beyond the end", Tone.Bad) : new(lag.Records);
+
+    public static Shown ShowCommitTime(long? timeMs) =>
+        timeMs is { } ms
+            ? new(TimeText.ToIso(ms), $"{Shown.Duration(Math.Max(0, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - ms) / 1000.0)} ago")
+            : new(Value: null);
 }

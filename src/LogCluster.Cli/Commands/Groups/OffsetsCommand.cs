@@ -1,4 +1,3 @@
-using System.CommandLine;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 
@@ -19,8 +18,12 @@ internal static class OffsetsCommand
             OffsetsListCommand.Create(common),
             OffsetsDescribeCommand.Create(common),
             OffsetsLagCommand.Create(common),
+            OffsetsPeekCommand.Create(common),
+            OffsetsHistoryCommand.Create(common),
             OffsetsCommitCommand.Create(common),
             OffsetsResetCommand.Create(common),
+            OffsetsSkipCommand.Create(common),
+            OffsetsUndoCommand.Create(common),
             OffsetsExportCommand.Create(common),
             OffsetsImportCommand.Create(common),
             OffsetsDeleteCommand.Create(common),
@@ -32,12 +35,7 @@ internal static class OffsetsListCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var groups = new Argument<string[]>("group")
-        {
-            Description = "Names of the groups. Default: all groups.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+        var groups = GroupArgument.Many();
         var topics = TopicSelection.Option();
         return new LogctlCommand(
             "list",
@@ -72,7 +70,7 @@ internal static class OffsetsDescribeCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var name = new Argument<string>("group") { Description = "Name of the group." };
+        var name = GroupArgument.One();
         var watch = WatchOption.Create();
         return new LogctlCommand("describe", "Describes the committed offsets of a group.", "logctl offsets describe billing")
         {
@@ -117,7 +115,7 @@ internal static class OffsetsDeleteCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var name = new Argument<string>("group") { Description = "Name of the group." };
+        var name = GroupArgument.One();
         var topics = TopicSelection.Option();
         topics.Required = true;
         var execute = ExecuteOption.Create();
@@ -135,7 +133,7 @@ internal static class OffsetsDeleteCommand
         {
             var selected = TopicSelection.Parse(context.Get(topics) ?? []);
             var group = await context.Admin.Groups.DescribeAsync(context.Get(name));
-            group.RequireInactive();
+            await OffsetPlan.CheckGroupAsync(context, execute, group.Group);
             var offsets = (await context.Admin.Commits.FetchAsync(group.Group))
                 .Where(entry => TopicSelection.Contains(selected, entry.Key))
                 .ToList();

@@ -57,7 +57,7 @@ internal static class OffsetsExportCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var name = new Argument<string>("group") { Description = "Name of the group." };
+        var name = GroupArgument.One();
         return new LogctlCommand("export", "Writes the committed offsets of a group as CSV.", "logctl offsets export billing > billing.csv")
         {
             name,

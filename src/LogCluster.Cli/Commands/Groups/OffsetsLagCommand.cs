@@ -1,6 +1,7 @@
 using System.CommandLine;
 using LogCluster.Admin.Groups;
 using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
@@ -9,38 +10,44 @@ internal static class OffsetsLagCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var groups = new Argument<string[]>("group")
-        {
-            Description = "Names of the groups. Default: all groups.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+        var groups = GroupArgument.Many();
         var total = new Option<bool>("--total")
         {
-            Description = "One row for each group: the total lag in records, and the highest in seconds.",
+            Description =
+                "One row for each group: the total lag in records, and the highest in seconds. Partitions without a commit count apart.",
         };
+        var topics = TopicSelection.Option();
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "lag",
-            "Shows the lag of groups: the number of unread records, and the time since the first of them was written.",
+            "Shows the lag of groups, worst first: the number of unread records, and the time since the first of them was written.",
             "logctl offsets lag billing",
             "logctl offsets lag --total --watch 5",
-            "logctl offsets lag billing -o jsonl"
+            "logctl offsets lag --topic orders -o jsonl"
         )
         {
             groups,
+            topics,
             total,
             watch,
         }.WithAction(common, context =>
         {
             var trend = context.IsGiven(watch) ? new LagTrend() : null;
-            return WatchOption.RunAsync(context, watch, () => ShowAsync(context, context.Get(groups), context.Get(total), trend));
+            return WatchOption.RunAsync(context, watch, () =>
+                ShowAsync(context, context.Get(groups), context.Get(topics) ?? [], context.Get(total), trend)
+            );
         });
     }
 
-    private static async Task ShowAsync(CommandContext context, string[] names, bool isTotal, LagTrend? trend)
+    private static async Task ShowAsync(CommandContext context, string[] names, string[] topics, bool isTotal, LagTrend? trend)
     {
-        var (lags, gaps) = await context.Admin.Lag.ReportAsync(names, context.Cancellation);
+        var selected = topics is [] ? null : await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(topics));
+        var (found, gaps) = await context.Admin.Lag.ReportAsync(names, context.Cancellation, selected is null ? null : selected.Contains);
+        var lags = found
+            .OrderByDescending(group =>
+                group.Partitions.Any(lag => lag.IsBeyondEnd) ? long.MaxValue : PartitionLag.TotalOf(group.Partitions) ?? long.MaxValue
+            )
+            .ToList();
         context.ShowAfterOutput(gaps);
         if (isTotal)
             ShowTotals(context, lags, trend);
@@ -48,33 +55,57 @@ internal static class OffsetsLagCommand
             ShowPartitions(context, lags, trend);
     }
 
-    private static void ShowTotals(CommandContext context, IReadOnlyList<GroupLag> lags, LagTrend? trend)
+    private static void ShowTotals(CommandContext context, List<GroupLag> lags, LagTrend? trend)
     {
         using var rows = context.List(
             "No groups.",
-            ["group", "partitions", "lag", "lagSeconds|behind", .. trend is null ? [] : LagTrend.Columns]
+            [
+                "group",
+                "partitions",
+                "lag",
+                "lagSeconds|behind",
+                "lastCommit",
+                "partitionsWithoutCommit|no commit",
+                "recordsWithoutCommit",
+                .. trend is null ? [] : LagTrend.Columns,
+            ]
         );
-        foreach (var (group, partitions) in lags)
+        foreach (var measured in lags)
         {
-            var records = PartitionLag.TotalOf(partitions);
+            var (group, partitions) = measured;
+            var (records, byCommit) = (PartitionLag.TotalOf(partitions), partitions.ToLookup(lag => lag.Committed is not null));
             rows.Write([
                 group.Group,
                 partitions.Count,
-                records,
-                LagCell.ShowSeconds(partitions.Max(lag => lag.LagSeconds)),
-                .. trend?.Update(group.Group, records, partitions.Sum(lag => lag.EndOffset)) ?? [],
+                partitions.Any(lag => lag.IsBeyondEnd) ? new Shown(records, $"{records}, and beyond the end", Tone.Bad) : records,
+                LagCell.ShowSeconds(byCommit[true].Max(lag => lag.LagSeconds)),
+                LagCell.ShowCommitTime(byCommit[true].Max(lag => measured.Offsets[lag.Partition].CommittedAtMs)),
+                byCommit[false].Count(),
+                byCommit[false].Sum(lag => lag.Records),
+                .. trend?.Update(group.Group, records, byCommit[true].Sum(lag => lag.EndOffset)) ?? [],
             ]);
         }
     }
 
-    private static void ShowPartitions(CommandContext context, IReadOnlyList<GroupLag> lags, LagTrend? trend)
+    private static void ShowPartitions(CommandContext context, List<GroupLag> lags, LagTrend? trend)
     {
         using var rows = context.List(
             lags.Count == 0 ? "No groups." : "No committed offsets.",
-            ["group", "topic", "partition", "committed", "end", "lag", "lagSeconds|behind", .. trend is null ? [] : LagTrend.Columns]
+            [
+                "group",
+                "topic",
+                "partition",
+                "committed",
+                "end",
+                "lag",
+                "lagSeconds|behind",
+                "lastCommit",
+                .. trend is null ? [] : LagTrend.Columns,
+            ]
         );
-        foreach (var (group, partitions) in lags)
+        foreach (var measured in lags)
         {
+            var (group, partitions) = measured;
             foreach (var lag in partitions)
             {
                 rows.Write([
@@ -83,8 +114,9 @@ internal static class OffsetsLagCommand
                     lag.Partition.Partition,
                     lag.Committed,
                     lag.EndOffset,
-                    lag.Records,
+                    LagCell.ShowRecords(lag),
                     LagCell.ShowSeconds(lag.LagSeconds),
+                    LagCell.ShowCommitTime(measured.Offsets.GetValueOrDefault(lag.Partition).CommittedAtMs),
                     .. trend?.Update($"{group.Group} {lag.Partition}", lag.Records, lag.EndOffset) ?? [],
                 ]);
             }

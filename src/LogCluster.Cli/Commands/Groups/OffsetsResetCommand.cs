@@ -1,6 +1,9 @@
 using System.CommandLine;
+using System.Text;
 using LogCluster.Admin;
 using LogCluster.Admin.Groups;
+using LogCluster.Admin.Positions;
+using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -12,10 +15,15 @@ internal static class OffsetsResetCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var name = new Argument<string>("group") { Description = "Name of the group." };
+        var name = GroupArgument.One();
         var topics = TopicSelection.Option();
         var allTopics = new Option<bool>("--all-topics") { Description = "Every partition with a committed offset." };
         var to = new Option<string?>("--to") { Description = $"The new position: {TypedPosition.Help}.", HelpName = "WHERE" };
+        var key = new Option<string?>("--to-key")
+        {
+            Description = "The first record with this key. Other partitions stay as they are.",
+            HelpName = "KEY",
+        };
         var shift = new Option<long?>("--shift")
         {
             Description = "Moves by N records, backwards if negative, within the limits of the log.",
@@ -25,7 +33,7 @@ internal static class OffsetsResetCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "reset",
-            "Moves the committed offsets of a group without members. Only shows the difference without --execute.",
+            "Moves the committed offsets of a group that is stopped or held. Only shows the difference without --execute.",
             "logctl offsets reset billing --topic orders --to earliest",
             "logctl offsets reset billing --all-topics --to 2026-01-31T12:00:00Z --execute",
             "logctl offsets reset billing --topic orders:0,1 --to 2h",
@@ -37,17 +45,15 @@ internal static class OffsetsResetCommand
             topics,
             allTopics,
             to,
+            key,
             shift,
             file,
             execute,
         }.WithChange(common, async context =>
         {
-            if (
-                new[] { context.Get(to) is not null, context.Get(shift) is not null, context.Get(file) is not null }.Count(given => given)
-                != 1
-            )
+            if (new Option[] { to, key, shift, file }.Count(context.IsGiven) != 1)
                 throw new WrongCommandLineException(
-                    $"Specify one of --to WHERE, --shift N and --file FILE. WHERE is {TypedPosition.Help}."
+                    $"Specify one of --to WHERE, --to-key KEY, --shift N and --file FILE. WHERE is {TypedPosition.Help}."
                 );
             var position = context.Get(to) is { } where ? TypedPosition.Parse("--to", where) : null;
             var selected = TopicSelection.Parse(context.Get(topics) ?? []);
@@ -62,16 +68,44 @@ internal static class OffsetsResetCommand
                 return;
             }
 
-            await OffsetPlan.RequireInactiveAsync(context.Admin, context.Get(name));
-            var committed = await context.Admin.Commits.FetchAsync(context.Get(name), isStable: true);
+            if (position is OffsetPosition.Since since)
+                await CommandContext.Errors.WriteLineAsync($"--to {context.Get(to)} means {TimeText.ToIso(since.TimestampMs)}, in UTC.");
+            // A shift must begin at the last commit of the members.
+            if (context.Get(execute))
+                await context.Admin.Holds.RequireChangeableAsync(context.Get(name));
+            var committed = await context.Admin.Commits.FetchAsync(context.Get(name), isStable: context.Get(execute));
             var partitions = selected.Count > 0 ? await TopicSelection.ResolveAsync(context.Admin, selected) : [.. committed.Keys];
             if (partitions.Count == 0)
                 throw new LogctlException($"Group {context.Get(name)} has no committed offsets.");
-            var wanted = position is not null
-                ? await position.ResolveAsync(context.Admin.Offsets, partitions)
+            var wanted =
+                position is not null ? await position.ResolveAsync(context.Admin.Offsets, partitions)
+                : context.Get(key) is { } wantedKey ? await FindKeyAsync(context, partitions, wantedKey)
                 : await ShiftAsync(context.Admin, partitions, committed, context.Get(shift)!.Value);
             await OffsetPlan.RunAsync(context, execute, context.Get(name), wanted);
         });
+    }
+
+    /// <summary>Reads other partitions only if the usual ones do not have the key.</summary>
+    private static async Task<SortedDictionary<TopicPartition, long>> FindKeyAsync(
+        CommandContext context,
+        SortedSet<TopicPartition> partitions,
+        string key
+    )
+    {
+        var (filter, found) = (new RecordFilter { Key = Encoding.UTF8.GetBytes(key) }, new SortedDictionary<TopicPartition, long>());
+        var topics = (await context.Cluster.DescribeAsync(partitions.Select(id => id.Topic).Distinct(StringComparer.Ordinal)))
+            .Topics
+            .Values;
+        var usual = topics.SelectMany(topic => RecordSearch.PartitionsOf(topic, filter.Key)).ToHashSet();
+        using var progress = Progress.Start("records read");
+        foreach (var id in partitions.OrderByDescending(usual.Contains).TakeWhile(id => usual.Contains(id) || found.Count == 0))
+        {
+            var search = await RecordSearch.OpenAsync(context.Admin, [id], filter);
+            if (await search.FindAsync(() => progress.Add(1), context.Cancellation).FirstOrDefaultAsync(context.Cancellation) is { } record)
+                found[id] = record.Offset;
+        }
+
+        return found.Count > 0 ? found : throw new LogctlException($"No record has the key {key}.");
     }
 
     private static async Task<SortedDictionary<TopicPartition, long>> ShiftAsync(
@@ -95,8 +129,7 @@ internal static class OffsetsResetCommand
 }
 
 /// <summary>
-/// Shows new offsets of a group beside the old ones, and commits them with <c>--execute</c>. Fails while the group has members. A new group
-/// is created by its first offsets.
+/// Shows new offsets of a group beside the old ones, and commits them with <c>--execute</c>. A new group is created by its first offsets.
 /// </summary>
 internal static class OffsetPlan
 {
@@ -107,48 +140,55 @@ internal static class OffsetPlan
         IReadOnlyDictionary<TopicPartition, long> wanted
     )
     {
-        await RequireInactiveAsync(context.Admin, group);
-        var committed = await context.Admin.Commits.FetchAsync(group, isStable: true);
-        await CheckBoundsAsync(context.Admin, wanted);
+        await CheckGroupAsync(context, execute, group);
+        var moves = await new GroupPosition(context.Admin, group, context.Cancellation).PlanAsync(wanted);
         if (context.Get(execute))
             await context.Admin.Commits.CommitAsync(group, wanted);
+        Show(context, execute, group, moves);
+    }
+
+    /// <summary>Fails while members would overwrite the change. A dry run only says so.</summary>
+    public static async Task CheckGroupAsync(CommandContext context, Option<bool> execute, string group)
+    {
+        var known = await context.Admin.Groups.FindAsync(group);
+        if (known is null)
+        {
+            var others = (await context.Admin.Groups.ListAsync()).Select(other => other.Group);
+            await CommandContext.Errors.WriteLineAsync(
+                Terminal.Escape($"Group {group} does not exist, so this creates it.{NearestWord.Suggest(group, others)}")
+            );
+        }
+        else if (context.Get(execute))
+        {
+            await context.Admin.Holds.RequireChangeableAsync(group);
+            // An open transaction could still commit other offsets.
+            await context.Admin.Commits.FetchAsync(group, isStable: true);
+        }
+        else if (known.IsActive && await context.Admin.Notes.FetchAsync(group) is var notes and not { IsHeld: true })
+        {
+            await CommandContext.Errors.WriteLineAsync(
+                $"Group {group} is running. Before --execute, "
+                    + $"stop its members{(notes is null ? "." : $", or run: logctl groups hold {Terminal.Quote(group)}")}"
+            );
+        }
+    }
+
+    public static void Show(CommandContext context, Option<bool> execute, string group, IEnumerable<OffsetMove> moves)
+    {
         using (var rows = context.Rows("group", "topic", "partition", "current", "new", "difference", "action"))
         {
-            foreach (var (partition, offset) in wanted.OrderBy(entry => entry.Key))
-            {
-                long? current = committed.TryGetValue(partition, out var known) ? known.Offset : null;
+            foreach (var move in moves)
                 rows.Write(
                     group,
-                    partition.Topic,
-                    partition.Partition,
-                    current,
-                    offset,
-                    offset - current,
-                    ExecuteOption.Action(context, execute, "commit")
+                    move.Partition.Topic,
+                    move.Partition.Partition,
+                    move.From,
+                    move.To,
+                    move.To - move.From,
+                    ExecuteOption.Action(context, execute, move.To is null ? "delete" : "commit")
                 );
-            }
         }
 
         ExecuteOption.Remind(context, execute);
-    }
-
-    public static async Task RequireInactiveAsync(AdminClient admin, string group)
-    {
-        if (await admin.Groups.FindAsync(group) is { } known)
-            known.RequireInactive();
-    }
-
-    /// <summary>Rejects offsets outside of the log: members would fall back to their reset policy, which is hardly the intention.</summary>
-    private static async Task CheckBoundsAsync(AdminClient admin, IReadOnlyDictionary<TopicPartition, long> wanted)
-    {
-        var starts = await admin.Offsets.FindAsync(wanted.Keys, OffsetClient.Earliest);
-        var ends = await admin.Offsets.FindAsync(wanted.Keys, OffsetClient.Latest);
-        foreach (var (partition, offset) in wanted)
-        {
-            if (offset < starts[partition].Offset || offset > ends[partition].Offset)
-                throw new LogctlException(
-                    $"Offset {offset} is outside of {partition}, whose log is from {starts[partition].Offset} to {ends[partition].Offset}."
-                );
-        }
     }
 }

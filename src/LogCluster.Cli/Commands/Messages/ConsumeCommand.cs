@@ -48,7 +48,7 @@ internal static class ConsumeCommand
         var from = TypedPosition.Parse("--from", context.Get(options.From) ?? "earliest");
         var to = TypedPosition.Parse("--to", context.Get(options.To) ?? "latest");
         var committedOnly = context.Get(options.Committed);
-        options.CheckFormat(context);
+        options.Print.CheckFormat(context);
         if (context.Get(options.ShareGroup) is { } queue)
         {
             await QueueReader.RunAsync(context, options, queue, from);
@@ -74,7 +74,7 @@ internal static class ConsumeCommand
 
         foreach (var (partition, start) in await from.ResolveAsync(context.Admin.Offsets, partitions, committedOnly))
             fetcher.Positions[partition] = start;
-        using var printer = options.CreatePrinter(context);
+        using var printer = options.Print.CreatePrinter(context);
         await PrintAsync(fetcher.ReadAsync(context.Cancellation), printer, context.Get(options.Count) ?? long.MaxValue);
     }
 
@@ -86,7 +86,7 @@ internal static class ConsumeCommand
             metadata.Require(topic);
         var settings = new FetchSettings { IsCommittedOnly = context.Get(options.Committed) };
         var consumer = new GroupConsumer(context.Admin, group, topics, start, context.Get(options.Follow), settings);
-        using var printer = options.CreatePrinter(context);
+        using var printer = options.Print.CreatePrinter(context);
         await PrintAsync(consumer.ReadAsync(context.Cancellation), printer, context.Get(options.Count) ?? long.MaxValue);
     }
 
@@ -145,8 +145,6 @@ internal static class ConsumeCommand
 /// <summary>The options of <c>logctl consume</c>.</summary>
 internal sealed class ConsumeOptions
 {
-    private const string FormatNames = "text|raw|json|jsonl|csv|table";
-
     public Argument<string[]> Topics { get; } = new("topic") { Description = "The topics to read.", Arity = ArgumentArity.OneOrMore };
 
     public Option<int[]> Partitions { get; } =
@@ -197,87 +195,13 @@ internal sealed class ConsumeOptions
 
     public Option<bool> Committed { get; } = new("--committed") { Description = "Omits records of aborted and open transactions." };
 
-    public Option<bool> Keys { get; } = new("--keys") { Description = "In text, prints the key and a tab before the value." };
-
-    public Option<bool> Strings { get; } =
-        new("--strings") { Description = "In JSON, prints all keys and values as text, with replacement characters for other bytes." };
-
-    public Option<bool> Base64 { get; } = new("--base64") { Description = "In JSON, prints every key and value in base64, also text." };
-
-    public Option<string?> Format { get; } =
-        new("--format", "-f")
-        {
-            Description = $"The format of the records, like --output, or a template: {RecordTemplate.Help}.",
-            HelpName = $"{FormatNames}|TEMPLATE",
-        };
+    public PrintOptions Print { get; } = new(RecordFormat.Text);
 
     public void AddTo(Command command)
     {
-        Format.CompletionSources.Add(FormatNames.Split('|'));
         command.Arguments.Add(Topics);
-        foreach (
-            var option in new Option[]
-            {
-                Partitions,
-                From,
-                To,
-                Count,
-                Follow,
-                Group,
-                ShareGroup,
-                Ack,
-                Committed,
-                Keys,
-                Strings,
-                Base64,
-                Format,
-            }
-        )
+        foreach (var option in new Option[] { Partitions, From, To, Count, Follow, Group, ShareGroup, Ack, Committed })
             command.Options.Add(option);
-    }
-
-    /// <summary>Fails for an unknown format before anything is read.</summary>
-    public void CheckFormat(CommandContext context)
-    {
-        if (context.Get(Strings) && context.Get(Base64))
-            throw new WrongCommandLineException("Use --strings or --base64, not both.");
-        TemplateOf(context);
-        FormatOf(context);
-    }
-
-    public RecordPrinter CreatePrinter(CommandContext context)
-    {
-        var bytes =
-            context.Get(Strings) ? BytesInJson.Text
-            : context.Get(Base64) ? BytesInJson.Base64
-            : BytesInJson.TextIfPossible;
-        return new RecordPrinter(FormatOf(context), TemplateOf(context), context.Output, context.Get(Keys), bytes);
-    }
-
-    private RecordTemplate? TemplateOf(CommandContext context) =>
-        RecordTemplate.IsTemplate(context.Get(Format)) ? RecordTemplate.Parse(context.Get(Format)!) : null;
-
-    private RecordFormat FormatOf(CommandContext context)
-    {
-        if (context.Get(Format) is { } format)
-        {
-            var at = RecordTemplate.IsTemplate(format) ? 0 : Array.IndexOf(FormatNames.Split('|'), format);
-            return at >= 0
-                ? (RecordFormat)at
-                : throw new WrongCommandLineException(
-                    $"--format {format}: valid formats are {FormatNames.Replace("|", ", ", StringComparison.Ordinal)}, "
-                        + "or a template such as '%k %v\\n'."
-                );
-        }
-
-        if (!context.HasFormat)
-            return RecordFormat.Text;
-        return context.Format switch
-        {
-            OutputFormat.Json => RecordFormat.Json,
-            OutputFormat.Jsonl => RecordFormat.Jsonl,
-            OutputFormat.Csv => RecordFormat.Csv,
-            _ => RecordFormat.Table,
-        };
+        Print.AddTo(command);
     }
 }

@@ -19,7 +19,7 @@ internal static class QueueReader
         var verdict = Enum.Parse<AcknowledgeType>(context.Get(options.Ack) ?? "accept", ignoreCase: true);
         await using var consumer = new ShareConsumer(context.Admin, group, context.Get(options.Topics));
         await consumer.StartAtAsync(start);
-        using var printer = options.CreatePrinter(context);
+        using var printer = options.Print.CreatePrinter(context);
         var (printed, count) = (0L, context.Get(options.Count) ?? long.MaxValue);
         while (printed < count && !context.Cancellation.IsCancellationRequested)
         {

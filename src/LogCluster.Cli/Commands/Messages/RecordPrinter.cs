@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using LogCluster.Admin.Logs;
+using LogCluster.Cli.Offline;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Messages;
@@ -29,8 +30,24 @@ internal sealed class RecordPrinter : IDisposable
             _rows = RowWriter.Create(format == RecordFormat.Csv ? OutputFormat.Csv : OutputFormat.Table, output, Columns);
     }
 
+    /// <summary>Prints keys, values and the values of headers as hexadecimal digits.</summary>
+    public bool IsHex { get; init; }
+
     public void Print(ConsumedRecord record)
     {
+        var decoded = RecordDecoder.Knows(record.Partition.Topic)
+            ? RecordDecoder.Decode(record.Partition.Topic, record.Key, record.Value)
+            : null;
+        if (IsHex)
+            record = record with
+            {
+                Key = Hex(record.Key),
+                Value = Hex(record.Value),
+                Headers = [.. record.Headers.Select(header => KeyValuePair.Create(header.Key, Hex(header.Value)))],
+            };
+        else if (decoded is not null && _template is null && _format is RecordFormat.Text or RecordFormat.Table or RecordFormat.Csv)
+            record = record with { Key = Encoding.UTF8.GetBytes(decoded.Type), Value = Encoding.UTF8.GetBytes($"{decoded}") };
+
         switch (_format)
         {
             case var _ when _template is not null:
@@ -39,18 +56,18 @@ internal sealed class RecordPrinter : IDisposable
             case RecordFormat.Text:
                 if (_withKeys)
                 {
-                    _stream.Write(record.Key);
+                    _stream.Write(Terminal.ForStdout(record.Key));
                     _stream.WriteByte((byte)'\t');
                 }
 
-                _stream.Write(record.Value);
+                _stream.Write(Terminal.ForStdout(record.Value));
                 _stream.WriteByte((byte)'\n');
                 break;
             case RecordFormat.Raw:
-                _stream.Write(record.Value);
+                _stream.Write(Terminal.ForStdout(record.Value));
                 break;
             case RecordFormat.Json or RecordFormat.Jsonl:
-                PrintJson(record);
+                PrintJson(record, decoded);
                 break;
             default:
                 _rows!.Write(
@@ -68,12 +85,14 @@ internal sealed class RecordPrinter : IDisposable
         _any = true;
     }
 
-    private void PrintJson(ConsumedRecord record)
+    private static byte[]? Hex(byte[]? bytes) => bytes is null ? null : Encoding.ASCII.GetBytes(Convert.ToHexStringLower(bytes));
+
+    private void PrintJson(ConsumedRecord record, DecodedRecord? decoded)
     {
         if (_format == RecordFormat.Json)
             _stream.Write(_any ? ",\n "u8 : "["u8);
         using (var json = new Utf8JsonWriter(_stream, JsonText.Options))
-            RecordJson.Write(json, record, _bytes);
+            RecordJson.Write(json, record, _bytes, writer => decoded?.WriteProperty(writer));
         if (_format == RecordFormat.Jsonl)
             _stream.WriteByte((byte)'\n');
     }

@@ -47,7 +47,7 @@ internal sealed class RecordTemplate
     public void Write(Stream output, ConsumedRecord record)
     {
         foreach (var (text, letter) in _parts)
-            output.Write(text ?? Value(record, letter));
+            output.Write(text ?? Terminal.ForStdout(Value(record, letter)));
     }
 
     private static byte[] Value(ConsumedRecord record, char letter) =>

@@ -1,6 +1,8 @@
 using System.CommandLine;
+using System.Text;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
+using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -26,15 +28,20 @@ internal static class TopicsAnalyzeCommand
             HelpName = "DURATION",
             DefaultValueFactory = _ => DefaultPeriod,
         };
+        var by = new Option<string?>("--by")
+        {
+            Description = "Shows the share of each partition, or of the heaviest keys, in the records of that period.",
+        }.AcceptOnlyFromAmong("partition", "key");
         return new LogctlCommand(
             "analyze",
-            "Shows the size of topics, how fast they grow, and the size and compression of their batches.",
+            "Shows the size of topics, how fast they grow, their skew, and the size and compression of their batches.",
             "logctl topics analyze",
-            "logctl topics analyze orders --last 10m"
+            "logctl topics analyze orders --last 10m --by key"
         )
         {
             names,
             last,
+            by,
         }.WithAction(common, async context =>
         {
             if (TimeText.TryParseDuration(context.Get(last)!) is not { TotalSeconds: > 0 } period)
@@ -45,11 +52,11 @@ internal static class TopicsAnalyzeCommand
                 wanted.Length == 0
                     ? metadata.Topics.Values.Where(topic => !topic.IsInternal).ToList()
                     : [.. wanted.Select(metadata.Require)];
-            await ShowAsync(context, topics, period);
+            await ShowAsync(context, topics, period, context.Get(by));
         });
     }
 
-    private static async Task ShowAsync(CommandContext context, List<TopicInfo> topics, TimeSpan period)
+    private static async Task ShowAsync(CommandContext context, List<TopicInfo> topics, TimeSpan period, string? by)
     {
         var places = await context.Cluster.Leaders.WithoutLostAsync([
             .. topics.SelectMany(topic => topic.Places).Where(place => place.Info.Leader != NodeId.None).Select(place => place.Id),
@@ -61,6 +68,18 @@ internal static class TopicsAnalyzeCommand
             places
         );
         // A topic that got nothing lately is sampled from its start.
+        var busy = places.Where(id => recent[id] < ends[id].Offset).Select(id => id.Topic).ToHashSet(StringComparer.Ordinal);
+        var counts = places.ToLookup(
+            id => id.Topic,
+            id => (Id: id, Count: Math.Max(0, ends[id].Offset - (busy.Contains(id.Topic) ? recent[id] : starts[id].Offset))),
+            StringComparer.Ordinal
+        );
+        if (by is not null)
+        {
+            await ShowSharesAsync(context, counts.Select(topic => topic.ToDictionary()), byKey: by == "key");
+            return;
+        }
+
         var samples = await context.Admin.Batches.SampleAsync(
             places.ToDictionary(id => id, id => recent[id] < ends[id].Offset ? recent[id] : starts[id].Offset)
         );
@@ -78,7 +97,8 @@ internal static class TopicsAnalyzeCommand
             "recordBytes|record",
             "batchRecords|records/batch",
             "batchBytes|batch",
-            "codecs"
+            "codecs",
+            "skew"
         );
         foreach (var topic in topics)
         {
@@ -96,8 +116,37 @@ internal static class TopicsAnalyzeCommand
                 Shown.Bytes((long?)recordBytes),
                 sample.Batches == 0 ? null : Math.Round((double)sample.Records / sample.Batches, 1),
                 Shown.Bytes(sample.Batches == 0 ? null : sample.Bytes / sample.Batches),
-                sample.Codecs.Select(codec => codec.ToString().ToLowerInvariant()).ToList()
+                sample.Codecs.Select(codec => codec.ToString().ToLowerInvariant()).ToList(),
+                SkewOf([.. counts[topic.Name].Select(partition => partition.Count)])
             );
         }
+    }
+
+    /// <summary>How many times the mean the busiest partition gets.</summary>
+    private static double? SkewOf(List<long> counts) => counts.Sum() == 0 ? null : Math.Round(counts.Max() / counts.Average(), 1);
+
+    private static async Task ShowSharesAsync(CommandContext context, IEnumerable<Dictionary<TopicPartition, long>> topics, bool byKey)
+    {
+        using var rows = context.List(
+            byKey ? "No records with keys." : "No topics.",
+            "topic",
+            "partition",
+            byKey ? "key" : "records",
+            "percent"
+        );
+        foreach (var counts in topics)
+        {
+            double total = Math.Max(1, counts.Values.Sum());
+            var shares = byKey
+                ? (await HeavyKeys.FindAsync(context.Admin, counts, context.Cancellation)).Select(key =>
+                    (key.Partition, (object)TextOf(key.Key), key.Share)
+                )
+                : counts.OrderByDescending(count => count.Value).Select(count => (count.Key, (object)count.Value, count.Value / total));
+            foreach (var (id, cell, share) in shares)
+                rows.Write(id.Topic, id.Partition, cell, Math.Round(100 * share, 1));
+        }
+
+        static string TextOf(byte[] key) =>
+            System.Text.Unicode.Utf8.IsValid(key) ? Encoding.UTF8.GetString(key) : $"0x{Convert.ToHexStringLower(key)}";
     }
 }

@@ -1,10 +1,10 @@
 using System.CommandLine;
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Exchanges;
 using LogCluster.Admin.Topics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Topics;
 
@@ -53,6 +53,18 @@ internal static class TopicsDeleteCommand
 
                 if (topics.Exists(topic => topic.Name == CoordinatorKind.GroupTopic))
                     CommandContext.Errors.WriteLine($"Deleting {CoordinatorKind.GroupTopic} deletes all committed offsets of all groups.");
+                foreach (var exchange in await new ExchangeClient(context.Admin).FindAsync())
+                {
+                    if (
+                        topics.Exists(topic =>
+                            topic.Name == exchange.Topic.Name || exchange.Targets.Contains(topic.Name, StringComparer.Ordinal)
+                        )
+                    )
+                        CommandContext.Errors.WriteLine(
+                            $"An exchange may still have messages to deliver. See: logctl exchanges pending {exchange.Topic.Name}"
+                        );
+                }
+
                 CommandContext.Errors.WriteLine("Nothing was deleted. Use --execute to delete the topics.");
                 return ExitCode.Done;
             }
@@ -72,19 +84,10 @@ internal static class TopicsDeleteCommand
 
     private static async Task<int> DeleteAsync(CommandContext context, List<TopicInfo> topics)
     {
-        var controller = await context.Cluster.ControllerAsync();
-        using var response = await controller.SendAsync(
-            new DeleteTopicsRequest
-            {
-                TimeoutMs = context.Cluster.TimeoutMs,
-                // Deletes by id, so that a new topic with the same name survives.
-                Topics = [.. topics.Select(topic => new DeleteTopicsRequest.DeleteTopicState { TopicId = topic.Id })],
-                TopicNames = [.. topics.Select(topic => topic.Name)],
-            }
-        );
+        var results = await context.Admin.Topics.DeleteAsync(topics);
         var exitCode = ExitCode.Done;
         using var rows = context.Rows("topic", "action");
-        foreach (var result in response.Body.Responses)
+        foreach (var result in results)
         {
             var name = result.Name ?? topics.Find(topic => topic.Id == result.TopicId)?.Name ?? result.TopicId.ToString();
             if (result.ErrorCode == ErrorCode.None)

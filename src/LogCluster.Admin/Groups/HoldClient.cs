@@ -1,0 +1,79 @@
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Core.Diagnosis;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Groups;
+
+/// <summary>
+/// Takes all partitions from the members of a group, and gives them back. Only LogCluster can. Throws <see cref="AdminException"/>.
+/// </summary>
+public sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClient notes, ConfigClient configs)
+{
+    /// <summary>Completes when no member has partitions. The hold stays even if that takes longer than the timeout.</summary>
+    public async Task HoldAsync(string group)
+    {
+        await RequireLogClusterAsync(group);
+        if (await groups.DescribeAsync(group) is { Type: "classic", ProtocolType: not (ConsumerProtocol.Type or "") and var type })
+            throw new AdminException($"Group {group} is for {type} and has no consumers, so it cannot be held.");
+        await configs.ApplyAsync(
+            ResourceName.Group(group),
+            [new(GroupSample.HeldKey, ConfigChange.SetOperation, "true")],
+            validateOnly: false
+        );
+        await WaitForPauseAsync(group);
+    }
+
+    /// <summary>False if the group was not held.</summary>
+    public async Task<bool> ReleaseAsync(string group)
+    {
+        await RequireLogClusterAsync(group);
+        var before = await configs.ReadAsync(ResourceName.Group(group), GroupSample.HeldKey);
+        await configs.ApplyAsync(
+            ResourceName.Group(group),
+            [new(GroupSample.HeldKey, ConfigChange.DeleteOperation, null)],
+            validateOnly: false
+        );
+        return before != "false";
+    }
+
+    /// <summary>Throws unless the offsets of the group may change: it does not exist, has no members, or is held.</summary>
+    public async Task RequireChangeableAsync(string group)
+    {
+        if (await groups.FindAsync(group) is not { IsActive: true } active)
+            return;
+        var known = await notes.FetchAsync(group);
+        if (known is { IsHeld: true })
+            await WaitForPauseAsync(group);
+        else
+            active.RequireInactive(known is null ? AdminFault.Other : AdminFault.GroupNotHeld);
+    }
+
+    public async Task RequireLogClusterAsync(string group)
+    {
+        if (await notes.FetchAsync(group) is null)
+            throw new AdminException($"This needs LogCluster, but Apache Kafka or an older node coordinates group {group}.");
+    }
+
+    private async Task WaitForPauseAsync(string group)
+    {
+        using var notice = cluster.Waits.Begin(() => $"the members of {group} to revoke their partitions");
+        for (
+            var delay = new RetryDelay(cluster.Time, cluster.Timeout);
+            await notes.FetchAsync(group) is not { IsPaused: true };
+            await delay.WaitAsync()
+        )
+        {
+            if (delay.IsOver)
+                throw new AdminException(
+                    $"Group {group} is held, but a member still has partitions. "
+                        + "Stop the one that hangs, or wait for its max.poll.interval.ms: "
+                        + Excerpt.OfNames([
+                            .. (await groups.DescribeAsync(group))
+                                .Members.Where(member => member.Partitions?.Count > 0)
+                                .Select(member => $"{member}"),
+                        ])
+                );
+        }
+    }
+}

@@ -1,0 +1,54 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Groups;
+
+/// <summary>Asks coordinators what they remember about groups. Those of Apache Kafka remember nothing, so their notes are null.</summary>
+public sealed class NotesClient(Cluster cluster)
+{
+    public async Task<GroupNotes?> FetchAsync(string group)
+    {
+        var (error, notes) = await cluster.Coordinators.CallAsync(group, async coordinator =>
+            (await AskAsync(coordinator, [group]))[group]
+        );
+        if (error != ErrorCode.GroupIdNotFound)
+            error.ThrowIfError($"Group {group}");
+        return notes;
+    }
+
+    /// <summary>In the order of the groups, with one request to each coordinator.</summary>
+    public async Task<List<GroupNotes?>> OfAsync(IReadOnlyList<GroupDescription> groups)
+    {
+        var (found, notes) = (
+            await cluster.Coordinators.TryForEachAsync(groups.Select(group => group.Group), AskAsync),
+            new List<GroupNotes?>()
+        );
+        foreach (var group in groups)
+        {
+            var isKnown = found.TryGetValue(group.Group, out var answer) && answer.Error == ErrorCode.None;
+            notes.Add(isKnown || group.CopiedOffsets is not null ? answer.Notes : await FetchAsync(group.Group));
+        }
+
+        return notes;
+    }
+
+    private static async Task<Dictionary<string, (ErrorCode Error, GroupNotes? Notes)>> AskAsync(
+        BrokerConnection coordinator,
+        List<string> groups
+    )
+    {
+        using var response = await coordinator.SendAsync(
+            new OffsetFetchRequest
+            {
+                Topics = [],
+                Groups = groups.ConvertAll(group => new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = group, Topics = [] }),
+                WantsNotes = true,
+            }
+        );
+        return response.Body.Groups.ToDictionary(
+            group => group.GroupId,
+            group => (group.ErrorCode, VersionPrefix.Decode<GroupNotes>(group.Notes.ToArray())),
+            StringComparer.Ordinal
+        );
+    }
+}

@@ -1,0 +1,228 @@
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Exchanges;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Admin.Positions;
+
+/// <summary>
+/// Spreads the backlog of a group over a wider topic. The group is held meanwhile, so newer records of a key do not overtake. An exchange
+/// copies the records, and its <c>exchange.source</c> is the only state: any client can go on after any step. Throws
+/// <see cref="AdminException"/>.
+/// </summary>
+public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
+{
+    /// <summary>The copies are not compressed.</summary>
+    private const int MessageBytesMax = 64 << 20;
+
+    private const int TopicNameLengthMax = 249;
+    private const string CopierSuffix = ".copier";
+
+    private readonly ExchangeClient _exchanges = new(admin);
+
+    /// <summary>The wider topic, and the group of the consumers that drain it.</summary>
+    public string Target { get; } = topic + SuffixOf(group);
+
+    private string ExchangeName => Target + CopierSuffix;
+
+    /// <summary>The topic for whose fan-out the group is held; null for none.</summary>
+    public static async Task<string?> FindTopicAsync(AdminClient admin, string group)
+    {
+        var suffix = SuffixOf(group) + CopierSuffix;
+        return (await admin.Cluster.DescribeAsync(null))
+            .Topics.Keys.FirstOrDefault(name => name.EndsWith(suffix, StringComparison.Ordinal))
+            ?[..^suffix.Length];
+    }
+
+    /// <summary>The exchange of a fan-out that has begun; null without one.</summary>
+    public async Task<ExchangeInfo?> FindAsync() =>
+        await _exchanges.FindAsync([ExchangeName]) switch
+        {
+            [] => null,
+            [{ Bindings: [var bound] } exchange]
+                when (exchange.Source?.Topic, exchange.Source?.Ranges.Count, bound) == (topic, exchange.Topic.Partitions.Count, Target) =>
+                exchange,
+            _ => throw new AdminException($"Exchange {ExchangeName} does not copy {topic} to {Target}. Delete it first."),
+        };
+
+    /// <summary>What a fan-out would move now: up to the last stable offsets, and all of a partition without a commit.</summary>
+    public async Task<ExchangeSource> PlanAsync(bool isStable = false)
+    {
+        await admin.Holds.RequireLogClusterAsync(group);
+        if (ExchangeName.Length > TopicNameLengthMax)
+            throw new AdminException("The names of the group and the topic are too long for the name of one topic.");
+        if (await FindTopicAsync(admin, group) is { } other)
+            throw new AdminException($"Group {group} is held for a fan-out of {other}, which has to end first.");
+        var (description, metadata) = (await admin.Groups.DescribeAsync(group), await admin.Cluster.DescribeAsync([topic, Target]));
+        var (logs, committed) = (
+            await admin.Records.OpenAsync(metadata.Require(topic).Ids),
+            await admin.Commits.FetchAsync(group, isStable)
+        );
+        if (description.IsQueue)
+            throw new AdminException($"{group} is a share group, which needs no fan-out: start more workers.");
+        if (!committed.Keys.Any(id => id.Topic == topic))
+            throw new AdminException($"Group {group} has no committed offset for {topic}.");
+        if (
+            metadata.Topics.TryGetValue(Target, out var old)
+            && (await admin.Offsets.FindAsync(old.Ids, OffsetClient.Latest)).Values.Any(end => end.Offset > 0)
+        )
+            throw new AdminException($"Topic {Target} is left from an earlier fan-out. Delete it first.");
+        var ranges =
+            from end in logs.Ends
+            let start = Math.Max(logs.Positions[end.Key], committed.GetValueOrDefault(end.Key).Offset)
+            select (start, Math.Max(start, end.Value));
+        return new(topic, [.. ranges]);
+    }
+
+    /// <summary>Creates the target, holds the group, and makes the cluster copy.</summary>
+    public async Task<ExchangeInfo> BeginAsync(int partitionCount)
+    {
+        var metadata = await admin.Cluster.DescribeAsync([topic, Target]);
+        var replicas = (short)metadata.Require(topic).Partitions.Min(partition => partition.Replicas.Count);
+        var durability = (await admin.Configs.ReadTopicsAsync([topic], "min.insync.replicas", "flush.policy"))
+            .Select(setting => KeyValuePair.Create(setting.Key, setting.Value))
+            .ToList();
+        // The records keep their timestamps, which must neither be refused nor expire.
+        KeyValuePair<string, string>[] keeping =
+        [
+            new("cleanup.policy", "delete"),
+            new("retention.ms", "-1"),
+            new("retention.bytes", "-1"),
+            new("max.message.bytes", $"{MessageBytesMax}"),
+            new("message.timestamp.type", "CreateTime"),
+            new("message.timestamp.before.max.ms", $"{long.MaxValue}"),
+            new("message.timestamp.after.max.ms", $"{long.MaxValue}"),
+        ];
+        if (!metadata.Topics.TryGetValue(Target, out var empty))
+            await admin.Topics.CreateAsync(Target, partitionCount, replicas, [.. durability, .. keeping]);
+        else if (
+            empty.Partitions.Count != partitionCount
+            || await admin.Configs.ReadAsync(ResourceName.Topic(Target), "retention.ms") != "-1"
+        )
+            throw new AdminException($"Topic {Target} exists with other settings. Stop its consumers, and delete it first.");
+        await admin.Holds.HoldAsync(group);
+        // Otherwise consumers with auto.offset.reset=latest would skip the backlog.
+        await admin.Holds.RequireChangeableAsync(Target);
+        await OnceKnownAsync(() =>
+            admin.Commits.CommitAsync(
+                Target,
+                Enumerable.Range(0, partitionCount).ToDictionary(index => new TopicPartition(Target, index), _ => 0L)
+            )
+        );
+        var source = await PlanAsync(isStable: true);
+        // Each partition gets a commit, so that any later move of the group shows.
+        await MoveGroupAsync(source, range => range.From);
+        await admin.Topics.CreateAsync(
+            ExchangeName,
+            source.Ranges.Count,
+            replicas,
+            [
+                .. durability,
+                new(ExchangeClient.TypeKey, "fanout"),
+                new(ExchangeClient.BindingsKey, Target),
+                new(ExchangeSource.Key, $"{source}"),
+                new("retention.ms", "60000"),
+                new("segment.bytes", $"{2 * MessageBytesMax}"),
+            ]
+        );
+        await OnceKnownAsync(() => _exchanges.RequireAsync(ExchangeName));
+        return await _exchanges.RequireAsync(ExchangeName);
+    }
+
+    /// <summary>Throws if the group has moved or a topic was replaced, because a hand-back would then skip or repeat records.</summary>
+    public async Task<FanOutProgress> MeasureAsync(ExchangeInfo exchange)
+    {
+        // In this order: once nothing is left to copy, the end offsets are final.
+        var reports = (await _exchanges.ReportAsync(exchange)).Values;
+        var metadata = await admin.Cluster.DescribeAsync([topic, Target]);
+        var ends = await admin.Offsets.FindAsync(metadata.Require(Target).Ids, OffsetClient.Latest);
+        var (drained, places) = (
+            await admin.Commits.FetchAsync(Target),
+            (await FindCommitsAsync(exchange.Source!)).Zip(exchange.Source!.Ranges).ToList()
+        );
+        var progress = new FanOutProgress(
+            reports.Sum(report => report.SourceLeft + report.Undelivered),
+            reports.Sum(report => report.SourceCopied - report.Undelivered),
+            ends.Sum(end => Math.Min(end.Value.Offset, drained.GetValueOrDefault(end.Key).Offset)),
+            reports.Sum(report => report.SourceLost),
+            reports.SelectMany(report => report.Obstacles).FirstOrDefault()
+        );
+        if (reports.Any(report => !report.SourceId.IsZero && report.SourceId != metadata.Require(topic).Id))
+            throw Broken($"Topic {topic} was replaced");
+        if (progress is { Uncopied: 0, Obstacle: null } && ends.Values.Sum(end => end.Offset) != progress.Copied)
+            throw Broken($"Topic {Target} was replaced or written to");
+        var isHandedBack = progress.IsDone && places.TrueForAll(place => place.First >= place.Second.To);
+        return isHandedBack || places.TrueForAll(place => place.First == place.Second.From)
+            ? progress
+            : throw Broken($"Group {group} was reset or went on reading");
+
+        static AdminException Broken(string fact) => new($"{fact} since the fan-out began.", AdminFault.FanOutBroken);
+    }
+
+    /// <summary>
+    /// Moves the group past its backlog, and ends the fan-out. Call it when <see cref="MeasureAsync"/> says that it is done.
+    /// </summary>
+    public async Task HandBackAsync(ExchangeInfo exchange)
+    {
+        await MoveGroupAsync(exchange.Source!, range => range.To);
+        await EndAsync(exchange);
+    }
+
+    /// <summary>Releases the group where it is, and stops copying. The target stays, because its consumers may still run.</summary>
+    public async Task EndAsync(ExchangeInfo exchange)
+    {
+        await admin.Holds.ReleaseAsync(group);
+        (await admin.Topics.DeleteAsync([exchange.Topic]))[0].ErrorCode.ThrowIfError($"Topic {ExchangeName}");
+    }
+
+    /// <summary>One for each range; -1 without a commit.</summary>
+    private async Task<List<long>> FindCommitsAsync(ExchangeSource source)
+    {
+        var committed = await admin.Commits.FetchAsync(group);
+        return [.. source.Ranges.Select((_, index) => committed.TryGetValue(new(topic, index), out var own) ? own.Offset : -1)];
+    }
+
+    /// <summary>Only forwards.</summary>
+    private async Task MoveGroupAsync(ExchangeSource source, Func<(long From, long To), long> offsetOf)
+    {
+        var commits = await FindCommitsAsync(source);
+        var moves = source
+            .Ranges.Select(offsetOf)
+            .Index()
+            .Where(one => commits[one.Index] < one.Item)
+            .ToDictionary(one => new TopicPartition(topic, one.Index), one => one.Item);
+        if (moves.Count > 0)
+            await admin.Holds.RequireChangeableAsync(group);
+        await admin.Commits.CommitAsync(group, moves);
+    }
+
+    private static string SuffixOf(string group) => $".backlog.{string.Concat(group.Select(InTopicName))}";
+
+    private static string InTopicName(char letter) =>
+        char.IsAsciiLetterOrDigit(letter) || letter is '.' or '-' or '_' ? $"{letter}" : $"_{(int)letter:x}";
+
+    /// <summary>Brokers learn of a new topic a moment after its creation.</summary>
+    private async Task OnceKnownAsync(Func<Task> call)
+    {
+        for (var delay = new RetryDelay(admin.Cluster.Time, admin.Cluster.Timeout); ; await delay.WaitAsync())
+        {
+            try
+            {
+                await call();
+                return;
+            }
+            catch (AdminException e) when (e.Error == ErrorCode.UnknownTopicOrPartition && !delay.IsOver)
+            {
+                // Try again.
+            }
+        }
+    }
+}
+
+/// <summary>How far a fan-out is, in offsets.</summary>
+/// <param name="Lost">Retention deleted them before they were copied.</param>
+/// <param name="Obstacle">Why the copying waits; null if it does not.</param>
+public sealed record FanOutProgress(long Uncopied, long Copied, long Drained, long Lost, string? Obstacle)
+{
+    public bool IsDone => this is { Uncopied: 0, Obstacle: null } && Drained == Copied;
+}

@@ -1,0 +1,41 @@
+using System.Text;
+
+namespace LogCluster.Admin.Search;
+
+/// <summary>Estimates the most frequent keys from the newest records.</summary>
+public static class HeavyKeys
+{
+    private const int SampledRecordsMax = 20_000;
+    private const int KeysMax = 10;
+
+    /// <summary>Heaviest first. Records without a key count in the shares, but are not listed.</summary>
+    /// <param name="recordCounts">How many of the last records of each partition the estimate is about.</param>
+    public static async Task<List<HeavyKey>> FindAsync(
+        AdminClient admin,
+        IReadOnlyDictionary<TopicPartition, long> recordCounts,
+        CancellationToken cancellation
+    )
+    {
+        var fetcher = await admin.Records.OpenAsync([.. recordCounts.Keys], isCommittedOnly: false);
+        var sampled = Math.Min(1, (double)SampledRecordsMax / Math.Max(1, recordCounts.Values.Sum()));
+        foreach (var (id, count) in recordCounts)
+            fetcher.Positions[id] = Math.Max(fetcher.Positions[id], fetcher.Ends[id] - (long)Math.Ceiling(count * sampled));
+        // Latin-1 keeps any bytes apart.
+        var counts = await fetcher
+            .ReadAsync(cancellation)
+            .CountBy(record => (record.Partition, Text: record.Key is null ? null : Encoding.Latin1.GetString(record.Key)))
+            .ToListAsync(cancellation);
+        double total = counts.Sum(count => count.Value);
+        return
+        [
+            .. counts
+                .Where(count => count.Key.Text is not null)
+                .OrderByDescending(count => count.Value)
+                .Take(KeysMax)
+                .Select(count => new HeavyKey(count.Key.Partition, Encoding.Latin1.GetBytes(count.Key.Text!), count.Value / total)),
+        ];
+    }
+}
+
+/// <summary>A key and its share of the records, from 0 to 1.</summary>
+public sealed record HeavyKey(TopicPartition Partition, byte[] Key, double Share);

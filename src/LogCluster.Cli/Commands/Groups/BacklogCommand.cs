@@ -1,0 +1,109 @@
+using System.CommandLine;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Exchanges;
+using LogCluster.Admin.Positions;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Groups;
+
+/// <summary><c>logctl backlog fan-out</c>: begins a fan-out or goes on with it, follows it, and hands the group back.</summary>
+internal static class BacklogCommand
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        const string Example = "logctl backlog fan-out billing orders --partitions 30";
+        var (name, execute) = (GroupArgument.One(), ExecuteOption.Create());
+        var topic = new Argument<string>("topic") { Description = "The topic with the backlog." };
+        var partitions = new Option<int>("--partitions") { Description = "How many consumers will drain the backlog.", HelpName = "N" };
+        var cancel = new Option<bool>("--cancel")
+        {
+            Description = "Ends a fan-out. The group then reads its whole backlog, also the part that was drained.",
+        };
+        var fanOut = new LogctlCommand(
+            "fan-out",
+            "Holds a group, copies its unread records into a wider topic, waits until more consumers have drained that, "
+                + "and releases the group past them.",
+            Example,
+            $"{Example} --execute"
+        )
+        {
+            name,
+            topic,
+            partitions,
+            cancel,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var work = new BacklogFanOut(context.Admin, context.Get(name), context.Get(topic));
+            var running = await work.FindAsync();
+            if (running is null && context.Get(cancel))
+                throw new LogctlException(
+                    $"No fan-out of {context.Get(name)} in {context.Get(topic)} has begun. If the group is held: logctl groups release"
+                );
+            if (running is null && context.Get(partitions) < 1)
+                throw new WrongCommandLineException("--partitions is required, with the number of consumers that will drain the backlog.");
+            var source = running?.Source ?? await work.PlanAsync();
+            if (running is null && source.Count == 0)
+                throw new LogctlException($"Group {context.Get(name)} has no backlog in {source.Topic}.");
+            using (var rows = context.Rows("group", "topic", "records", "target", "action"))
+                rows.Write(
+                    context.Get(name),
+                    source.Topic,
+                    source.Count,
+                    work.Target,
+                    ExecuteOption.Action(
+                        context,
+                        execute,
+                        context.Get(cancel) ? "cancel"
+                            : running is null ? "hold and fan out"
+                            : "go on"
+                    )
+                );
+            if (context.Get(cancel))
+                Say($"The group stays where it is, so it also reads the records that {work.Target} has drained.");
+            ExecuteOption.Remind(context, execute);
+            if (!context.Get(execute))
+                return;
+            await (
+                context.Get(cancel)
+                    ? work.EndAsync(running!)
+                    : FollowAsync(context, work, running ?? await work.BeginAsync(context.Get(partitions)))
+            );
+            Say(
+                $"Group {context.Get(name)} reads {source.Topic} again. Stop the other consumers, then run: "
+                    + $"logctl topics delete {work.Target} --execute"
+            );
+        });
+        return new("backlog", "Helps a group out of a backlog.", Example) { fanOut };
+    }
+
+    private static async Task FollowAsync(CommandContext context, BacklogFanOut work, ExchangeInfo exchange)
+    {
+        Say(
+            $"Start consumers of the topic {work.Target} with group.id={work.Target}. "
+                + "After an interruption the group stays held, and the same command goes on."
+        );
+        for (FanOutProgress? shown = null; shown is not { IsDone: true }; await Task.Delay(PollInterval, context.Cancellation))
+        {
+            var now = await WaitOption.RetryAsync(
+                new(context.Cluster.Time, 10 * context.Cluster.Timeout),
+                () => work.MeasureAsync(exchange),
+                fault => fault is not (UnusableTopicException or { Fault: AdminFault.FanOutBroken }) && !fault.Error.IsDenial()
+            );
+            if (now != shown)
+                Say(
+                    $"{now.Uncopied} to copy, {now.Copied} copied, {now.Drained} "
+                        + $"drained{(now.Lost > 0 ? $", {now.Lost} LOST to retention" : "")}"
+                        + (now.Obstacle is null ? "" : $"; {now.Obstacle}")
+                );
+            shown = now;
+        }
+
+        await work.HandBackAsync(exchange);
+    }
+
+    private static void Say(string line) => CommandContext.Errors.WriteLine(line);
+}

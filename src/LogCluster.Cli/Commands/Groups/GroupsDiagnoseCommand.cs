@@ -1,0 +1,109 @@
+using System.CommandLine;
+using LogCluster.Admin.Diagnosis;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Core.Diagnosis;
+
+namespace LogCluster.Cli.Commands.Groups;
+
+/// <summary><c>logctl groups diagnose</c>: a verdict for each group, worst first, and the partitions behind it.</summary>
+internal static class GroupsDiagnoseCommand
+{
+    private const int EvidenceRowsMax = 10;
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var names = GroupArgument.Many();
+        var partitions = new Option<bool>("--partitions") { Description = "One row for each partition, with its own verdict." };
+        var observe = new Option<string?>("--observe")
+        {
+            Description =
+                "On Apache Kafka: watches all groups this long, at least four commit intervals. Default: "
+                + "only those that are behind, up to 2m.",
+            HelpName = "DURATION",
+        };
+        return new LogctlCommand(
+            "diagnose",
+            "Says how groups are doing, why, and what to try next.",
+            "logctl groups diagnose",
+            "logctl groups diagnose billing --partitions -o json"
+        )
+        {
+            names,
+            partitions,
+            observe,
+        }.WithAction(common, async context =>
+        {
+            TimeSpan? observation = context.Get(observe) is { } text
+                ? TimeText.TryParseDuration(text)
+                    ?? throw new WrongCommandLineException($"--observe {text}: use a duration such as 30s or 5m.")
+                : null;
+            var groups = await context.Admin.Groups.DescribeManyAsync(context.Get(names), context.Cancellation);
+            var diagnosed = await new GroupDiagnosis(context.Admin, context.Cancellation).RunAsync(groups, observation);
+            if (context.Get(partitions))
+                ShowEvidence(context, diagnosed, int.MaxValue);
+            else if (context.Format == OutputFormat.Table && diagnosed.Count > 0)
+                diagnosed.ForEach(group => Tell(context, group, withEvidence: group.Verdict.IsProblem || context.Get(names).Length > 0));
+            else
+                ShowVerdicts(context, diagnosed);
+        });
+    }
+
+    private static void Tell(CommandContext context, DiagnosedGroup group, bool withEvidence)
+    {
+        var text = VerdictText.Of(group);
+        context.Output.WriteLine(Terminal.Escape(withEvidence ? text.Sentence : $"{text}"));
+        if (!withEvidence)
+            return;
+        ShowEvidence(context, [group], EvidenceRowsMax);
+        context.Output.WriteLine(text.Next is null ? "" : $"Next: {Terminal.Escape(text.Next)}\n");
+    }
+
+    private static void ShowVerdicts(CommandContext context, List<DiagnosedGroup> groups)
+    {
+        using var rows = context.List("No groups.", "group", "verdict", "problem", "sentence", "next");
+        foreach (var (verdict, text) in groups.Select(group => (group.Verdict, VerdictText.Of(group))))
+            rows.Write(verdict.Sample.Group, $"{verdict.Condition}", verdict.IsProblem, text.Sentence, text.Next);
+    }
+
+    private static void ShowEvidence(CommandContext context, List<DiagnosedGroup> groups, int rowsMax)
+    {
+        using var rows = context.Rows(
+            "group",
+            "topic",
+            "partition",
+            "verdict",
+            "committed",
+            "end",
+            "lag",
+            "lagSeconds|behind",
+            "stillSeconds|still",
+            "readPerSecond|read/s",
+            "writtenPerSecond|written/s",
+            "client"
+        );
+        foreach (var (group, _, partitions) in groups.Select(group => group.Verdict))
+        {
+            foreach (var one in partitions.Take(rowsMax))
+            {
+                var lag = one.Sample.Lag;
+                rows.Write(
+                    group.Group,
+                    lag.Partition.Topic,
+                    lag.Partition.Partition,
+                    Shown.BadIf(one.Condition > Condition.Held, $"{one.Condition}"),
+                    lag.Committed,
+                    lag.EndOffset,
+                    lag.Records,
+                    Shown.Seconds(lag.LagSeconds),
+                    Shown.Seconds((group.AtMs - one.StillSinceMs) / 1000.0),
+                    Rate(one.ReadPerSecond),
+                    Rate(one.WrittenPerSecond),
+                    one.Member?.Client
+                );
+            }
+        }
+
+        static Shown Rate(double? rate) => new(rate, $"{rate:0.#}");
+    }
+}

@@ -1,0 +1,90 @@
+using System.CommandLine;
+using LogCluster.Admin.Positions;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Commands.Messages;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Groups;
+
+/// <summary><c>logctl offsets peek</c>: the group does not notice it.</summary>
+internal static class OffsetsPeekCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var (name, topics, print) = (GroupArgument.One(), TopicSelection.Option(), new PrintOptions(RecordFormat.Table));
+        var count = CountOption.Create("N records of each partition.", 1);
+        var command = new LogctlCommand(
+            "peek",
+            "Prints the records that a group reads next. To pass one: logctl offsets skip.",
+            "logctl offsets peek billing",
+            "logctl offsets peek billing --topic orders:0 --count 5 --hex"
+        )
+        {
+            name,
+            topics,
+            count,
+        };
+        print.AddTo(command);
+        return command.WithAction(common, async context =>
+        {
+            print.CheckFormat(context);
+            var selected = await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(topics) ?? []));
+            var position = new GroupPosition(context.Admin, context.Get(name), context.Cancellation);
+            using var printer = print.CreatePrinter(context);
+            await ConsumeCommand.PrintAsync(
+                position.PeekAsync(id => selected.Count == 0 || selected.Contains(id), context.Get(count)),
+                printer,
+                long.MaxValue
+            );
+        });
+    }
+}
+
+/// <summary><c>logctl offsets skip</c></summary>
+internal static class OffsetsSkipCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var (name, execute) = (GroupArgument.One(), ExecuteOption.Create());
+        var partition = new Argument<string>("partition") { Description = "TOPIC:PARTITION" };
+        var deadLetters = new Option<string?>("--dead-letter")
+        {
+            Description = "Copies the record to this topic first, for logctl deadletters.",
+            HelpName = "TOPIC",
+        };
+        return new LogctlCommand(
+            "skip",
+            "Moves a group that is stopped or held past its next record.",
+            "logctl offsets skip billing orders:0",
+            "logctl offsets skip billing orders:0 --dead-letter dlq.orders --execute"
+        )
+        {
+            name,
+            partition,
+            deadLetters,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            if ((await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse([context.Get(partition)]))).ToList() is not [var id])
+                throw new WrongCommandLineException($"{context.Get(partition)}: name one partition, such as orders:0.");
+            var group = (await context.Admin.Groups.DescribeAsync(context.Get(name))).Group;
+            var target = context.Get(deadLetters) is { } topic ? (await context.Cluster.DescribeAsync([topic])).Require(topic) : null;
+            await OffsetPlan.CheckGroupAsync(context, execute, group);
+            var position = new GroupPosition(context.Admin, group, context.Cancellation);
+            var record = await position.FindNextAsync(id);
+            if (context.Get(execute))
+                await position.SkipAsync(record, target);
+            using (var rows = context.Rows("group", "record", "key", "value", "action"))
+                rows.Write(
+                    group,
+                    record.Address,
+                    Shorten(record.Key),
+                    Shorten(record.Value),
+                    ExecuteOption.Action(context, execute, target is null ? "skip" : $"skip into {target.Name}")
+                );
+            ExecuteOption.Remind(context, execute);
+        });
+
+        static string? Shorten(byte[]? bytes) => RecordPrinter.Text(bytes) is { } text ? Excerpt.Of(text) : null;
+    }
+}

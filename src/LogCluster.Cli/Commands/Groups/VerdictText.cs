@@ -1,0 +1,107 @@
+using System.Text;
+using LogCluster.Admin.Diagnosis;
+using LogCluster.Admin.Search;
+using LogCluster.Cli.Output;
+using LogCluster.Core.Diagnosis;
+
+namespace LogCluster.Cli.Commands.Groups;
+
+/// <summary>The verdict on a group in one sentence, and the command to try next, if there is one.</summary>
+internal sealed record VerdictText(string Sentence, string? Next)
+{
+    public static VerdictText Of(DiagnosedGroup diagnosed)
+    {
+        var (verdict, group) = (diagnosed.Verdict, diagnosed.Verdict.Sample);
+        var (name, unread) = (
+            Terminal.Quote(group.Group),
+            Records(PartitionLag.TotalOf(group.Partitions.Select(partition => partition.Lag)))
+        );
+        var (members, since) = ($"groups describe {name} --members", Shown.Duration((group.AtMs - verdict.SinceMs) / 1000.0));
+        var (rest, next) = verdict.Condition switch
+        {
+            Condition.Stopped => ($"has no members, and {unread} unread", null),
+            Condition.Healthy => ("is healthy", null),
+            Condition.IdleMembers => (
+                "has more members than it can use: "
+                    + $"{group.Members.Count(member => member.Partitions.Count == 0)} of {group.Members.Count} got no partition",
+                members
+            ),
+            Condition.Held => ($"is held, with {unread} unread", $"groups release {name}"),
+            Condition.NoMembers => ($"has no members while its lag grows, now to {unread}", $"offsets history {name}"),
+            Condition.Rebalancing when verdict.JoinCount > 0 => (
+                $"rebalances in a loop: client {verdict.Culprit} has joined {verdict.JoinCount} times or more in {since}",
+                $"{members} --watch"
+            ),
+            Condition.Rebalancing => (
+                $"has been rebalancing for {since}{(verdict.Culprit is "" ? "" : $", and waits for {verdict.Culprit}")}",
+                members
+            ),
+            _ => OfPartitions(diagnosed, [.. verdict.Partitions.Where(partition => partition.Condition == verdict.Condition)], name),
+        };
+        return new($"{group.Group} {rest}.", next is null ? null : $"logctl {next}");
+    }
+
+    public override string ToString() => Next is null ? Sentence : $"{Sentence} Next: {Next}";
+
+    private static (string Predicate, string? Next) OfPartitions(DiagnosedGroup diagnosed, List<PartitionVerdict> all, string name)
+    {
+        var (verdict, worst, lag) = (diagnosed.Verdict, all[0], all[0].Sample.Lag);
+        var (topic, place) = (lag.Partition.Topic, $"{lag.Partition}{(all.Count > 1 ? $" (and {all.Count - 1} more)" : "")}");
+        var (selected, unread) = ($"{name} --topic {topic}:{lag.Partition.Partition}", Records(all.Sum(one => one.Sample.Lag.Records)));
+        var since = worst.StillSinceMs is { } stillMs
+            ? $"since {TimeText.ToIso(stillMs)} ({Shown.Duration((verdict.Sample.AtMs - stillMs) / 1000.0)})"
+            : "";
+        var rates =
+            $"it reads {all.Sum(one => one.ReadPerSecond):0.#} records a second while {all.Sum(one => one.WrittenPerSecond):0.#} "
+            + $"arrive, and is {unread} behind";
+        var (secondsLeft, watch) = (all.Max(one => one.SecondsLeft) ?? 0, $"offsets lag {name} --total --watch");
+        var canGrow = worst.Sample.WaitingCount is not null || verdict.Sample.Members.Count < verdict.Partitions.Count;
+        return verdict.Condition switch
+        {
+            Condition.Waiting => ($"waits on purpose for the delay of {unread} in {place}", null),
+            Condition.Behind => ($"is {unread} behind in {place}, and it is too early to say why", watch),
+            Condition.CatchingUp => (
+                $"is catching up until {TimeText.ToIso(verdict.Sample.AtMs + (long)(secondsLeft * 1000))} "
+                    + $"({Shown.Duration(secondsLeft)}): {rates}",
+                watch
+            ),
+            Condition.OpenTransaction => (
+                $"waits in {place} for the open transaction of {diagnosed.Transaction?.TransactionalId ?? "a producer"} {since}",
+                diagnosed.Transaction?.TransactionalId is { } id ? $"txn describe {Terminal.Quote(id)}" : "txn list"
+            ),
+            Condition.TooSlow when canGrow => ($"is too slow, and could use more members: {rates}", watch),
+            Condition.TooSlow => ($"is too slow: {rates}", $"backlog fan-out {name} {topic} --partitions {verdict.Partitions.Count * 10}"),
+            Condition.Skewed => ($"is skewed onto {place}{OfKey(diagnosed.HeaviestKey)}: {rates}", $"topics analyze {topic} --by key"),
+            Condition.Stuck => (
+                $"is stuck at offset {lag.FirstUnreadOffset} of {place} "
+                    + $"{since}{(worst.Member is { } member ? $", in member {member.Id} ({member.Client})" : "")}",
+                $"offsets peek {selected}"
+            ),
+            Condition.Crashing => (
+                $"crashes at offset {lag.FirstUnreadOffset} of {place}, or soon after it: "
+                    + $"{(verdict.JoinCount > 0 ? verdict.Culprit : "a client")} keeps joining, without progress {since}",
+                $"offsets peek {selected}"
+            ),
+            Condition.Expiring => (
+                $"is about to lose records in {place}: retention is close to offset {lag.FirstUnreadOffset}",
+                $"config alter topic/{topic} --set retention.ms=-1 --set retention.bytes=-1"
+            ),
+            Condition.BeyondEnd => (
+                $"has committed offset {lag.Committed} in {place}, beyond its end at {lag.EndOffset}",
+                $"offsets reset {selected} --to latest"
+            ),
+            Condition.LostRecords => (
+                $"has lost up to {Records(all.Sum(one => one.LostCount))} in {place}, which were deleted before it committed them",
+                lag.Committed < worst.Sample.LogStartOffset ? $"offsets reset {selected} --to earliest" : $"offsets history {name}"
+            ),
+            _ => ($"cannot be judged: no leader of {place} responds", "health"),
+        };
+    }
+
+    private static string OfKey(HeavyKey? key) =>
+        key is { Share: >= 0.1 }
+            ? $", where the key {Excerpt.Of(Encoding.UTF8.GetString(key.Key))} has {key.Share * 100:0} % of the records"
+            : "";
+
+    private static string Records(long? count) => $"{count as object ?? "some"} record{(count == 1 ? "" : "s")}";
+}

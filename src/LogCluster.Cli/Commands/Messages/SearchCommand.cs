@@ -1,0 +1,129 @@
+using System.CommandLine;
+using System.Text;
+using LogCluster.Admin.Search;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Messages;
+
+/// <summary><c>logctl search</c>: prints the records that meet all conditions, and says how much it has read.</summary>
+internal sealed class SearchCommand
+{
+    private readonly Argument<string> _topic = new("topic") { Description = "The topic to search." };
+    private readonly Option<string?> _key = new("--key", "-k")
+    {
+        Description = "The whole key. Reads only the partitions in which Java and librdkafka put it.",
+        HelpName = "TEXT",
+    };
+    private readonly Option<string?> _id = new("--id")
+    {
+        Description = "The message id, in x-message-id or the header of a common framework.",
+        HelpName = "ID",
+    };
+    private readonly Option<string?> _text = new("--text")
+    {
+        Description = "A part of the key, the value or a header, in the same case.",
+        HelpName = "TEXT",
+    };
+    private readonly Option<string[]> _headers = NamedValues.Option("--header", "A header with this value; repeatable.");
+    private readonly Option<string[]> _fields = NamedValues.Option(
+        "--json",
+        "A field of a value in JSON, such as customer.id=42; repeatable."
+    );
+    private readonly Option<bool> _everywhere = new("--all-partitions")
+    {
+        Description = "Looks for a --key everywhere, as after partitions were added.",
+    };
+    private readonly Option<int> _count = CountOption.Create("Stops after N matches.", 100);
+    private readonly PrintOptions _print = new(RecordFormat.Table);
+
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var search = new SearchCommand();
+        var command = new LogctlCommand(
+            "search",
+            "Finds records by key, header, message id, text or JSON field.",
+            "logctl search orders --key customer-42",
+            "logctl search orders --json items.sku=A7 --from 2h --to 1h",
+            "logctl search orders --text timeout --count 5 --hex"
+        )
+        {
+            search._topic,
+            search._key,
+            search._id,
+            search._text,
+            search._headers,
+            search._fields,
+            search._everywhere,
+            search._count,
+        };
+        var range = new RangeOptions(command);
+        search._print.AddTo(command);
+        return command.WithAction(common, context => search.RunAsync(context, range));
+    }
+
+    private async Task<int> RunAsync(CommandContext context, RangeOptions range)
+    {
+        var (filter, (only, from, to), name) = (FilterOf(context), range.Read(context), context.Get(_topic));
+        _print.CheckFormat(context);
+        var topic = (await context.Cluster.DescribeAsync([name])).Require(name);
+        var partitions =
+            filter.Key is null || only is not null || context.Get(_everywhere)
+                ? [.. await TopicSelection.ResolveAsync(context.Admin, [(name, only is { } index ? [index] : null)])]
+                : RecordSearch.PartitionsOf(topic, filter.Key);
+        var search = await RecordSearch.OpenAsync(
+            context.Admin,
+            await context.Cluster.Leaders.WithoutLostAsync(partitions),
+            filter,
+            from,
+            to
+        );
+        var matchCount = await PrintAsync(context, search);
+        var rest = search.LeftCount switch
+        {
+            > 0 and var left => $" {left} were not read{(context.Cancellation.IsCancellationRequested ? "" : "; raise --count for more")}.",
+            _ when only is null && partitions.Count < topic.Partitions.Count => " With another partitioner, use --all-partitions.",
+            _ => "",
+        };
+        await CommandContext.Errors.WriteLineAsync(
+            $"Found {matchCount} among {search.ReadCount} records of {Excerpt.OfNames([.. search.Partitions.Select(id => $"{id}")])}.{rest}"
+        );
+        return context.Cancellation.IsCancellationRequested ? ExitCode.Failed : ExitCode.Done;
+    }
+
+    private async Task<int> PrintAsync(CommandContext context, RecordSearch search)
+    {
+        using var printer = _print.CreatePrinter(context);
+        using var progress = Progress.Start("records read", search.LeftCount);
+        var count = 0;
+        try
+        {
+            await foreach (var record in search.FindAsync(() => progress.Add(1), context.Cancellation).Take(context.Get(_count)))
+            {
+                printer.Print(record);
+                printer.Flush();
+                count++;
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // Ctrl-C shows the matches so far.
+        }
+
+        return count;
+    }
+
+    private RecordFilter FilterOf(CommandContext context)
+    {
+        if (!Array.Exists<Option>([_key, _id, _text, _headers, _fields], context.IsGiven))
+            throw new WrongCommandLineException("Say what to look for: --key, --id, --header, --text or --json.");
+        return new()
+        {
+            Key = context.Get(_key) is { } key ? Encoding.UTF8.GetBytes(key) : null,
+            Text = context.Get(_text) is { } text ? Encoding.UTF8.GetBytes(text) : null,
+            Id = context.Get(_id),
+            Headers = NamedValues.Parse("--header", context.Get(_headers)),
+            Fields = NamedValues.Parse("--json", context.Get(_fields)),
+        };
+    }
+}

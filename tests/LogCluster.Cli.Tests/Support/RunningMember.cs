@@ -1,0 +1,52 @@
+using System.Diagnostics;
+using Confluent.Kafka;
+
+namespace LogCluster.Cli.Tests.Support;
+
+/// <summary>A member of librdkafka on a thread of its own, which commits automatically. Disposing throws if it has had an error.</summary>
+internal sealed class RunningMember : IAsyncDisposable
+{
+    private readonly Task _run;
+    private volatile bool _isStopping;
+
+    /// <param name="settings">Each as NAME=VALUE.</param>
+    public RunningMember(string bootstrap, string group, string topic, Action<Message<string, string>> handle, params string[] settings)
+    {
+        var config = new ConsumerConfig(
+            settings.Select(setting => setting.Split('=')).ToDictionary(pair => pair[0], pair => pair[1], StringComparer.Ordinal)
+        )
+        {
+            BootstrapServers = bootstrap,
+            GroupId = group,
+        };
+        _run = Task.Factory.StartNew(
+            () =>
+            {
+                using var consumer = new ConsumerBuilder<string, string>(config).SetLogHandler((_, _) => { }).Build();
+                consumer.Subscribe(topic);
+                while (!_isStopping)
+                {
+                    if (consumer.Consume(100) is { } read)
+                        handle(read.Message);
+                }
+
+                consumer.Close();
+            },
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default
+        );
+    }
+
+    public async Task UntilAsync(Func<bool> isReached)
+    {
+        for (var watch = Stopwatch.StartNew(); !isReached(); await Task.Delay(50))
+            Assert.True(!_run.IsCompleted && watch.Elapsed < TimeSpan.FromMinutes(5), $"the member does not get on: {_run.Exception}");
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        _isStopping = true;
+        await _run;
+    }
+}
