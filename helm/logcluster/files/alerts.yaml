@@ -55,16 +55,86 @@ groups:
           description: "A broker whose disk is full gives up its partitions; without other replicas their producers fail."
           command: "logctl cluster logdirs --topics"
 
-      # A group without members is stopped, not stuck.
       - alert: LogClusterConsumerStuck
-        expr: logcluster_group_lag_records > 0 and logcluster_group_active == 1 and changes(logcluster_group_committed_offset[5m]) == 0
-        for: 5m
+        expr: logcluster_group_verdict{verdict="Stuck"} == 1
+        for: 3m
         labels:
           severity: warning
         annotations:
-          summary: "Group {{ $labels.group }} has {{ $value }} unread records and commits nothing"
-          description: "The consumers of this group are connected, but have not committed any offset for ten minutes."
-          command: "logctl offsets lag {{ $labels.group }} --watch"
+          summary: "Group {{ $labels.group }} is stuck"
+          description: "A member has unread records, but its committed offset stands still."
+          command: "logctl groups diagnose {{ $labels.group }}"
+
+      - alert: LogClusterConsumerCrashing
+        expr: logcluster_group_verdict{verdict="Crashing"} == 1
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} crashes at one record"
+          description: "Members keep joining, and none gets past one offset."
+          command: "logctl groups diagnose {{ $labels.group }}"
+
+      - alert: LogClusterConsumerRebalancing
+        expr: logcluster_group_verdict{verdict="Rebalancing"} == 1
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} keeps rebalancing"
+          description: "One client joins again and again, or a rebalance waits for a member."
+          command: "logctl groups diagnose {{ $labels.group }}"
+
+      - alert: LogClusterConsumerTooSlow
+        expr: logcluster_group_verdict{verdict=~"TooSlow|Skewed"} == 1
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} does not catch up"
+          description: "Records arrive as fast as the group reads them, or faster."
+          command: "logctl groups diagnose {{ $labels.group }}"
+
+      - alert: LogClusterConsumerMissing
+        expr: logcluster_group_verdict{verdict="NoMembers"} == 1
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} has no members while its lag grows"
+          description: "Start its application, or delete the group if nobody needs it."
+          command: "logctl groups diagnose {{ $labels.group }}"
+
+      - alert: LogClusterConsumerBehindTransaction
+        expr: logcluster_group_verdict{verdict="OpenTransaction"} == 1
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} waits for an open transaction"
+          description: "The consumers are healthy. A producer has neither committed nor aborted."
+          command: "logctl groups diagnose {{ $labels.group }}"
+
+      - alert: LogClusterConsumerLosingRecords
+        expr: logcluster_group_verdict{verdict=~"Expiring|LostRecords|BeyondEnd"} == 1
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} misses records, or soon will"
+          description: "Retention is close to its position or has passed it, or it has committed beyond the end."
+          command: "logctl groups diagnose {{ $labels.group }}"
+
+      # Records may have old timestamps, or wait on purpose, so age alone means nothing.
+      - alert: LogClusterConsumerFarBehind
+        expr: logcluster_group_lag_seconds > 3600 and ignoring (verdict) logcluster_group_verdict{verdict=~"CatchingUp|Held"}
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind"
+          description: "The group is catching up or held, and its oldest unread record is more than an hour old."
+          command: "logctl groups diagnose {{ $labels.group }}"
 
       # The second part sees the first loss of a group, which begins a series.
       - alert: LogClusterQueueRecordsLost

@@ -1,9 +1,12 @@
 using LogCluster.Interop.Brokers;
+using LogCluster.Interop.Nodes;
 using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Groups;
 
-/// <summary>Kafka Streams with a repartition topic, a state store and standby tasks, while an instance and the node are killed.</summary>
+/// <summary>
+/// Kafka Streams with a repartition topic, a state store and standby tasks, while an instance and the node are killed, and during a hold.
+/// </summary>
 [Trait("Category", "Long")]
 public sealed class KafkaStreamsTests
 {
@@ -32,6 +35,10 @@ public sealed class KafkaStreamsTests
         await application.RunUntilAsync(WordCount.Alone);
         await node.RestartAsync(killed: true);
         application.Start(1);
+        await application.RunUntilAsync(WordCount.Shared);
+        await QuorumText.Logctl(node.Bootstrap, "groups", "hold", "word-count").RunAsync();
+        await application.WaitWithoutTasksAsync();
+        await QuorumText.Logctl(node.Bootstrap, "groups", "release", "word-count").RunAsync();
         await application.RunUntilAsync(WordCount.Shared);
         await application.CompleteAsync();
     }

@@ -107,6 +107,13 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
         await UntilAsync("progress", () => _counts.Values.Sum() >= goal, writes: true);
     }
 
+    public Task WaitWithoutTasksAsync() =>
+        UntilAsync(
+            "no tasks",
+            () => _states.Values.All(state => state.StartsWith("RUNNING active=0 standby=0", StringComparison.Ordinal)),
+            writes: true
+        );
+
     /// <summary>Checks the totals. Then one instance fails, which must stop all of them.</summary>
     public async Task CompleteAsync()
     {

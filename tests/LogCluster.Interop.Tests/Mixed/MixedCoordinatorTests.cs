@@ -1,6 +1,8 @@
 using System.Text.Json;
 using Confluent.Kafka;
+using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Groups;
+using LogCluster.Interop.Nodes;
 using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Mixed;
@@ -40,4 +42,23 @@ public sealed class MixedCoordinatorTests
 
     private static string Owner(JsonElement row) =>
         $"{row.GetProperty("member")} {row.GetProperty("instance")} {row.GetProperty("partitions")}";
+
+    [KafkaToolsFact]
+    [Trait("Category", "Long")]
+    public async Task Kafka_passes_over_the_record_of_a_reset_and_keeps_it_for_the_undo()
+    {
+        await using var cluster = await MixedCluster.StartAsync(NodeProgram.Kafka, NodeProgram.LogCluster, NodeProgram.LogCluster);
+        await StockClient.CreateAsync(cluster.Bootstrap, "orders");
+        using var producer = StockClient.Producer(cluster.Bootstrap);
+        await producer.ProduceAsync("orders", new() { Value = "read" });
+        await RunAsync("offsets commit billing --offset orders:0=1 --execute");
+        await cluster.CoordinateOnAsync(cluster.Nodes[1]);
+        await RunAsync("offsets reset billing --all-topics --to earliest --execute");
+        await cluster.CoordinateOnAsync(cluster.Nodes[0]);
+        Assert.EndsWith("billing,orders,0,0\n", await RunAsync("offsets list billing -o csv"), StringComparison.Ordinal);
+        await cluster.CoordinateOnAsync(cluster.Nodes[2]);
+        Assert.Contains("billing,orders,0,0,1,", await RunAsync("offsets undo billing --execute -o csv"), StringComparison.Ordinal);
+
+        Task<string> RunAsync(string typed) => QuorumText.Logctl(cluster.Bootstrap, typed.Split(' ')).OutputAsync();
+    }
 }

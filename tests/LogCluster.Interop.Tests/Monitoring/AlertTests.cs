@@ -43,7 +43,7 @@ public sealed partial class AlertTests
 
         using var stop = new CancellationTokenSource();
         var producing = ProduceAsync(cluster.Bootstrap, stop.Token);
-        using (var consumer = Consumer(cluster.Bootstrap, commits: true))
+        using (var consumer = Consumer(cluster.Bootstrap))
         {
             var consuming = ConsumeAsync(consumer, stop.Token);
             await prometheus.UntilDataAsync(await DashboardQueriesAsync());
@@ -55,12 +55,9 @@ public sealed partial class AlertTests
 
         await producing;
         using var again = new CancellationTokenSource();
-        using var stuck = Consumer(cluster.Bootstrap, commits: false);
-        Task[] running = [ProduceAsync(cluster.Bootstrap, again.Token), ConsumeAsync(stuck, again.Token), disk.GrowAsync(again.Token)];
-        await prometheus.UntilDataAsync([
-            Fired("LogClusterConsumerStuck", $"group=\"{Group}\""),
-            Fired("LogClusterDiskFullSoon", $"directory=\"{disk.Path}\""),
-        ]);
+
+        Task[] running = [ProduceAsync(cluster.Bootstrap, again.Token), disk.GrowAsync(again.Token)];
+        await prometheus.UntilDataAsync([Fired("LogClusterDiskFullSoon", $"directory=\"{disk.Path}\"")]);
         await LoseQueuedRecordAsync(cluster.Bootstrap);
         await QuorumText.Logctl(cluster.Bootstrap, "exchanges", "create", "unbound").OutputAsync();
         await QuorumText
@@ -79,7 +76,12 @@ public sealed partial class AlertTests
         certificates.Add("logcluster-gateway", expiresInDays: 10, renewsInDays: -20);
         const string OfListener = "LogClusterListenerCertificateExpiring";
         await prometheus.UntilDataAsync(
-            AlertName().Matches(rules).Select(alert => alert.Groups["name"].Value).Except([OfListener]).Select(name => Fired(name))
+            AlertName()
+                .Matches(rules)
+                .Select(alert => alert.Groups["name"].Value)
+                .Except([OfListener])
+                .Where(name => !name.StartsWith(GroupIncidentTests.AlertPrefix, StringComparison.Ordinal))
+                .Select(name => Fired(name))
         );
         // Last, because this node is an active controller, too.
         await using var expiring = await StartWithExpiringCertificateAsync(expiringPort);
@@ -196,14 +198,14 @@ public sealed partial class AlertTests
             CancellationToken.None
         );
 
-    private static IConsumer<Ignore, string> Consumer(string bootstrap, bool commits)
+    private static IConsumer<Ignore, string> Consumer(string bootstrap)
     {
         var config = new ConsumerConfig
         {
             BootstrapServers = bootstrap,
             GroupId = Group,
             AutoOffsetReset = AutoOffsetReset.Earliest,
-            EnableAutoCommit = commits,
+
             AutoCommitIntervalMs = 500,
         };
         var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).Build();
