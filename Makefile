@@ -122,7 +122,7 @@ chaos: setup-test server ## injects faults into three nodes under stock clients,
 compare: server ## makes admin, group and transaction calls to the node and to Apache Kafka, and prints the differences; needs KAFKA_HOME or ../shared/peers/kafka-4.4
 	@tests/setup/compare $(CONFIGURATION)
 
-bench: setup-test server ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if there is KAFKA_HOME or ../shared/peers/kafka-4.4; see bench/RESULTS.md
+bench: setup-test server logctl ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if there is KAFKA_HOME or ../shared/peers/kafka-4.4; see bench/RESULTS.md
 	@bench/run $(ARGS)
 
 $(CSHARPIER):

@@ -34,6 +34,7 @@ internal static class GroupSuite
 
         await ManyGroupsAsync(broker, groups);
         await OneGroupAsync(broker, members);
+        await InspectAsync(broker, Path.Combine(server, "../../logctl/logctl"), groups);
         await RestartAsync(broker, groups);
         return 0;
     }
@@ -61,6 +62,44 @@ internal static class GroupSuite
         Print($"listing {listed} groups: {lists}");
         var after = broker.Figures;
         Print($"broker: {after.CpuSeconds - before.CpuSeconds:F1} CPU s, resident memory {after.ResidentMegabytes:F0} MB");
+    }
+
+    /// <summary>Every group is behind, each at another offset.</summary>
+    private static async Task InspectAsync(LogClusterBroker broker, string logctl, int groups)
+    {
+        await TimeAsync(
+            $"produce {GroupClient.Topic} --key-separator :",
+            string.Concat(Enumerable.Range(0, 2 * groups * Partitions).Select(number => $"{number}:{number:D100}\n"))
+        );
+        foreach (var typed in new[] { "offsets lag --total", "offsets lag --total -o csv", "offsets lag", "groups diagnose" })
+            Print($"logctl {typed}: {(await TimeAsync(typed)).TotalSeconds:F2} s");
+        for (var minute = 1; minute <= 2; minute++)
+        {
+            var before = broker.Figures;
+            var beats = await ProbedAsync(() => Task.Delay(TimeSpan.FromMinutes(1)));
+            Print(
+                $"verdicts in minute {minute}: {broker.Figures.CpuSeconds - before.CpuSeconds:F1} CPU s, "
+                    + $"resident memory {broker.Figures.ResidentMegabytes:F0} MB; heartbeats: {beats}"
+            );
+        }
+
+        async Task<TimeSpan> TimeAsync(string typed, string input = "")
+        {
+            var clock = Stopwatch.StartNew();
+            using var process = Process.Start(
+                new ProcessStartInfo(Path.GetFullPath(logctl), $"{typed} -b 127.0.0.1:{Port}")
+                {
+                    UseShellExecute = false,
+                    RedirectStandardInput = true,
+                    RedirectStandardOutput = true,
+                }
+            )!;
+            await process.StandardInput.WriteAsync(input);
+            process.StandardInput.Close();
+            await process.StandardOutput.BaseStream.CopyToAsync(Stream.Null);
+            await process.WaitForExitAsync();
+            return process.ExitCode == 0 ? clock.Elapsed : throw new InvalidOperationException($"logctl {typed} failed");
+        }
     }
 
     private static async Task<long> CheckedAsync(GroupClient client, int group)
