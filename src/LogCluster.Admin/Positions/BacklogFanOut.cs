@@ -29,9 +29,10 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     public static async Task<string?> FindTopicAsync(AdminClient admin, string group)
     {
         var suffix = SuffixOf(group) + CopierSuffix;
-        return (await admin.Cluster.DescribeAsync(null))
-            .Topics.Keys.FirstOrDefault(name => name.EndsWith(suffix, StringComparison.Ordinal))
-            ?[..^suffix.Length];
+        var topics = (await admin.Cluster.DescribeAsync(null)).Topics;
+        return (await admin.Commits.FetchAsync(group))
+            .Keys.Select(id => id.Topic)
+            .FirstOrDefault(read => topics.ContainsKey(read + suffix));
     }
 
     /// <summary>The exchange of a fan-out that has begun; null without one.</summary>
@@ -160,10 +161,13 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     }
 
     /// <summary>
-    /// Moves the group past its backlog, and ends the fan-out. Call it when <see cref="MeasureAsync"/> says that it is done.
+    /// Moves the group past its backlog, and ends the fan-out. It measures once more, and throws unless <see cref="MeasureAsync"/> says
+    /// that it is done.
     /// </summary>
     public async Task HandBackAsync(ExchangeInfo exchange)
     {
+        if (!(await MeasureAsync(exchange)).IsDone)
+            throw new AdminException($"Topic {Target} is not drained.");
         await MoveGroupAsync(exchange.Source!, range => range.To);
         await EndAsync(exchange);
     }

@@ -140,10 +140,20 @@ public readonly struct Access
         return null;
     }
 
-    /// <summary>A new target gets the records of the exchange and of its source, so the caller needs READ on both.</summary>
+    /// <summary>
+    /// A new target gets the records of the exchange and of its source, so the caller needs READ on both. While this node does not know the
+    /// exchange, it cannot know the source either.
+    /// </summary>
     public Fault? CheckNewTarget(string exchange) =>
         Check(AclOperation.Read, Resource.Topic(exchange))
-        ?? CheckSource(_authorizer.Image?.ConfigsOf(ConfigResource.Topic(exchange)).GetValueOrDefault(ExchangeSource.Key));
+        ?? _authorizer.Image switch
+        {
+            _ when IsUnlimited => null,
+            { } image when image.FindTopic(exchange) is not null => CheckSource(
+                image.ConfigsOf(ConfigResource.Topic(exchange)).GetValueOrDefault(ExchangeSource.Key)
+            ),
+            _ => Fault.UnknownTopic,
+        };
 
     private Fault? CheckSource(string? setting) =>
         ExchangeSource.Parse(setting) is { } source ? Check(AclOperation.Read, Resource.Topic(source.Topic)) : null;

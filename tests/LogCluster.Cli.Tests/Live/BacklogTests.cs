@@ -128,7 +128,7 @@ public sealed class BacklogTests
         const string FanOut = "backlog fan-out g t --partitions 2 --execute";
         await using var node = await BrokerProcess.StartAsync(Quick);
         var logctl = new Logctl(node.Bootstrap);
-        await logctl.LinesAsync("topics create t");
+        await logctl.LinesAsync("topics create t foreign.backlog.g.copier");
         await logctl.LinesAsync("produce t", "a\nb");
         await logctl.LinesAsync("offsets commit g --offset t:0=1 --execute");
         await InterruptAsync(logctl, FanOut);
