@@ -33,7 +33,7 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
         using var bystander = StockClient.Producer(fixture.Bootstrap);
         var topic = fixture.NewTopic();
         await bystander.ProduceAsync(topic, new() { Value = "before" });
-        var before = fixture.Broker.Lines.Length;
+        var before = Lines.Length;
 
         using var client = await ConnectAsync();
         await client.GetStream().WriteAsync(bytes);
@@ -41,9 +41,9 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
 
         await bystander.ProduceAsync(topic, new() { Value = "after" });
         // The node writes its log in the background, after it has closed the connection.
-        for (var end = DateTime.UtcNow + Patience; fixture.Broker.Lines.Length == before && DateTime.UtcNow < end; )
+        for (var end = DateTime.UtcNow + Patience; Lines.Length == before && DateTime.UtcNow < end; )
             await Task.Delay(20);
-        var line = Assert.Single(fixture.Broker.Lines[before..]);
+        var line = Assert.Single(Lines[before..]);
         Assert.Contains("Closing the connection of 127.0.0.1:", line, StringComparison.Ordinal);
         Assert.Equal(["before", "after"], StockClient.Values(fixture.Bootstrap, topic, 2));
     }
@@ -51,14 +51,14 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
     [Fact]
     public async Task A_client_that_disconnects_within_a_frame_is_not_logged()
     {
-        var before = fixture.Broker.Lines.Length;
+        var before = Lines.Length;
         using (var client = await ConnectAsync())
             await client.GetStream().WriteAsync(Sized(1_000));
 
         using var producer = StockClient.Producer(fixture.Bootstrap);
         var topic = fixture.NewTopic();
         await producer.ProduceAsync(topic, new() { Value = "after" });
-        Assert.InRange(fixture.Broker.Lines.Length - before, 0, 1);
+        Assert.InRange(Lines.Length - before, 0, 1);
         Assert.Equal(["after"], StockClient.Values(fixture.Bootstrap, topic, 1));
     }
 
@@ -105,4 +105,7 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
         new Random(1).NextBytes(bytes);
         return bytes;
     }
+
+    /// <summary>Without the audit lines for the bystanders' topics, which may come late.</summary>
+    private string[] Lines => Array.FindAll(fixture.Broker.Lines, line => !line.Contains("[audit ", StringComparison.Ordinal));
 }
