@@ -114,7 +114,9 @@ internal static class ExchangeSuite
         await cluster.CreateAsync(
             [ExchangeOf(target)],
             1,
-            new(StringComparer.Ordinal) { ["exchange.type"] = "fanout",
+            new(StringComparer.Ordinal)
+            {
+                ["exchange.type"] = "fanout",
                 ["exchange.bindings"] = target,
                 ["exchange.delay.ms"] = $"{delayMs}",
             }
