@@ -24,6 +24,8 @@ public static class EventIds
     public const int ClusterCreated = 1014;
     public const int StopDelayed = 1015;
     public const int StopAwaited = 1016;
+    public const int AddressesAssumed = 1017;
+    public const int HealthCheckUnavailable = 1018;
     public const int MetricsUnsent = 1020;
     public const int MetricsSent = 1021;
     public const int ForeignSettings = 1030;

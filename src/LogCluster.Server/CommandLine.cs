@@ -37,6 +37,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
           recover-quorum  shows the metadata of this stopped controller; --execute makes it the only one, if most are lost for good
           config          prints the effective configuration with the source of each value
           config KEY      explains a key: its meaning, unit and default, and whether it can change without a restart
+          ready           in the container image: fails with the reasons unless the node of this container is ready
           help            prints this text
           version         prints the version
 
@@ -63,7 +64,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
         Exit codes: 0 clean stop, 1 the node could not start or failed, 2 the command line is wrong.
         """;
 
-    private static readonly string[] Commands = ["serve", "dev", "format", RecoverQuorum, "config", "help", "version"];
+    private static readonly string[] Commands = ["serve", "dev", "format", RecoverQuorum, "config", "ready", "help", "version"];
 
     /// <summary>Null if the command line is wrong; <paramref name="fault"/> is then one plain sentence.</summary>
     public static CommandLine? TryParse(string[] args, out string? fault)

@@ -2,6 +2,7 @@ using LogCluster.Broker;
 using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
+using LogCluster.Server.Containers;
 using LogCluster.Server.Http;
 using LogCluster.Server.Logging;
 using LogCluster.Storage.Disk;
@@ -40,6 +41,7 @@ internal static class NodeHost
             {
                 Limits = SystemLimits.Claim(),
             };
+            using var readiness = Container.ServeReadiness(() => node.ReasonsNotReady, log.Loggers);
             if (http is not null)
                 await http.StartAsync(node);
             return await RunAsync(node, signals, config.Text("logcluster.log.format") == "json", advice);

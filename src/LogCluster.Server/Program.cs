@@ -3,6 +3,7 @@ using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Server;
 using LogCluster.Server.Configuration;
+using LogCluster.Server.Containers;
 using LogCluster.Server.Development;
 using LogCluster.Server.Http;
 using LogCluster.Server.Logging;
@@ -20,6 +21,10 @@ switch (commandLine.Command)
     case "help":
         Console.WriteLine(CommandLine.Help);
         return 0;
+    case "ready":
+        var state = await ReadinessSocket.AskAsync(Container.ReadinessPath);
+        Console.WriteLine(state);
+        return state == ReadinessSocket.Ready ? 0 : 1;
     case "version":
         Console.WriteLine($"logcluster {ServerVersion.Text}");
         return 0;
@@ -47,7 +52,7 @@ if (logging is not null)
     var log = await logging;
     log.Format = config.Text("logcluster.log.format")!;
     EnvironmentSettings.LogIgnored(Environment.GetEnvironmentVariables(), log.Loggers);
-    return await NodeHost.RunAsync(config, log, dev?.Advice);
+    return await NodeHost.RunAsync(Container.Adapt(config, log.Loggers), log, dev?.Advice);
 }
 
 if (dev is not null)

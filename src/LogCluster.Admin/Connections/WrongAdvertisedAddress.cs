@@ -11,7 +11,8 @@ public sealed record WrongAdvertisedAddress(int Broker, PeerAddress RespondsAt, 
 
     public string Sentence =>
         $"Broker {Broker} responds at {RespondsAt}, but sends clients to {Advertised}, "
-        + $"which {(Resolves ? "does not respond" : "does not resolve")}. Check advertised.listeners.";
+        + $"which {(Resolves ? "does not respond" : "does not resolve")}. Check advertised.listeners "
+        + "(in a container: LOGCLUSTER_ADVERTISED_LISTENERS).";
 
     /// <summary>Null unless <paramref name="connection"/> leads to this broker, whose advertised address does not respond.</summary>
     public static async Task<WrongAdvertisedAddress?> FindAsync(INetwork network, BrokerConnection connection, BrokerInfo broker)

@@ -18,13 +18,21 @@ internal sealed class AdvertisedListeners(NodeSettings settings)
     {
         if (_isLone && broker.Id == settings.Self)
         {
-            var address = settings.Advertised.FirstOrDefault(spec => spec.Name == connection.Listener)?.Address ?? connection.Local;
+            var advertised = settings.Advertised.FirstOrDefault(spec => spec.Name == connection.Listener)?.Address;
+            var address = advertised ?? connection.Local;
             if (settings.ProtocolOf(connection.Listener).HasTls)
                 return address with { Host = settings.CertifiedHostOf(connection.Listener, connection.Local) };
-            return address.Host.Length > 0 ? address : address with { Host = connection.Local.Host };
+            if (advertised is { Host.Length: > 0 })
+                return address;
+            return address with { Host = IsForwarded(connection) ? "127.0.0.1" : connection.Local.Host };
         }
 
         var endpoint = broker.Endpoints.FirstOrDefault(endpoint => endpoint.Listener == connection.Listener);
         return endpoint is null ? null : new PeerAddress(endpoint.Host, endpoint.Port);
     }
+
+    /// <summary>A client of a container's published port is on the host, which may have no route to the container's address.</summary>
+    private bool IsForwarded(Connection connection) =>
+        settings.PortForwarders.Contains(connection.Remote.Host, StringComparer.Ordinal)
+        && settings.Listeners.Any(spec => spec.Name == connection.Listener && !spec.NamesHost);
 }

@@ -51,6 +51,9 @@ internal sealed record NodeSettings(
     /// <inheritdoc cref="NodeConfig.HostName"/>
     private Lazy<string> HostName { get; init; } = NodeConfig.Defaults.HostName;
 
+    /// <inheritdoc cref="NodeConfig.PortForwarders"/>
+    public IReadOnlyList<string> PortForwarders { get; private init; } = [];
+
     /// <summary><c>listener.security.protocol.map</c></summary>
     public required IReadOnlyDictionary<string, SecurityProtocol> Protocols { get; init; }
 
@@ -182,6 +185,7 @@ internal sealed record NodeSettings(
             KeepsMetadataApart = isApart,
             Protocols = ListenerRules.ReadProtocols(config),
             HostName = config.HostName,
+            PortForwarders = config.PortForwarders,
             InterBrokerListener = (
                 config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT"
             ).ToUpperInvariant(),

@@ -38,6 +38,9 @@ public sealed record NodeConfig
     /// </summary>
     public Lazy<string> HostName { get; init; } = new("localhost");
 
+    /// <summary>In a container, the numeric addresses from which its engine forwards the clients of published ports.</summary>
+    public IReadOnlyList<string> PortForwarders { get; init; } = [];
+
     /// <summary>The <see cref="ForeignKeys"/> that the node was started with, in the order of their names. They have no effect.</summary>
     public IReadOnlyList<string> Ignored { get; private init; } = [];
 

@@ -22,6 +22,7 @@ internal static partial class EnvironmentSettings
     [
         "LOGCLUSTER_CONFIG",
         "LOGCLUSTER_VERSION",
+        "LOGCLUSTER_CONTAINER",
         "LOGCLUSTER_BOOTSTRAP",
         "LOGCLUSTER_CONTEXT",
         "LOGCLUSTER_COMMAND_CONFIG",

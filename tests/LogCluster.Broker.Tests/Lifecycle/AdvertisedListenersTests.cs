@@ -55,6 +55,19 @@ public sealed class AdvertisedListenersTests
         });
     }
 
+    [Theory]
+    [InlineData("client", "listeners", "PLAINTEXT://:9092", "127.0.0.1")]
+    [InlineData("gateway", "listeners", "PLAINTEXT://:9092", "broker")]
+    [InlineData("client", "listeners", "PLAINTEXT://broker:9092", "broker")]
+    [InlineData("client", "advertised.listeners", "PLAINTEXT://named:9092", "named")]
+    public void Only_clients_of_a_published_port_get_loopback_and_only_by_default(string forwarder, string key, string value, string host)
+    {
+        using var broker = new TestBroker(meters: null, [forwarder], (key, value));
+        broker.Run(async connection =>
+            Assert.Equal(host, (await connection.CallAsync(new MetadataRequest { Topics = [] }, version: 12)).Brokers[0].Host)
+        );
+    }
+
     [Fact]
     public void A_broker_that_starts_responds_when_it_can_name_itself() =>
         AssertEarlyMetadata(isQuorumLost: false, [1, 2, 3], controller: 3);

@@ -26,9 +26,16 @@ internal sealed class TestBroker : IDisposable
 
     /// <param name="meters">Belong to the caller. Without them the node measures nothing.</param>
     public TestBroker(NodeMeters? meters, params (string Key, string Value)[] config)
+        : this(meters, portForwarders: [], config) { }
+
+    /// <param name="portForwarders">The host of the test's connections is called client.</param>
+    public TestBroker(NodeMeters? meters, string[] portForwarders, params (string Key, string Value)[] config)
     {
         _meters = meters;
-        _config = NodeConfig.Of([("log.initial.task.delay.ms", "3600000"), ("group.initial.rebalance.delay.ms", "0"), .. config]);
+        _config = NodeConfig.Of([("log.initial.task.delay.ms", "3600000"), ("group.initial.rebalance.delay.ms", "0"), .. config]) with
+        {
+            PortForwarders = portForwarders,
+        };
         _machine = World.AddNode("broker");
         _client = World.AddNode("client");
         Node = null!;

@@ -86,7 +86,8 @@ public sealed class HealthTests
         (await logctl.RunAsync("topics create orders")).Succeeded();
         var wrong =
             $"Broker 1 responds at {node.Bootstrap}, but sends clients to broker.invalid:9092, which does not resolve. "
-            + "Check advertised.listeners.";
+            + "Check advertised.listeners "
+            + "(in a container: LOGCLUSTER_ADVERTISED_LISTENERS).";
         var health = (await logctl.RunAsync("health --disk-full 100 -o jsonl"))
             .EndedWith(1)
             .Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());

@@ -1,0 +1,82 @@
+using System.Net;
+using System.Net.NetworkInformation;
+using System.Net.Sockets;
+using LogCluster.Broker.Logging;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Server.Containers;
+
+/// <summary>
+/// In our container image, which sets LOGCLUSTER_CONTAINER, a node recognizes clients of the host and has a health check.
+/// </summary>
+internal static partial class Container
+{
+    /// <summary>Each container has its own /dev/shm, and may write to it even if its root is read-only.</summary>
+    public const string ReadinessPath = "/dev/shm/logcluster.sock";
+
+    /// <summary>The host, as the virtual machines of Docker Desktop and of podman see it.</summary>
+    private static readonly string[] DesktopHosts = ["192.168.65.1", "192.168.127.1"];
+
+    private static bool IsInside => Environment.GetEnvironmentVariable("LOGCLUSTER_CONTAINER") == "true";
+
+    /// <summary>Adds <see cref="NodeConfig.PortForwarders"/>, except in Kubernetes, where the gateway also forwards other pods.</summary>
+    public static NodeConfig Adapt(NodeConfig config, ILoggerFactory logging)
+    {
+        if (!IsInside || Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_HOST") is not null)
+            return config;
+        if (!config.IsGiven("advertised.listeners"))
+            LogAddressesAssumed(LoggerOf(logging));
+        var forwarders = NetworkInterface.GetAllNetworkInterfaces().SelectMany(ForwardersOf);
+        return config with { PortForwarders = [.. DesktopHosts, .. forwarders.Select(address => address.ToString())] };
+    }
+
+    /// <summary>Null outside a container, and where the socket is not allowed: the node then runs without it.</summary>
+    public static ReadinessSocket? ServeReadiness(Func<IReadOnlyList<string>> reasonsNotReady, ILoggerFactory logging)
+    {
+        try
+        {
+            return IsInside ? new ReadinessSocket(ReadinessPath, reasonsNotReady) : null;
+        }
+        catch (Exception e) when (e is SocketException or IOException or UnauthorizedAccessException)
+        {
+            LogHealthCheckUnavailable(LoggerOf(logging), Path.GetDirectoryName(ReadinessPath)!, e.Message);
+            return null;
+        }
+    }
+
+    /// <summary>
+    /// Rootless podman forwards from the container's own address; Docker and rootful podman from the gateway of their bridge.
+    /// </summary>
+    private static IEnumerable<IPAddress> ForwardersOf(NetworkInterface device)
+    {
+        var properties = device.GetIPProperties();
+        var own = properties.UnicastAddresses.Select(unicast => unicast.Address).Where(address => !IPAddress.IsLoopback(address));
+        return IsPaired(device) ? own.Concat(properties.GatewayAddresses.Select(gateway => gateway.Address)) : own;
+    }
+
+    /// <summary>True for one end of a veth pair. In the network of the host, the gateway is another machine.</summary>
+    private static bool IsPaired(NetworkInterface device)
+    {
+        var folder = $"/sys/class/net/{device.Name}";
+        return File.Exists($"{folder}/iflink") && File.ReadAllText($"{folder}/iflink") != File.ReadAllText($"{folder}/ifindex");
+    }
+
+    private static ILogger LoggerOf(ILoggerFactory logging) => logging.CreateLogger(LogLevels.NameOf(LogArea.Node));
+
+    [LoggerMessage(
+        EventId = EventIds.AddressesAssumed,
+        Level = LogLevel.Information,
+        Message = "If clients use another port of the host, or other machines, set LOGCLUSTER_ADVERTISED_LISTENERS, "
+            + "such as PLAINTEXT://HOST:PORT"
+    )]
+    private static partial void LogAddressesAssumed(ILogger logger);
+
+    [LoggerMessage(
+        EventId = EventIds.HealthCheckUnavailable,
+        Level = LogLevel.Warning,
+        Message = "The health check of this container will fail, because the node cannot create a socket in {Directory}: {Reason}"
+    )]
+    private static partial void LogHealthCheckUnavailable(ILogger logger, string directory, string reason);
+}

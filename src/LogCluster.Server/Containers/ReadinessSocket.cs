@@ -1,0 +1,69 @@
+using System.Net.Sockets;
+using System.Text;
+
+namespace LogCluster.Server.Containers;
+
+/// <summary>
+/// A Unix socket that sends each connection <see cref="Ready"/> or the reasons against it, until it is disposed. So a health check needs
+/// no port, certificate or login, whatever the listeners are.
+/// </summary>
+internal sealed class ReadinessSocket : IDisposable
+{
+    public const string Ready = "The node is ready.";
+
+    private static readonly TimeSpan ResponseTimeMax = TimeSpan.FromSeconds(4);
+    private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(100);
+
+    private readonly Socket _listener = NewSocket();
+
+    /// <param name="reasonsNotReady">Called on the thread pool.</param>
+    public ReadinessSocket(string path, Func<IReadOnlyList<string>> reasonsNotReady)
+    {
+        // A killed node leaves its file.
+        File.Delete(path);
+        _listener.Bind(new UnixDomainSocketEndPoint(path));
+        _listener.Listen();
+        _ = ServeAsync(reasonsNotReady);
+    }
+
+    /// <summary>Returns <see cref="Ready"/>, or sentences that say why not.</summary>
+    public static async Task<string> AskAsync(string path)
+    {
+        using var limit = new CancellationTokenSource(ResponseTimeMax);
+        using var socket = NewSocket();
+        try
+        {
+            await socket.ConnectAsync(new UnixDomainSocketEndPoint(path), limit.Token);
+            using var reader = new StreamReader(new NetworkStream(socket));
+            return await reader.ReadToEndAsync(limit.Token);
+        }
+        catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
+        {
+            return $"No node responds at {path}.";
+        }
+    }
+
+    public void Dispose() => _listener.Dispose();
+
+    private static Socket NewSocket() => new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+
+    private async Task ServeAsync(Func<IReadOnlyList<string>> reasonsNotReady)
+    {
+        while (true)
+        {
+            try
+            {
+                using var caller = await _listener.AcceptAsync();
+                await caller.SendAsync(Encoding.UTF8.GetBytes(string.Join('\n', reasonsNotReady().DefaultIfEmpty(Ready))));
+            }
+            catch (SocketException)
+            {
+                await Task.Delay(PauseAfterFailure);
+            }
+            catch (ObjectDisposedException)
+            {
+                return;
+            }
+        }
+    }
+}
