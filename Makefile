@@ -22,6 +22,7 @@ COMPILE := DOTNET_gcServer=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=0x10000000 
 PUBLISH := RunAnalyzers=false $(COMPILE) publish
 RUN := $(DOTNET) run $(if $(BUILT),--no-build) -c $(CONFIGURATION)
 SERVER := artifacts/server/logcluster
+RELEASE_VERSION := $(shell sed -n 's|.*<Version>\(.*\)</Version>.*|\1|p' Directory.Build.props)
 CSHARPIER_VERSION := 1.4.0
 CSHARPIER := artifacts/csharpier/$(CSHARPIER_VERSION)/csharpier
 UNIT_TESTS := $(filter-out %.Interop.Tests,$(patsubst tests/%/,tests/%,$(wildcard tests/LogCluster.*.Tests/)))
@@ -77,9 +78,21 @@ dist: setup-dist server logctl ## packs both programs for installation, in artif
 	@src/packaging/build $(SERVER) artifacts/logctl/logctl artifacts/dist
 	@src/packaging/try-dist artifacts/dist 19092
 
-image: setup-dist server logctl ## writes a container image with both programs to artifacts/image, without Docker, and tries it
-	@src/packaging/image $(SERVER) artifacts/logctl/logctl artifacts/image/logcluster.tar
-	@src/packaging/try-image artifacts/image/logcluster.tar 19094
+.PHONY: setup-image image-test release
+setup-image:
+	@src/packaging/install image
+
+image: setup-image server logctl ## writes both container images to artifacts/image, without Docker, and tries the default one
+	@rm -rf artifacts/image
+	@src/packaging/image $(RELEASE_VERSION) artifacts/image amd64 $(SERVER) artifacts/logctl/logctl
+	@src/packaging/try-image artifacts/image/logcluster-$(RELEASE_VERSION)-image-amd64.tar.xz 19094
+
+image-test: image ## runs the images with podman, compose, Testcontainers and the examples; ARGS=PATTERN selects tests
+	@for tools in all podman docker-compose; do src/packaging/install $$tools || exit 1; done
+	@tests/containers/run $(RELEASE_VERSION) '$(ARGS)'
+
+release: ## builds all downloads of the tag that is checked out, in artifacts/release; IMAGE_REPOSITORY=REGISTRY/logcluster
+	@src/packaging/release $(RELEASE_VERSION)
 
 setup-helm:
 	@src/packaging/install helm
@@ -130,6 +143,9 @@ $(CSHARPIER):
 
 lint: $(CSHARPIER) ## checks the format of the code; every build checks its style
 	@$(CSHARPIER) check --no-msbuild-check src tests bench chaos-tests docs
+	@src/packaging/install actionlint
+	@PATH=$$PATH:$(CURDIR)/artifacts/actionlint/bin; \
+	  if command -v actionlint >/dev/null; then actionlint; else echo "The workflow is not checked: install actionlint or micromamba."; fi
 
 format: $(CSHARPIER) ## formats the code
 	@$(CSHARPIER) format --no-msbuild-check src tests bench chaos-tests docs

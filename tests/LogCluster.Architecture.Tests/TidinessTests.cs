@@ -12,6 +12,7 @@ public sealed class TidinessTests
         ".ci",
         ".csharpierignore",
         ".editorconfig",
+        ".github",
         ".gitignore",
         "ARCHITECTURE.md",
         "CHANGELOG.md",

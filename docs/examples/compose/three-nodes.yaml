@@ -1,0 +1,40 @@
+# Clients connect to localhost:9092, 9093 and 9094 from the host, and to port 19092 of the nodes from other services.
+name: logcluster-three-nodes
+x-settings: &settings
+  LOGCLUSTER_LISTENERS: HOST://:9092,PLAINTEXT://:19092,CONTROLLER://:19093
+  LOGCLUSTER_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+  LOGCLUSTER_CONTROLLER_LISTENER_NAMES: CONTROLLER
+  LOGCLUSTER_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS: node1:19093,node2:19093,node3:19093
+  LOGCLUSTER_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE: "true"
+  LOGCLUSTER_DEFAULT_REPLICATION_FACTOR: 3
+  LOGCLUSTER_MIN_INSYNC_REPLICAS: 2
+  LOGCLUSTER_BOOTSTRAP: localhost:19092 # for logctl in these containers
+services:
+  node1:
+    image: ${IMAGE:-logcluster:0.1.0}
+    ports: ["127.0.0.1:9092:9092"]
+    volumes: ["node1:/var/lib/logcluster"]
+    environment:
+      <<: *settings
+      LOGCLUSTER_NODE_ID: 1
+      LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9092,PLAINTEXT://node1:19092,CONTROLLER://node1:19093
+  node2:
+    image: ${IMAGE:-logcluster:0.1.0}
+    ports: ["127.0.0.1:9093:9092"]
+    volumes: ["node2:/var/lib/logcluster"]
+    environment:
+      <<: *settings
+      LOGCLUSTER_NODE_ID: 2
+      LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9093,PLAINTEXT://node2:19092,CONTROLLER://node2:19093
+  node3:
+    image: ${IMAGE:-logcluster:0.1.0}
+    ports: ["127.0.0.1:9094:9092"]
+    volumes: ["node3:/var/lib/logcluster"]
+    environment:
+      <<: *settings
+      LOGCLUSTER_NODE_ID: 3
+      LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9094,PLAINTEXT://node3:19092,CONTROLLER://node3:19093
+volumes:
+  node1:
+  node2:
+  node3:
