@@ -100,6 +100,16 @@ setup-helm:
 helm-test: setup-test setup-helm server logctl ## installs the chart on a real Kubernetes, and breaks, rolls and scales it there; needs ../shared/peers/kubernetes
 	@KUBERNETES_TESTS=yes $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --filter FullyQualifiedName~Interop.Kubernetes
 
+.PHONY: packages packages-test
+packages: ## packs LogCluster.Testing, LogCluster.Aspire.Hosting, and logctl as a .NET tool, in artifacts/packages
+	@rm -rf artifacts/packages
+	@for project in src/LogCluster.{Testing,Aspire.Hosting,Cli}; do \
+	  $(DOTNET) restore $$project -v quiet && RunAnalyzers=false $(COMPILE) pack $$project --no-restore -o artifacts/packages -v quiet || exit 1; \
+	done
+
+packages-test: packages ## installs the tool, and runs the sample tests of docs/examples/testing, from these packages in an empty folder
+	@src/packaging/try-packages artifacts/packages tool testing
+
 .PHONY: docs
 docs: ## generates the references in docs/reference from the code
 	@for program in Server Cli; do \

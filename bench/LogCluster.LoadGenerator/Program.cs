@@ -28,6 +28,8 @@ if (Array.IndexOf(args, "transactions") is var transactions and > 0)
     return await TransactionSuite.RunAsync(SuiteOptions.Parse(args[..transactions]), args[(transactions + 1)..]);
 if (Array.IndexOf(args, "compaction") is var compaction and > 0)
     return await CompactionSuite.RunAsync(SuiteOptions.Parse(args[..compaction]), args[(compaction + 1)..]);
+if (Array.IndexOf(args, "testing") is var testing and > 0)
+    return await TestClusterSuite.RunAsync(SuiteOptions.Parse(args[..testing]));
 if (Array.IndexOf(args, "crash") is var crash and > 0)
     return await CrashSuite.RunAsync(SuiteOptions.Parse(args[..crash]), args[(crash + 1)..]);
 if (Array.IndexOf(args, "security") is var security and > 0)

@@ -33,12 +33,26 @@ public sealed class LayeringTests
             "Core",
         ],
         ["Server"] = ["Broker"],
+        ["Testing"] = ["Broker", "Admin"],
+        ["Aspire.Hosting"] = [],
         ["Admin"] = ["Networking", "Records", "Protocol", "Core"],
         ["Cli"] = ["Admin", "Security", "Networking", "Storage", "Records", "Protocol", "Core"],
     };
 
-    /// <summary>Everything but the executables, the admin client, cryptography and the compile-time generator.</summary>
-    private static readonly string[] OutsideTheZone = ["Server", "Cli", "Admin", "Security", "Protocol", "Protocol.Generator"];
+    /// <summary>
+    /// Everything but the executables, the packages for users, the admin client, cryptography and the compile-time generator.
+    /// </summary>
+    private static readonly string[] OutsideTheZone =
+    [
+        "Testing",
+        "Aspire.Hosting",
+        "Server",
+        "Cli",
+        "Admin",
+        "Security",
+        "Protocol",
+        "Protocol.Generator",
+    ];
 
     public static TheoryData<string> Projects => [.. Repository.SourceProjects.Select(NameOf)];
 

@@ -41,7 +41,7 @@ public sealed class RecordProducer : IDisposable
 
     public static async Task<RecordProducer> CreateAsync(Cluster cluster, TopicInfo topic, ProducerSettings settings)
     {
-        if (CodecSupport.Installed.FindProblem(settings.Codec) is { } problem)
+        if (CodecSupport.FindProblem(settings.Codec) is { } problem)
             throw new AdminException(problem);
         var identity = settings.Acks == ProducerSettings.AllReplicas ? await ProducerIdentity.RequestAsync(cluster) : null;
         return new RecordProducer(cluster, topic, settings, identity);

@@ -21,8 +21,15 @@ internal interface IByteTransport : IDisposable
     ValueTask<int> SendAsync(ReadOnlyMemory<byte> bytes, bool hasMore);
 }
 
+/// <summary>A transport directly on a socket.</summary>
+internal interface ISocketTransport : IByteTransport
+{
+    /// <inheritdoc cref="IFrameChannel.HasPeerClosed"/>
+    bool HasPeerClosed { get; }
+}
+
 /// <summary>A transport that sends from a file without a copy.</summary>
-internal interface IFileTransport : IByteTransport
+internal interface IFileTransport : ISocketTransport
 {
     /// <summary>Returns how many of the bytes were sent, which may be none after a wait.</summary>
     ValueTask<int> SendAsync(SafeFileHandle file, long position, int length);

@@ -1,19 +1,19 @@
-using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
-using LogCluster.Core;
 
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
 /// Threads for the expensive work that any stranger can ask for: handshakes and the hashing of passwords. A flood of it takes half of the
-/// processors at most, and blocks neither the event loops nor the thread pool. The threads start at the first use. Thread-safe.
+/// processors at most, and blocks neither the event loops nor the thread pool. A thread ends when no work is left. Thread-safe.
 /// </summary>
 public static class LoginThreads
 {
     /// <summary>Each connection has one entry at most.</summary>
-    private static readonly Lazy<BlockingCollection<Action>> Queue = new(Start);
+    private static readonly Queue<Action> Queue = new();
+    private static readonly int ThreadsMax = Math.Clamp(Environment.ProcessorCount / 2, 1, 8);
 
     private static readonly SemaphoreSlim Turn = new(1);
+    private static int _threadCount;
 
     /// <summary>
     /// For callers that no limit of connections bounds: one at a time may use the threads. One that is cancelled before its turn costs
@@ -47,30 +47,48 @@ public static class LoginThreads
     }
 
     /// <summary>The code after the await runs on one of the threads, until it waits again.</summary>
-    internal static Entry EnterAsync() => new(Queue.Value);
+    internal static Entry EnterAsync() => new(Enqueue);
 
-    private static BlockingCollection<Action> Start()
+    private static void Enqueue(Action continuation)
     {
-        var queue = new BlockingCollection<Action>();
-        for (var i = 0; i < Math.Clamp(Environment.ProcessorCount / 2, 1, 8); i++)
-            new Thread(Work) { Name = "logins", IsBackground = true }.UnsafeStart();
-        return queue;
-
-        void Work()
+        lock (Queue)
         {
-            foreach (var continuation in queue.GetConsumingEnumerable())
-                continuation();
+            Queue.Enqueue(continuation);
+            if (_threadCount == ThreadsMax)
+                return;
+            new Thread(Work) { Name = "logins", IsBackground = true }.UnsafeStart();
+            _threadCount++;
         }
     }
 
-    internal readonly struct Entry(BlockingCollection<Action> queue) : INotifyCompletion
+    private static void Work()
     {
-        public bool IsCompleted => queue.IsCompleted;
+        while (true)
+        {
+            Action? continuation;
+            lock (Queue)
+            {
+                if (!Queue.TryDequeue(out continuation))
+                {
+                    _threadCount--;
+                    return;
+                }
+            }
+
+            continuation();
+        }
+    }
+
+    internal readonly struct Entry(Action<Action> enqueue) : INotifyCompletion
+    {
+#pragma warning disable CA1822 // The compiler calls these on an instance.
+        public bool IsCompleted => false;
+
+        public void GetResult() { }
+#pragma warning restore CA1822
 
         public Entry GetAwaiter() => this;
 
-        public void OnCompleted(Action continuation) => queue.Add(continuation);
-
-        public void GetResult() => Invariant.Check(!IsCompleted);
+        public void OnCompleted(Action continuation) => enqueue(continuation);
     }
 }

@@ -21,7 +21,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     /// </summary>
     private const int UnbudgetedFirstFrameBytesMax = 16 * 1024;
 
-    private readonly PolledSocket _socket;
+    private readonly ISocketTransport _socket;
     private readonly TcpNetworkOptions _options;
 
     private readonly byte[] _sizeField = new byte[Frame.SizeFieldBytes];
@@ -36,7 +36,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private FrameSender _sender;
     private FrameRestriction? _restriction;
 
-    public TcpFrameChannel(PolledSocket socket, TcpNetworkOptions options)
+    public TcpFrameChannel(ISocketTransport socket, TcpNetworkOptions options)
     {
         _transport = _socket = socket;
         _options = options;

@@ -4,7 +4,7 @@ using System.Runtime.CompilerServices;
 namespace LogCluster.Networking.Tcp;
 
 /// <summary>
-/// TLS on a polled socket. It waits with reads of no bytes, so an idle connection holds no buffer. Its waits use the pooling builder:
+/// TLS on a socket. It waits with reads of no bytes, so an idle connection holds no buffer. Its waits use the pooling builder:
 /// after an ordinary task <see cref="SslStream"/> would leave the event loop for the thread pool.
 /// </summary>
 internal sealed class TlsTransport : IByteTransport
@@ -15,7 +15,7 @@ internal sealed class TlsTransport : IByteTransport
     /// <summary>Four records of TLS. A sender sees its progress in these steps.</summary>
     private const int PieceBytes = 64 * 1024;
 
-    private readonly PolledSocket _socket;
+    private readonly ISocketTransport _socket;
     private readonly SslStream _tls;
 
     /// <summary>Completes when there are decrypted bytes, or no more will come.</summary>
@@ -25,7 +25,7 @@ internal sealed class TlsTransport : IByteTransport
     /// <summary>The server, until its first byte. In TLS 1.3 it judges a client only after the client has finished its handshake.</summary>
     private PeerAddress? _undecided;
 
-    private TlsTransport(PolledSocket socket, SslStream tls, PeerAddress? server)
+    private TlsTransport(ISocketTransport socket, SslStream tls, PeerAddress? server)
     {
         (_socket, _tls, _undecided) = (socket, tls, server);
         using var shown = tls.RemoteCertificate;
@@ -35,7 +35,7 @@ internal sealed class TlsTransport : IByteTransport
     public PeerCertificate? Certificate { get; }
 
     /// <summary>Shakes hands away from the event loop. Disposing the socket ends it. Throws <see cref="IOException"/>.</summary>
-    public static Task<TlsTransport> OpenAsync(PolledSocket socket, TlsHandshake handshake, PeerAddress remote) =>
+    public static Task<TlsTransport> OpenAsync(ISocketTransport socket, TlsHandshake handshake, PeerAddress remote) =>
         Task.Run(async () =>
         {
             var stream = new SocketStream(socket) { IsOfStranger = handshake.IsServer };
@@ -121,7 +121,7 @@ internal sealed class TlsTransport : IByteTransport
         _tls.Dispose();
     }
 
-    private sealed class SocketStream(PolledSocket socket) : DuplexStream
+    private sealed class SocketStream(ISocketTransport socket) : DuplexStream
     {
         private readonly ReadAhead _receiver = new(socket, PieceBytes);
 

@@ -195,7 +195,7 @@ public sealed class RecordBatchBuilder : IDisposable
 
     private ByteBuffer Compress()
     {
-        Invariant.Check(CodecSupport.Installed.FindProblem(Codec) is null);
+        Invariant.Check(CodecSupport.FindProblem(Codec) is null);
         _compressed ??= new ByteBuffer(_plain.Length);
         _compressed.Clear();
         _compressed.Add(_plain.Written[..RecordBatchLayout.HeaderSizeBytes]);

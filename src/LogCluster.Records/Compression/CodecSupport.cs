@@ -1,54 +1,28 @@
 namespace LogCluster.Records.Compression;
 
-/// <summary>
-/// The codecs that this process can use. Gzip and lz4 need a native library, which published programs contain; without it, batches of that
-/// codec get UNSUPPORTED_COMPRESSION_TYPE. Immutable.
-/// </summary>
-public sealed class CodecSupport
+/// <summary>The codecs that exist, and whether their native libraries do. Published programs contain the libraries.</summary>
+public static class CodecSupport
 {
     /// <summary>The largest assigned codec id plus one.</summary>
     public const int CodecCount = (int)CompressionCodec.Zstd + 1;
 
-    private readonly string?[] _problems;
-
-    private CodecSupport(string?[] problems) => _problems = problems;
-
-    /// <summary>The codecs whose libraries are installed.</summary>
-    public static CodecSupport Installed { get; } = new([null, ZlibNative.Library.Problem, null, Lz4Native.Library.Problem, null]);
-
     /// <summary>Null when the codec can be used; otherwise the reason, as a sentence for the client and the log.</summary>
-    public string? FindProblem(CompressionCodec codec) =>
-        (uint)codec < CodecCount ? _problems[(int)codec] : $"Compression codec {(int)codec} is not assigned.";
+    public static string? FindProblem(CompressionCodec codec) =>
+        (uint)codec < CodecCount ? null : $"Compression codec {(int)codec} is not assigned.";
 
-    /// <summary>A copy in which one codec is unavailable for the given reason.</summary>
-    public CodecSupport Without(CompressionCodec codec, string problem)
-    {
-        var problems = (string?[])_problems.Clone();
-        problems[(int)codec] = problem;
-        return new CodecSupport(problems);
-    }
-}
-
-/// <summary>
-/// Calls a library once, so that a missing one does not cause exceptions later. Published programs contain the libraries, and then there is
-/// no file to look for.
-/// </summary>
-internal sealed class NativeLibraryProbe
-{
-    public NativeLibraryProbe(string fileName, string codecName, Action call)
+    /// <summary>Tries a call, because a published program has no file to look for.</summary>
+    internal static bool CanCall(Action library)
     {
         try
         {
-            call();
+            library();
+            return true;
         }
         catch (DllNotFoundException)
         {
-            Problem = $"The {codecName} codec is not available on this broker because the library {fileName} is not installed.";
+            return false;
         }
     }
-
-    /// <summary>Null when the library is installed.</summary>
-    public string? Problem { get; }
 }
 
 /// <summary>

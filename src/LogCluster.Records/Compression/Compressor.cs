@@ -40,9 +40,9 @@ public abstract class Compressor : IDisposable
     private static Compressor Create(CompressionCodec codec) =>
         codec switch
         {
-            CompressionCodec.Gzip => new GzipCompressor(),
+            CompressionCodec.Gzip => ZlibNative.IsInstalled ? new GzipCompressor() : new ManagedCompressor(codec),
             CompressionCodec.Snappy => new SnappyCompressor(),
-            CompressionCodec.Lz4 => new Lz4Compressor(),
+            CompressionCodec.Lz4 => Lz4Native.IsInstalled ? new Lz4Compressor() : new ManagedCompressor(codec),
             CompressionCodec.Zstd => new ZstdCompressor(),
             _ => throw new ArgumentOutOfRangeException(nameof(codec), codec, "Not a codec that compresses"),
         };

@@ -73,9 +73,9 @@ public abstract class Decompressor : IDisposable
     private static Decompressor Create(CompressionCodec codec) =>
         codec switch
         {
-            CompressionCodec.Gzip => new GzipDecompressor(),
+            CompressionCodec.Gzip => ZlibNative.IsInstalled ? new GzipDecompressor() : new ManagedDecompressor(codec),
             CompressionCodec.Snappy => new SnappyDecompressor(),
-            CompressionCodec.Lz4 => new Lz4Decompressor(),
+            CompressionCodec.Lz4 => Lz4Native.IsInstalled ? new Lz4Decompressor() : new ManagedDecompressor(codec),
             CompressionCodec.Zstd => new ZstdDecompressor(),
             _ => throw new ArgumentOutOfRangeException(nameof(codec), codec, "Not a codec that compresses"),
         };

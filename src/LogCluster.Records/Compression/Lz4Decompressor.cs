@@ -57,7 +57,8 @@ internal sealed unsafe class Lz4Decompressor : Decompressor
         }
     }
 
-    private static DecompressStatus CheckHeader(ReadOnlySpan<byte> source)
+    /// <summary>Returns <see cref="DecompressStatus.Ended"/> for a header that every client reads.</summary>
+    internal static DecompressStatus CheckHeader(ReadOnlySpan<byte> source)
     {
         if (source.Length < FrameHeaderBytesMin)
             return DecompressStatus.Truncated;

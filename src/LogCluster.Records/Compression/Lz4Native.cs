@@ -10,7 +10,7 @@ internal static unsafe partial class Lz4Native
 
     private const string FileName = "liblz4.so.1";
 
-    public static NativeLibraryProbe Library { get; } = new(FileName, "lz4", () => IsError(0));
+    public static bool IsInstalled { get; } = CodecSupport.CanCall(() => IsError(0));
 
     public static bool IsError(nuint code) => LZ4F_isError(code) != 0;
 

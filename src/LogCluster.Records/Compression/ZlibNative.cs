@@ -24,7 +24,7 @@ internal static unsafe partial class ZlibNative
     private const int MemoryLevelDefault = 8;
     private const int StrategyDefault = 0;
 
-    public static NativeLibraryProbe Library { get; } = new(FileName, "gzip", () => InflateEnd(null));
+    public static bool IsInstalled { get; } = CodecSupport.CanCall(() => InflateEnd(null));
 
     public static int InflateInit(ZlibStream* stream) => InflateInit2(stream, GzipWindowBits, InterfaceVersion, sizeof(ZlibStream));
 

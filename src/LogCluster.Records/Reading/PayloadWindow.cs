@@ -22,7 +22,7 @@ internal ref struct PayloadWindow
 
     /// <param name="producedBytesMax">More decompressed bytes lead to <see cref="RecordFault.TooLargeDecompressed"/>.</param>
     /// <param name="contextBytesMax">The same limit for the codec's own memory, whose size a zstd frame can choose.</param>
-    public PayloadWindow(scoped in RecordBatchView batch, CodecSupport codecs, long producedBytesMax, long contextBytesMax = long.MaxValue)
+    public PayloadWindow(scoped in RecordBatchView batch, long producedBytesMax, long contextBytesMax = long.MaxValue)
     {
         _producedBytesMax = producedBytesMax;
         _contextBytesMax = contextBytesMax;
@@ -33,7 +33,7 @@ internal ref struct PayloadWindow
             _ended = true;
             ProducedBytes = _bytes.Length;
         }
-        else if (codecs.FindProblem(batch.Header.Codec) is not null)
+        else if (CodecSupport.FindProblem(batch.Header.Codec) is not null)
         {
             Fault = RecordFault.CodecUnavailable;
         }

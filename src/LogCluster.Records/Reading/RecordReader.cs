@@ -1,5 +1,3 @@
-using LogCluster.Records.Compression;
-
 namespace LogCluster.Records;
 
 /// <summary>
@@ -22,7 +20,7 @@ public ref struct RecordReader
     public RecordReader(scoped in RecordBatchView batch, long decompressedBytesMax = long.MaxValue)
     {
         _header = batch.Header;
-        _window = new PayloadWindow(batch, CodecSupport.Installed, decompressedBytesMax);
+        _window = new PayloadWindow(batch, decompressedBytesMax);
     }
 
     public readonly RecordView Current => _current;

@@ -1,5 +1,3 @@
-using LogCluster.Records.Compression;
-
 namespace LogCluster.Records;
 
 /// <summary>
@@ -46,8 +44,6 @@ public sealed record BatchValidationOptions
 
     /// <summary>Whether <c>cleanup.policy</c> contains <c>compact</c>, which needs a key in each record.</summary>
     public bool RequiresKeys { get; init; }
-
-    public CodecSupport Codecs { get; init; } = CodecSupport.Installed;
 
     /// <summary>For tests: a lower floor, which is reached faster.</summary>
     internal long DecompressedBytesFloorOverride { get; init; } = DecompressedBytesFloor;

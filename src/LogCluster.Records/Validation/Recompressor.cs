@@ -16,7 +16,7 @@ internal static class Recompressor
         BatchValidationOptions options
     )
     {
-        if (options.Codecs.FindProblem(target) is { } problem)
+        if (CodecSupport.FindProblem(target) is { } problem)
             return ValidatedBatch.Rejected(ErrorCode.UnsupportedCompressionType, problem);
         using var output = new ByteBuffer(batch.SizeBytes);
         output.Add(batch.Bytes[..RecordBatchLayout.HeaderSizeBytes]);
@@ -44,7 +44,7 @@ internal static class Recompressor
         ByteBuffer output
     )
     {
-        using var window = new PayloadWindow(batch, options.Codecs, options.DecompressedBytesMax, BatchValidationOptions.ContextBytesMax);
+        using var window = new PayloadWindow(batch, options.DecompressedBytesMax, BatchValidationOptions.ContextBytesMax);
         var compressor = target == CompressionCodec.None ? null : Compressor.Rent(target);
         compressor?.Begin(options.CompressionLevel);
         while (output.Length <= options.MessageBytesMax && window.TryFill(1))

@@ -1,3 +1,5 @@
+using LogCluster.Records.Compression;
+
 namespace LogCluster.Records;
 
 /// <summary>
@@ -84,7 +86,7 @@ public static class RecordBatchValidator
 
     private static ValidatedBatch? CheckHeader(in RecordBatchHeader header, BatchValidationOptions options, AppendOrigin origin)
     {
-        if (options.Codecs.FindProblem(header.Codec) is { } problem)
+        if (CodecSupport.FindProblem(header.Codec) is { } problem)
             return ValidatedBatch.Rejected(ErrorCode.UnsupportedCompressionType, problem);
         if (origin != AppendOrigin.Client)
             return null;

@@ -24,7 +24,7 @@ internal ref struct RecordWalker
         _rejectsLogAppendTime = _header.TimestampType == TimestampType.LogAppendTime;
         _timestampMinMs = nowMs < long.MinValue + options.TimestampBeforeMaxMs ? long.MinValue : nowMs - options.TimestampBeforeMaxMs;
         _timestampMaxMs = nowMs > long.MaxValue - options.TimestampAfterMaxMs ? long.MaxValue : nowMs + options.TimestampAfterMaxMs;
-        _window = new PayloadWindow(batch, options.Codecs, options.DecompressedBytesMax, BatchValidationOptions.ContextBytesMax);
+        _window = new PayloadWindow(batch, options.DecompressedBytesMax, BatchValidationOptions.ContextBytesMax);
     }
 
     public RecordWalk Run()

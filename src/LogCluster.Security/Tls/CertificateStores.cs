@@ -112,6 +112,9 @@ internal sealed partial class CertificateStores
             certificates[0] = isEncrypted
                 ? X509Certificate2.CreateFromEncryptedPem(pem, pem, _settings.Required("ssl.key.password"))
                 : X509Certificate2.CreateFromPem(pem, pem);
+            // The TLS of Windows cannot use a key that exists only in memory.
+            if (OperatingSystem.IsWindows())
+                certificates[0] = X509CertificateLoader.LoadPkcs12(certificates[0].Export(X509ContentType.Pkcs12), password: null);
             return certificates;
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException)

@@ -3,6 +3,7 @@ using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Matrix;
 using LogCluster.Interop.Processes;
+using LogCluster.Testing;
 
 namespace LogCluster.Interop.Behaviour;
 
@@ -55,10 +56,10 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
     [Fact]
     public async Task No_topic_is_created_if_auto_creation_is_disabled()
     {
-        await using var broker = await BrokerProcess.StartAsync("auto.create.topics.enable=false");
+        await using var broker = await TestCluster.StartAsync(new() { Settings = { ["auto.create.topics.enable"] = "false" } });
         var config = new ProducerConfig
         {
-            BootstrapServers = broker.Bootstrap,
+            BootstrapServers = broker.BootstrapServers,
             MessageTimeoutMs = 30_000,
             TopicMetadataPropagationMaxMs = 100,
         };
@@ -72,7 +73,7 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
             refused.Error.Code,
             new[] { ErrorCode.Local_UnknownTopic, ErrorCode.Local_UnknownPartition, ErrorCode.UnknownTopicOrPart }
         );
-        using var admin = StockClient.Admin(broker.Bootstrap);
+        using var admin = StockClient.Admin(broker.BootstrapServers);
         Assert.Empty(admin.GetMetadata(StockClient.Patience).Topics);
     }
 

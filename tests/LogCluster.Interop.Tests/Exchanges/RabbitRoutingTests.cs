@@ -3,6 +3,7 @@ using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Queues;
 using LogCluster.LoadGenerator.Queues;
+using LogCluster.Testing;
 using RabbitMQ.Client;
 
 namespace LogCluster.Interop.Exchanges;
@@ -21,7 +22,7 @@ public sealed class RabbitRoutingTests
     public async Task Both_route_alike()
     {
         await using var rabbit = new RabbitNode(RabbitNode.Executable!, BrokerProcess.FreePort());
-        await using var node = await BrokerProcess.StartAsync();
+        await using var node = await TestCluster.StartAsync();
         await using var connection = await rabbit.ConnectAsync();
         await using var channel = await connection.CreateChannelAsync(
             new(publisherConfirmationsEnabled: true, publisherConfirmationTrackingEnabled: true)
@@ -32,7 +33,7 @@ public sealed class RabbitRoutingTests
             var messages = Enumerable.Range(0, Messages).Select(i => Generate($"{i}")).ToList();
             var expected = await RouteAsync(channel, type, bindings, messages);
             Assert.NotEmpty(expected);
-            Assert.Equal(expected, await RouteAsync(node.Bootstrap, type, bindings, messages));
+            Assert.Equal(expected, await RouteAsync(node.BootstrapServers, type, bindings, messages));
         }
     }
 

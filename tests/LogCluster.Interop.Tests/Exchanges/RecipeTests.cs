@@ -1,5 +1,6 @@
 using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Processes;
+using LogCluster.Testing;
 
 namespace LogCluster.Interop.Exchanges;
 
@@ -58,10 +59,10 @@ public sealed class RecipeTests
     /// <summary>The recipes mostly wait, so they run at the same time.</summary>
     private static async Task CheckAsync(IEnumerable<string> recipes, Func<string, string, Tool> program)
     {
-        await using var node = await BrokerProcess.StartAsync();
+        await using var node = await TestCluster.StartAsync();
         await Task.WhenAll(
             recipes.Select(async recipe =>
-                Assert.Equal(string.Join('\n', Outputs[recipe]) + '\n', await program(recipe, node.Bootstrap).OutputAsync())
+                Assert.Equal(string.Join('\n', Outputs[recipe]) + '\n', await program(recipe, node.BootstrapServers).OutputAsync())
             )
         );
     }

@@ -46,7 +46,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     /// <summary>A client on the real network and clock. The caller disposes it.</summary>
     public static AdminClient Connect(ClusterTarget target, TimeSpan timeout, Action<string>? onWait = null)
     {
-        var network = new TcpNetwork(new TcpNetworkOptions { FrameBytesMax = int.MaxValue / 2 });
+        var network = new PortableNetwork(new TcpNetworkOptions { FrameBytesMax = int.MaxValue / 2 });
         return new AdminClient(
             new ClusterAccess(network, TimeProvider.System, "logctl", target.Addresses, timeout)
             {

@@ -1,7 +1,6 @@
-using System.Net;
-using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
 using LogCluster.Core.Security;
+using LogCluster.Security.Sasl;
+using LogCluster.Security.Tls;
 
 namespace LogCluster.Cli.Commands.Security;
 
@@ -10,48 +9,28 @@ namespace LogCluster.Cli.Commands.Security;
 /// <param name="port">For clients; controllers have the next one, and brokers the one after it.</param>
 internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, int port)
 {
-    /// <summary>The same for all nodes, so that a further node needs no change of <c>super.users</c>.</summary>
-    private const string NodeSubject = "CN=logcluster-node";
-
-    /// <summary>Apple's systems reject a certificate of a server that is valid for more than 825 days.</summary>
-    private const int NodeDays = 820;
-
-    private const int AuthorityDays = 3_650;
-    private const string ServerUsage = "1.3.6.1.5.5.7.3.1";
-    private const string ClientUsage = "1.3.6.1.5.5.7.3.2";
-
-    /// <summary>The clocks of other machines may be behind.</summary>
-    private readonly DateTimeOffset _validFrom = TimeProvider.System.GetUtcNow().AddDays(-1);
-
     private readonly string _password = NewPassword.Generate();
 
     public string Bootstrap => Addresses(hosts, port);
 
     public List<ClusterFile> MakeFiles()
     {
-        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        var request = Request(
-            $"CN=LogCluster CA {RandomNumberGenerator.GetHexString(8)}",
-            key,
-            X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign
-        );
-        request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForCertificateAuthority(pathLengthConstraint: 0));
-        using var authority = request.CreateSelfSigned(_validFrom, _validFrom.AddDays(AuthorityDays));
+        using var authority = new CertificateAuthority();
         List<ClusterFile> files =
         [
-            new("ca.pem", "the certificate that all nodes and clients trust", authority.ExportCertificatePem(), IsPublic: true),
-            new("ca.key", "signs certificates of nodes; keep it away from them", key.ExportPkcs8PrivateKeyPem()),
+            new("ca.pem", "the certificate that all nodes and clients trust", authority.CertificatePem, IsPublic: true),
+            new("ca.key", "signs certificates of nodes; keep it away from them", authority.KeyPem),
             new("admin.properties", "the user admin, for logctl and Java clients", JavaClient),
             new("admin.librdkafka.conf", "the same for librdkafka and kcat -F", NativeClient),
         ];
-        var credentials = ScramMechanism.All.Select(CredentialOf).ToList();
+        var credentials = ScramNotation.Of("admin", _password);
         foreach (var (id, host) in hosts.Select((host, index) => (index + 1, host)))
         {
             files.Add(
                 new(
                     $"node-{id}/node.pem",
-                    $"the key and certificate of {host}, until {_validFrom.AddDays(NodeDays):yyyy-MM-dd}",
-                    Issue(authority, host)
+                    $"the key and certificate of {host}, until {authority.NodesValidUntil:yyyy-MM-dd}",
+                    authority.Issue(host)
                 )
             );
             files.Add(new($"node-{id}/server.properties", $"the configuration of {host}", Node(id, host, credentials)));
@@ -81,7 +60,7 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             sasl.password={_password}
             """;
 
-    private string Node(int id, string host, List<string> credentials) =>
+    private string Node(int id, string host, string credentials) =>
         $"""
             node.id={id}
             process.roles=broker,controller
@@ -110,49 +89,11 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
 
             # All other users may do only what ACLs allow.
             authorizer.class.name={AccessPolicy.ClassName}
-            super.users=User:admin;User:{NodeSubject}
+            super.users=User:admin;User:{CertificateAuthority.NodeSubject}
 
             # The first password of admin, salted and hashed. Only a new cluster reads it.
-            logcluster.initial.scram.users={string.Join(';', credentials)}
+            logcluster.initial.scram.users={credentials}
             """;
-
-    /// <summary>As <c>kafka-storage format --add-scram</c> takes it.</summary>
-    private string CredentialOf(ScramMechanism mechanism)
-    {
-        const int Iterations = ScramCredential.IterationsMin;
-        var salt = RandomNumberGenerator.GetBytes(32);
-        var salted = Convert.ToBase64String(mechanism.SaltPassword(_password, salt, Iterations));
-        return $"{mechanism.Name}=[name=admin,iterations={Iterations},salt=\"{Convert.ToBase64String(salt)}\",saltedpassword=\"{salted}\"]";
-    }
-
-    private string Issue(X509Certificate2 authority, string host)
-    {
-        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        var names = new SubjectAlternativeNameBuilder();
-        if (IPAddress.TryParse(host, out var address))
-            names.AddIpAddress(address);
-        else
-            names.AddDnsName(host);
-        if (host == "localhost")
-            names.AddIpAddress(IPAddress.Loopback);
-        var request = Request(NodeSubject, key, X509KeyUsageFlags.DigitalSignature);
-        request.CertificateExtensions.Add(names.Build());
-        request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForEndEntity(critical: true));
-        request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension([new Oid(ServerUsage), new Oid(ClientUsage)], critical: false));
-        request.CertificateExtensions.Add(
-            X509AuthorityKeyIdentifierExtension.CreateFromCertificate(authority, includeKeyIdentifier: true, includeIssuerAndSerial: false)
-        );
-        using var certificate = request.Create(authority, _validFrom, _validFrom.AddDays(NodeDays), RandomNumberGenerator.GetBytes(16));
-        return $"{key.ExportPkcs8PrivateKeyPem()}\n{certificate.ExportCertificatePem()}";
-    }
-
-    private static CertificateRequest Request(string subject, ECDsa key, X509KeyUsageFlags usage)
-    {
-        var request = new CertificateRequest(subject, key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(new X509KeyUsageExtension(usage, critical: true));
-        request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, critical: false));
-        return request;
-    }
 
     /// <summary>Escaped for a properties file, which Java reads as Latin-1.</summary>
     private string PathOf(string name) =>

@@ -164,11 +164,10 @@ public class CodecTests
     }
 
     [Fact]
-    public void A_missing_library_is_reported_without_an_exception()
+    public void A_missing_library_and_an_unassigned_codec_are_found_without_an_exception()
     {
-        var probe = new NativeLibraryProbe("libnosuchcodec.so.9", "lz4", () => throw new DllNotFoundException());
-        Assert.Contains("libnosuchcodec.so.9 is not installed", probe.Problem, StringComparison.Ordinal);
-        Assert.All(Samples.AllCodecs, codec => Assert.Null(CodecSupport.Installed.FindProblem(codec)));
-        Assert.NotNull(CodecSupport.Installed.FindProblem((CompressionCodec)5));
+        Assert.False(CodecSupport.CanCall(() => throw new DllNotFoundException()));
+        Assert.True(ZlibNative.IsInstalled && Lz4Native.IsInstalled);
+        Assert.NotNull(CodecSupport.FindProblem((CompressionCodec)5));
     }
 }

@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using LogCluster.Records.Compression;
 using LogCluster.Records.Tests.Support;
 
 namespace LogCluster.Records.Tests.Validation;
@@ -130,22 +129,6 @@ public class RecordBatchValidatorTests
 
         ValidatedBatch Validate(int version) =>
             RecordBatchValidator.Validate(batch, BatchValidationOptions.Default, AppendOrigin.Client, version, Samples.NowMs);
-    }
-
-    [Theory]
-    [InlineData(CompressionCodec.Gzip)]
-    [InlineData(CompressionCodec.Lz4)]
-    [InlineData(CompressionCodec.Zstd)]
-    public void A_codec_without_its_library_is_unsupported(CompressionCodec codec)
-    {
-        var options = new BatchValidationOptions { Codecs = CodecSupport.Installed.Without(codec, "no library") };
-        var records = Samples.Records(new Random(1), 3);
-        using var sent = Samples.Validate(Samples.Batch(codec, records), options);
-        Assert.Equal((ErrorCode.UnsupportedCompressionType, "no library"), (sent.Error, sent.Message));
-        using var wanted = Samples.Validate(Samples.Batch(CompressionCodec.None, records), options with { Codec = codec });
-        Assert.Equal((ErrorCode.UnsupportedCompressionType, "no library"), (wanted.Error, wanted.Message));
-        using var other = Samples.Validate(Samples.Batch(CompressionCodec.Snappy, records), options);
-        Assert.Equal(ErrorCode.None, other.Error);
     }
 
     [Fact]

@@ -1,0 +1,97 @@
+using System.Reflection;
+using Aspire.Hosting.ApplicationModel;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Aspire.Hosting;
+
+/// <summary>Adds LogCluster to an app host.</summary>
+public static class LogClusterBuilderExtensions
+{
+    private const int PrimaryPort = 9092;
+    private const int InternalPort = 19092;
+
+    /// <summary>
+    /// Adds a container with one node, without TLS or logins. Its data ends with it, unless you call <see cref="WithDataVolume"/>.
+    /// </summary>
+    /// <param name="builder">The app host.</param>
+    /// <param name="name">The name of the resource, and of its connection string.</param>
+    /// <param name="port">The port on the host; null for a free one.</param>
+    /// <returns>The resource, for further calls.</returns>
+    public static IResourceBuilder<LogClusterResource> AddLogCluster(
+        this IDistributedApplicationBuilder builder,
+        [ResourceName] string name,
+        int? port = null
+    )
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        var resource = new LogClusterResource(name);
+        var package = typeof(LogClusterResource).Assembly;
+        var image = package.GetCustomAttributes<AssemblyMetadataAttribute>().Single(entry => entry.Key is "ImageRepository").Value!;
+        var version = package.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;
+        builder.Services.AddHealthChecks().AddCheck($"{name}_check", new TopicsHealthCheck(resource));
+        return builder
+            .AddResource(resource)
+            .WithImage(image, version)
+            .WithEndpoint(port, PrimaryPort, name: LogClusterResource.PrimaryName)
+            .WithEndpoint(targetPort: InternalPort, name: LogClusterResource.InternalName)
+            .WithEnvironment("KAFKA_LISTENERS", $"PLAINTEXT://:{Text(PrimaryPort)},INTERNAL://:{Text(InternalPort)}")
+            .WithEnvironment("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT")
+            .WithEnvironment("KAFKA_INTER_BROKER_LISTENER_NAME", "INTERNAL")
+            .WithEnvironment("KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS", "0")
+            .WithEnvironment(context =>
+                context.EnvironmentVariables["KAFKA_ADVERTISED_LISTENERS"] = Advertised(resource, context.ExecutionContext)
+            )
+            .WithHealthCheck($"{name}_check");
+    }
+
+    /// <summary>
+    /// Creates a topic unless it exists. Resources that wait for this one start after that. If the node refuses it, the health check says
+    /// why.
+    /// </summary>
+    /// <param name="builder">The LogCluster resource.</param>
+    /// <param name="name">The name of the topic.</param>
+    /// <param name="partitions">The number of its partitions, at least 1.</param>
+    /// <param name="config">Its settings, such as <c>cleanup.policy</c>.</param>
+    /// <returns>The resource, for further calls.</returns>
+    /// <exception cref="ArgumentException">The name is empty, or there is no partition.</exception>
+    public static IResourceBuilder<LogClusterResource> WithTopic(
+        this IResourceBuilder<LogClusterResource> builder,
+        string name,
+        int partitions = 1,
+        Dictionary<string, string>? config = null
+    )
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(partitions);
+        builder.Resource.Topics.Add(
+            new()
+            {
+                Name = name,
+                NumPartitions = partitions,
+                Configs = config,
+            }
+        );
+        return builder;
+    }
+
+    /// <summary>Keeps the records between runs, in a named volume.</summary>
+    /// <param name="builder">The LogCluster resource.</param>
+    /// <param name="name">The name of the volume; null for one made of the names of application and resource.</param>
+    /// <returns>The resource, for further calls.</returns>
+    public static IResourceBuilder<LogClusterResource> WithDataVolume(
+        this IResourceBuilder<LogClusterResource> builder,
+        string? name = null
+    ) => builder.WithVolume(name ?? VolumeNameGenerator.Generate(builder, "data"), "/var/lib/logcluster");
+
+    /// <summary>In a run, Aspire would resolve both endpoints as the container sees them, but the first one is for the host.</summary>
+    private static ReferenceExpression Advertised(LogClusterResource node, DistributedApplicationExecutionContext execution)
+    {
+        var inside = node.InternalEndpoint.Property(EndpointProperty.HostAndPort);
+        return execution.IsRunMode
+            ? ReferenceExpression.Create($"PLAINTEXT://localhost:{Text(node.PrimaryEndpoint.Port)},INTERNAL://{inside}")
+            : ReferenceExpression.Create($"PLAINTEXT://{node.ConnectionStringExpression},INTERNAL://{inside}");
+    }
+
+    private static string Text(int port) => $"{port}";
+}

@@ -1,0 +1,36 @@
+using Aspire.Hosting.ApplicationModel;
+using Confluent.Kafka;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace Aspire.Hosting;
+
+/// <summary>
+/// Healthy when the node responds and has its topics. It creates the missing ones, so they also return after a restart without a volume.
+/// </summary>
+internal sealed class TopicsHealthCheck(LogClusterResource resource) : IHealthCheck
+{
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
+
+    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    {
+        var config = new AdminClientConfig
+        {
+            BootstrapServers = await resource.ConnectionStringExpression.GetValueAsync(cancellationToken),
+        };
+        using var admin = new AdminClientBuilder(config).SetLogHandler((_, _) => { }).Build();
+        try
+        {
+            var existing = admin.GetMetadata(Timeout).Topics;
+            // One by one, because an exchange may name an earlier topic.
+            foreach (
+                var topic in resource.Topics.ExceptBy(existing.Select(topic => topic.Topic), topic => topic.Name, StringComparer.Ordinal)
+            )
+                await admin.CreateTopicsAsync([topic], new() { RequestTimeout = Timeout });
+            return HealthCheckResult.Healthy();
+        }
+        catch (KafkaException e)
+        {
+            return HealthCheckResult.Unhealthy(e.Message, e);
+        }
+    }
+}

@@ -1,0 +1,152 @@
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Security.Sasl;
+using LogCluster.Security.Tls;
+using LogCluster.Testing.Machines;
+
+namespace LogCluster.Testing;
+
+/// <summary>
+/// Turns <see cref="TestClusterOptions"/> into the settings of nodes and clients. Wrong options throw <see cref="ArgumentException"/>.
+/// </summary>
+internal sealed class ClusterSetup
+{
+    private const int NodeCountMax = 9;
+
+    private readonly TestClusterOptions _options;
+
+    /// <summary>The settings of all nodes that a test cannot override.</summary>
+    private readonly Dictionary<string, string> _fixed = new(StringComparer.Ordinal);
+
+    public ClusterSetup(TestClusterOptions options)
+    {
+        if (FaultOf(options) is { } fault)
+            throw new ArgumentException(fault, nameof(options));
+        _options = options;
+        _fixed["process.roles"] = "broker,controller";
+        _fixed["logcluster.cluster.id"] = Uuid.Random(Random.Shared).ToString();
+        _fixed["listener.security.protocol.map"] = $"CLIENT:{Protocol},BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT";
+        _fixed["inter.broker.listener.name"] = "BROKER";
+        _fixed["controller.listener.names"] = "CONTROLLER";
+        if (options.Users.Count > 0)
+        {
+            _fixed["sasl.enabled.mechanisms"] = "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN";
+            var passwords = options.Users.Select(user => $"{Quoted($"user_{user.Key}")}={Quoted(user.Value)}");
+            _fixed["listener.name.client.plain.sasl.jaas.config"] =
+                $"org.apache.kafka.common.security.plain.PlainLoginModule required {string.Join(' ', passwords)};";
+            _fixed["logcluster.initial.scram.users"] = string.Join(
+                ';',
+                options.Users.Select(user => ScramNotation.Of(user.Key, user.Value))
+            );
+        }
+
+        if (options.SuperUser is { } superUser)
+        {
+            _fixed["authorizer.class.name"] = AccessPolicy.ClassName;
+            // Only the listeners between the nodes have anonymous callers.
+            _fixed["super.users"] = $"User:ANONYMOUS;User:{superUser}";
+        }
+
+        if (options.UseTls)
+        {
+            using var authority = new CertificateAuthority();
+            CaCertificatePem = authority.CertificatePem;
+            _fixed["ssl.keystore.type"] = "PEM";
+            _fixed["ssl.keystore.key"] = authority.Issue("localhost");
+        }
+    }
+
+    public string? CaCertificatePem { get; }
+
+    private string Protocol => (_options.Users.Count > 0 ? "SASL_" : "") + (_options.UseTls ? "SSL" : "PLAINTEXT");
+
+    private static string Quoted(string text) =>
+        $"\"{text.Replace(@"\", @"\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal)}\"";
+
+    private static string? FaultOf(TestClusterOptions options) =>
+        options switch
+        {
+            { NodeCount: < 1 or > NodeCountMax } => $"NodeCount is {options.NodeCount}, but must be between 1 and {NodeCountMax}.",
+            { SuperUser: { } name } when !options.Users.ContainsKey(name) => $"The super user {name} is not among the users.",
+            _ when options.Users.Keys.Any(name => name.Length == 0 || name.Any(",;= \"]".Contains)) =>
+                "The name of a user cannot be empty, or have a space or one of , ; = \" ]",
+            _ => null,
+        };
+
+    public NodeConfig OfNode(Machine node, IReadOnlyList<Machine> all)
+    {
+        var listeners = $"CLIENT://{node.ForClients.Address},BROKER://{node.ForBrokers.Address},CONTROLLER://{node.ForControllers.Address}";
+        var settings = new Dictionary<string, string>(_fixed, StringComparer.Ordinal)
+        {
+            ["node.id"] = $"{node.Id}",
+            ["listeners"] = listeners,
+            ["advertised.listeners"] = listeners,
+            ["controller.quorum.voters"] = string.Join(',', all.Select(voter => $"{voter.Id}@{voter.ForControllers.Address}")),
+        };
+        foreach (var (key, value) in _options.Settings)
+        {
+            if (!settings.TryAdd(key, value))
+                throw new ArgumentException($"A test cluster sets {key} itself.");
+        }
+
+        var config = NodeConfig.TryCreate(
+            settings.Select(setting => new ConfigValue(
+                setting.Key,
+                setting.Value,
+                ConfigSource.StaticBroker,
+                "TestClusterOptions.Settings"
+            )),
+            out var fault
+        ) ?? throw new ArgumentException(fault);
+        return Defaults()
+            .Aggregate(config, (changed, setting) => changed.WithDefault(setting.Key, $"{setting.Value}", "default of a test cluster"));
+    }
+
+    /// <summary>docs/testing.md lists these.</summary>
+    private IEnumerable<(string Key, int Value)> Defaults()
+    {
+        var (replicas, inSync) = (Math.Min(_options.NodeCount, 3), _options.NodeCount < 3 ? 1 : 2);
+        yield return ("default.replication.factor", replicas);
+        yield return ("min.insync.replicas", inSync);
+        yield return ("transaction.state.log.min.isr", inSync);
+        yield return ("share.coordinator.state.topic.min.isr", inSync);
+        foreach (var topic in (string[])["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"])
+        {
+            yield return ($"{topic}.replication.factor", replicas);
+            yield return ($"{topic}.num.partitions", replicas);
+        }
+
+        yield return ("group.initial.rebalance.delay.ms", 0);
+        yield return ("group.streams.initial.rebalance.delay.ms", 0);
+        // Clients stamp records by the real clock. After a step of a week, the usual retention would delete them as they arrive.
+        yield return ("log.retention.hours", -1);
+        yield return ("log.initial.task.delay.ms", 0);
+        yield return ("log.retention.check.interval.ms", 1_000);
+        yield return ("log.cleaner.backoff.ms", 1_000);
+        if (_options.NodeCount == 1)
+            yield break;
+        yield return ("controller.quorum.election.timeout.ms", 300);
+        yield return ("broker.heartbeat.interval.ms", 500);
+        yield return ("broker.session.timeout.ms", 3_000);
+    }
+
+    /// <summary>With the keys of librdkafka.</summary>
+    public Dictionary<string, string> OfClient(string bootstrapServers, string? user)
+    {
+        var settings = new Dictionary<string, string>(StringComparer.Ordinal)
+        {
+            ["bootstrap.servers"] = bootstrapServers,
+            ["security.protocol"] = Protocol,
+        };
+        if (CaCertificatePem is not null)
+            settings["ssl.ca.pem"] = CaCertificatePem;
+        if ((user ?? _options.SuperUser ?? _options.Users.Keys.FirstOrDefault()) is not { } name)
+            return settings;
+        if (!_options.Users.TryGetValue(name, out var password))
+            throw new ArgumentException($"{name} is not in TestClusterOptions.Users.", nameof(user));
+        settings["sasl.mechanism"] = "SCRAM-SHA-512";
+        settings["sasl.username"] = name;
+        settings["sasl.password"] = password;
+        return settings;
+    }
+}

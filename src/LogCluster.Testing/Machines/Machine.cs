@@ -1,0 +1,49 @@
+using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
+
+namespace LogCluster.Testing.Machines;
+
+/// <summary>The parts of a node that outlast a kill: its ports, its disk and its cable. Thread-safe.</summary>
+internal sealed class Machine(int id, WallClock clock) : IDisposable
+{
+    private volatile bool _isCutOff;
+
+    public static PortableNetwork Sockets { get; } = new(new TcpNetworkOptions { Backlog = 512 });
+
+    public int Id => id;
+
+    public WallClock Clock => clock;
+
+    public MemoryDisk Disk { get; } = new(clock);
+
+    public ReservedPort ForClients { get; } = new(Sockets);
+
+    public ReservedPort ForBrokers { get; } = new(Sockets);
+
+    public ReservedPort ForControllers { get; } = new(Sockets);
+
+    /// <summary>The connections to and from other nodes.</summary>
+    public OwnedHandles Links { get; } = new();
+
+    public bool IsCutOff => _isCutOff;
+
+    private ReservedPort[] Ports => [ForClients, ForBrokers, ForControllers];
+
+    public ReservedPort? Find(PeerAddress address) => Array.Find(Ports, port => port.Address == address);
+
+    public void CutOff()
+    {
+        _isCutOff = true;
+        foreach (var link in Links.ToList())
+            link.Dispose();
+    }
+
+    public void Reconnect() => _isCutOff = false;
+
+    public void Dispose()
+    {
+        foreach (var port in Ports)
+            port.Dispose();
+        Disk.Erase();
+    }
+}

@@ -1,0 +1,77 @@
+using System.Threading.Channels;
+using LogCluster.Networking;
+
+namespace LogCluster.Testing.Machines;
+
+/// <summary>
+/// A free port on loopback, held from before the first start of a node until the end of its cluster. So no other test can take it while the
+/// node is down. Connections that arrive then are closed at once. Thread-safe.
+/// </summary>
+internal sealed class ReservedPort : IDisposable
+{
+    private readonly IFrameListener _socket;
+    private volatile Listener? _listener;
+
+    public ReservedPort(INetwork network)
+    {
+        _socket = network.Listen(new PeerAddress("127.0.0.1", 0));
+        _ = AcceptAsync();
+    }
+
+    public PeerAddress Address => _socket.Address;
+
+    public bool IsListening => _listener is { IsOpen: true };
+
+    /// <param name="adopt">Makes a new connection the property of the node, before the node accepts it.</param>
+    public IFrameListener Listen(Func<IFrameChannel, IFrameChannel> adopt) => _listener = new Listener(Address, adopt);
+
+    private async Task AcceptAsync()
+    {
+        while (await _socket.AcceptAsync() is { } channel)
+        {
+            if (_listener is { } listener)
+                listener.Offer(channel);
+            else
+                channel.Dispose();
+        }
+    }
+
+    public void Dispose() => _socket.Dispose();
+
+    private sealed class Listener(PeerAddress address, Func<IFrameChannel, IFrameChannel> adopt) : IFrameListener
+    {
+        private const int Backlog = 4096;
+
+        private readonly Channel<IFrameChannel> _waiting = Channel.CreateBounded<IFrameChannel>(Backlog);
+
+        public PeerAddress Address => address;
+
+        public bool IsOpen => !_waiting.Reader.Completion.IsCompleted;
+
+        public void Offer(IFrameChannel channel)
+        {
+            var adopted = adopt(channel);
+            if (!_waiting.Writer.TryWrite(adopted))
+                adopted.Dispose();
+        }
+
+        public async ValueTask<IFrameChannel?> AcceptAsync()
+        {
+            try
+            {
+                return await _waiting.Reader.ReadAsync();
+            }
+            catch (ChannelClosedException)
+            {
+                return null;
+            }
+        }
+
+        public void Dispose()
+        {
+            _waiting.Writer.TryComplete();
+            while (_waiting.Reader.TryRead(out var channel))
+                channel.Dispose();
+        }
+    }
+}

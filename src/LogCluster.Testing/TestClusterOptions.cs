@@ -1,0 +1,27 @@
+namespace LogCluster.Testing;
+
+/// <summary>The shape of a <see cref="TestCluster"/>. The default is one node without security.</summary>
+public sealed class TestClusterOptions
+{
+    /// <summary>From 1 to 9; the default is 1. From three on, a topic has three replicas and survives the loss of a node.</summary>
+    public int NodeCount { get; init; } = 1;
+
+    /// <summary>Whether clients must use TLS. <see cref="TestCluster.CaCertificatePem"/> has the certificate to trust.</summary>
+    public bool UseTls { get; init; }
+
+    /// <summary>Passwords by user name. With any entry, clients must log in: with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN.</summary>
+    public IDictionary<string, string> Users { get; } = new Dictionary<string, string>(StringComparer.Ordinal);
+
+    /// <summary>
+    /// One of the <see cref="Users"/>, who may do everything. All others then need ACLs. Null, the default, checks no permissions.
+    /// </summary>
+    public string? SuperUser { get; init; }
+
+    /// <summary>
+    /// Settings of every node, as in Kafka's <c>server.properties</c>. The cluster chooses ids, roles, listeners and voters itself.
+    /// </summary>
+    public IDictionary<string, string> Settings { get; } = new Dictionary<string, string>(StringComparer.Ordinal);
+
+    /// <summary>How long a start and each wait may take before it throws <see cref="TimeoutException"/>. The default is a minute.</summary>
+    public TimeSpan Timeout { get; init; } = TimeSpan.FromMinutes(1);
+}
