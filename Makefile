@@ -104,7 +104,7 @@ helm-test: setup-test setup-helm server logctl ## installs the chart on a real K
 packages: ## packs LogCluster.Testing, LogCluster.Aspire.Hosting, and logctl as a .NET tool, in artifacts/packages
 	@rm -rf artifacts/packages
 	@for project in src/LogCluster.{Testing,Aspire.Hosting,Cli}; do \
-	  $(DOTNET) restore $$project -v quiet && RunAnalyzers=false $(COMPILE) pack $$project --no-restore -o artifacts/packages -v quiet || exit 1; \
+	  $(DOTNET) restore $$project -v quiet && ImageTag=$(RELEASE_VERSION) RunAnalyzers=false $(COMPILE) pack $$project --no-restore -o artifacts/packages -v quiet || exit 1; \
 	done
 
 packages-test: packages ## installs the tool, and runs the sample tests of docs/examples/testing, from these packages in an empty folder

@@ -26,12 +26,12 @@ public static class LogClusterBuilderExtensions
         ArgumentNullException.ThrowIfNull(builder);
         var resource = new LogClusterResource(name);
         var package = typeof(LogClusterResource).Assembly;
-        var image = package.GetCustomAttributes<AssemblyMetadataAttribute>().Single(entry => entry.Key is "ImageRepository").Value!;
-        var version = package.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;
+        var image = package.GetCustomAttributes<AssemblyMetadataAttribute>().Single(entry => entry.Key is "Image").Value!;
+
         builder.Services.AddHealthChecks().AddCheck($"{name}_check", new TopicsHealthCheck(resource));
         return builder
             .AddResource(resource)
-            .WithImage(image, version)
+            .WithImage(image)
             .WithEndpoint(port, PrimaryPort, name: LogClusterResource.PrimaryName)
             .WithEndpoint(targetPort: InternalPort, name: LogClusterResource.InternalName)
             .WithEnvironment("KAFKA_LISTENERS", $"PLAINTEXT://:{Text(PrimaryPort)},INTERNAL://:{Text(InternalPort)}")
