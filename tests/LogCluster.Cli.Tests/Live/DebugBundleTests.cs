@@ -36,6 +36,19 @@ public sealed class DebugBundleTests
     }
 
     [Fact]
+    public async Task A_dash_writes_the_bundle_to_stdout()
+    {
+        await using var node = await BrokerProcess.StartAsync();
+        using var directory = new TemporaryDirectory();
+        (await new Logctl(node.Bootstrap).In(directory.Path).RunInShellAsync("logctl debug bundle - >piped && gzip -t <piped")).Succeeded();
+        Assert.Contains(
+            "\"controllers\"",
+            Read(Assert.Single(Directory.GetFiles(directory.Path)))["health.json"],
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
     public async Task A_bundle_without_a_name_gets_one_and_a_failed_one_leaves_no_file()
     {
         await using var node = await BrokerProcess.StartAsync();

@@ -21,7 +21,7 @@ internal static class DebugBundleCommand
     {
         var file = new Argument<string?>("file")
         {
-            Description = "The archive. Default: logcluster-debug-TIME.tar.gz in this directory.",
+            Description = "The archive, or - for stdout. Default: logcluster-debug-TIME.tar.gz in this directory.",
             Arity = ArgumentArity.ZeroOrOne,
         };
         return new LogctlCommand(
@@ -37,16 +37,33 @@ internal static class DebugBundleCommand
         {
             var path = context.Get(file)
                 ?? $"logcluster-debug-{DateTimeOffset.UtcNow.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture)}.tar.gz";
-            var missing = await WriteAsync(context, path);
+            var (missing, written) = path == "-" ? (await PrintAsync(context), "the archive") : (await WriteAsync(context, path), path);
             // The archive names the gaps; they are no failure of this command.
             context.Cluster.Gaps.Take();
             CommandContext.Errors.WriteLine(
                 missing == 0
-                    ? $"Wrote {path}."
-                    : $"Wrote {path}. Its {DebugBundle.MissingFile} names {missing} part{(missing == 1 ? "" : "s")} that could not "
+                    ? $"Wrote {written}."
+                    : $"Wrote {written}. Its {DebugBundle.MissingFile} names {missing} part{(missing == 1 ? "" : "s")} that could not "
                         + "be collected."
             );
         });
+    }
+
+    /// <summary>Returns the number of things that are missing.</summary>
+    private static async Task<int> CollectAsync(CommandContext context, Stream target)
+    {
+        var bundle = new DebugBundle();
+        await new DebugCollector(context, bundle).RunAsync();
+        return bundle.Write(target);
+    }
+
+    /// <summary>For a container, which may have neither a writable directory nor a program that copies files out of it.</summary>
+    private static async Task<int> PrintAsync(CommandContext context)
+    {
+        if (!Console.IsOutputRedirected)
+            throw new LogctlException("A terminal would damage the archive. Redirect it to a file, and run kubectl or docker without -t.");
+        await using var target = Console.OpenStandardOutput();
+        return await CollectAsync(context, target);
     }
 
     /// <summary>Returns the number of things that are missing. A command that fails or is interrupted leaves no file.</summary>
@@ -60,11 +77,7 @@ internal static class DebugBundleCommand
             int missing;
             // Fails before the first request if the file cannot be written.
             await using (var target = new FileStream(unfinished, FileMode.Create))
-            {
-                var bundle = new DebugBundle();
-                await new DebugCollector(context, bundle).RunAsync();
-                missing = bundle.Write(target);
-            }
+                missing = await CollectAsync(context, target);
 
             File.Move(unfinished, path);
             return missing;
