@@ -108,7 +108,7 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         if (source == settings.Self)
             StartAgain();
         else
-            SetLogAside();
+            QuorumRecovery.SetLogAside(_disk, settings.DataDirectory, runtime.Random);
         LogCopyRestored(settings.DataDirectory, source);
     }
 
@@ -167,14 +167,6 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
             runtime.NowMs
         );
         log.Close(runtime.NowMs);
-    }
-
-    /// <summary>The node then copies the metadata from the restored controller, as a new one does.</summary>
-    private void SetLogAside()
-    {
-        var name = PartitionDirectoryName.Make(MetadataPartition, PartitionDirectoryKind.Stray, runtime.Random);
-        _disk.Rename(_directory, Path.Combine(settings.DataDirectory, name));
-        _disk.FlushDirectory(settings.DataDirectory);
     }
 
     [LoggerMessage(

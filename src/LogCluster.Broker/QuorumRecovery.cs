@@ -25,9 +25,7 @@ public static class QuorumRecovery
     /// <param name="isExecuted">False only describes what this controller has.</param>
     public static string Run(NodeConfig config, IDisk disk, string baseDirectory, long nowMs, bool isExecuted)
     {
-        if (!config.Given.Any())
-            throw new BrokerConfigurationException("Name the configuration of the node: logcluster recover-quorum server.properties.");
-        var settings = NodeSettings.From(config, baseDirectory);
+        var settings = SettingsOf(config, baseDirectory);
         var metadata = Path.Combine(settings.DataDirectory, LogDirectory.MetadataTopic + "-0");
         if (!settings.IsController || settings.ControllerListeners.Count == 0)
             throw new BrokerConfigurationException(
@@ -35,10 +33,7 @@ public static class QuorumRecovery
             );
         if (!LogDirectory.HasMetadataLog(disk, settings.DataDirectory) || MetaProperties.Read(disk, settings.DataDirectory) is not { } meta)
             throw new InvalidDataException($"{settings.DataDirectory} has no metadata log.");
-        if (meta.NodeId != settings.Self)
-            throw new InvalidDataException($"{settings.DataDirectory} belongs to node {meta.NodeId}, but node.id is {settings.Self}.");
-        using var processLock = disk.TryLock(Path.Combine(settings.DataDirectory, LogDirectory.LockFile))
-            ?? throw new IOException($"{settings.DataDirectory} is locked: stop the node first.");
+        using var processLock = LockOwnDirectory(disk, settings, meta);
         using var log = PartitionLog.Open(
             disk,
             metadata,
@@ -72,11 +67,50 @@ public static class QuorumRecovery
             nowMs
         );
         log.Close(nowMs);
-        return $"{found}\nNode {settings.Self} is the only controller now. Start it.\nBefore you start any other node, move its "
-            + $"{LogDirectory.MetadataTopic}-0 away: it then copies the metadata from node {settings.Self}.\n"
+        return $"{found}\nNode {settings.Self} is the only controller now. Start it.\nBefore you start any other node, run this there "
+            + $"with --follow --execute: it then copies the metadata from node {settings.Self}.\n"
             + "Start all brokers that are left: a partition waits for its replicas, and the one with the most records leads.\n"
             + "If brokers are lost for good, \"logctl partitions elect-leader --all --unclean --execute\" goes on without them.\n"
             + "Retention is as this controller knew it. If it was extended later, start the brokers with a long log.initial.task.delay.ms, "
             + "and extend it again.";
+    }
+
+    /// <summary>
+    /// <c>--follow</c>: prepares any other stopped node. It keeps its records. Returns and throws as <see cref="Run"/> does.
+    /// </summary>
+    public static string Follow(NodeConfig config, IDisk disk, string baseDirectory, Random random, bool isExecuted)
+    {
+        var settings = SettingsOf(config, baseDirectory);
+        if (!LogDirectory.HasMetadataLog(disk, settings.DataDirectory) || MetaProperties.Read(disk, settings.DataDirectory) is not { } meta)
+            return $"{settings.DataDirectory} has no metadata log. Nothing was changed.";
+        using var processLock = LockOwnDirectory(disk, settings, meta);
+        if (!isExecuted)
+            return $"With --execute node {settings.Self} sets its metadata aside. Make another node the only controller first. "
+                + "Nothing was changed.";
+        var aside = SetLogAside(disk, settings.DataDirectory, random);
+        return $"Node {settings.Self} copies the metadata when it starts. Its own is now in {aside}.";
+    }
+
+    /// <summary>The node then copies the metadata from a controller, as a new one does. Returns the new path of the log.</summary>
+    internal static string SetLogAside(IDisk disk, string dataDirectory, Random random)
+    {
+        var partition = new TopicPartition(LogDirectory.MetadataTopic, 0);
+        var aside = Path.Combine(dataDirectory, PartitionDirectoryName.Make(partition, PartitionDirectoryKind.Stray, random));
+        disk.Rename(Path.Combine(dataDirectory, partition.ToString()), aside);
+        disk.FlushDirectory(dataDirectory);
+        return aside;
+    }
+
+    private static NodeSettings SettingsOf(NodeConfig config, string baseDirectory) =>
+        config.Given.Any()
+            ? NodeSettings.From(config, baseDirectory)
+            : throw new BrokerConfigurationException("Name the configuration of the node: logcluster recover-quorum server.properties.");
+
+    private static IDisposable LockOwnDirectory(IDisk disk, NodeSettings settings, MetaProperties meta)
+    {
+        if (meta.NodeId != settings.Self)
+            throw new InvalidDataException($"{settings.DataDirectory} belongs to node {meta.NodeId}, but node.id is {settings.Self}.");
+        return disk.TryLock(Path.Combine(settings.DataDirectory, LogDirectory.LockFile))
+            ?? throw new IOException($"{settings.DataDirectory} is locked: stop the node first.");
     }
 }

@@ -25,6 +25,9 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
     /// <summary><c>--execute</c></summary>
     public bool IsExecuted { get; init; }
 
+    /// <summary><c>--follow</c></summary>
+    public bool Follows { get; init; }
+
     public const string RecoverQuorum = "recover-quorum";
 
     public const string Help = """
@@ -45,6 +48,10 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
           --nodes N    the number of nodes, from 1 (the default) to 9; FILE and --set apply to each of them
           --port PORT  the port of node 1 (default 9092); other nodes take the next ports, and controllers those from PORT+100
           --dir DIR    the data, which the next start finds again (default ./data, and ./data/cluster for several nodes)
+
+        Options of recover-quorum:
+          --follow   for every other node: sets its metadata aside, so that it copies that of the only controller
+          --execute  makes the change
 
         Options of format:
           --cluster-id ID               the same on every node
@@ -107,6 +114,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
             "--config" => this with { ConfigFile = takeValue() },
             "--set" => this with { Assignments = [.. Assignments, Assignment(takeValue())] },
             "--execute" => this with { IsExecuted = true },
+            "--follow" => this with { Follows = true },
             "--nodes" => this with { Dev = dev with { NodeCount = Number(name, takeValue(), DevLayout.NodeCountMax) } },
             "--port" => this with { Dev = dev with { Port = Number(name, takeValue(), DevLayout.PortMax) } },
             "--dir" => this with { Dev = dev with { GivenDirectory = OneDirectory(takeValue()) } },
@@ -152,7 +160,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
     private static string? OwnerOf(string option) =>
         option switch
         {
-            "--execute" => RecoverQuorum,
+            "--execute" or "--follow" => RecoverQuorum,
             "--nodes" or "--port" or "--dir" => "dev",
             "--standalone" or "--ignore-formatted" or "--no-initial-controllers" or "--initial-controllers" => "format",
             "--cluster-id" or "--release-version" or "--feature" or "--add-scram" => "format",

@@ -72,6 +72,10 @@ if (commandLine.Format is { } format)
     return OfflineCommand.Run(() =>
         DirectoryFormatter.Format(config, PosixDisk.Instance, new Random(), Environment.CurrentDirectory, format)
     );
+if (commandLine.Follows)
+    return OfflineCommand.Run(() =>
+        QuorumRecovery.Follow(config, PosixDisk.Instance, Environment.CurrentDirectory, new Random(), commandLine.IsExecuted)
+    );
 if (commandLine.Command == CommandLine.RecoverQuorum)
     return OfflineCommand.Run(() =>
         QuorumRecovery.Run(

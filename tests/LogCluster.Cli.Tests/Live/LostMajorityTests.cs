@@ -33,7 +33,10 @@ public sealed class LostMajorityTests
 
         // Node 2 has a new disk, and node 3 the old one without its metadata.
         await cluster.StartWipedAsync(2);
-        Directory.Delete(Path.Combine(kept.DataDirectory, "__cluster_metadata-0"), recursive: true);
+        Assert.Contains("Nothing was changed.", await kept.RunOfflineAsync("recover-quorum", "--follow"), StringComparison.Ordinal);
+        string[] follow = ["recover-quorum", "--follow", "--execute"];
+        Assert.Contains("-stray.", await kept.RunOfflineAsync(follow), StringComparison.Ordinal);
+        Assert.Contains("has no metadata log", await kept.RunOfflineAsync(follow), StringComparison.Ordinal);
         await kept.StartAgainAsync();
         (await logctl.RunAsync("health --wait 60s --disk-full 100")).Succeeded();
         Assert.Equal(["a", "b", "c"], (await logctl.RunAsync("consume orders")).Succeeded().Lines.Order());
