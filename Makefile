@@ -98,7 +98,8 @@ setup-helm:
 	@src/packaging/install helm
 
 helm-test: setup-test setup-helm server logctl ## installs the chart on a real Kubernetes, and breaks, rolls and scales it there; needs ../shared/peers/kubernetes
-	@KUBERNETES_TESTS=yes $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --filter FullyQualifiedName~Interop.Kubernetes
+	@previous=$$(tests/setup/previous-release) && PREVIOUS_RELEASE=$$previous KUBERNETES_TESTS=yes \
+	  $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --filter FullyQualifiedName~Interop.Kubernetes
 
 .PHONY: packages packages-test
 packages: ## packs LogCluster.Testing, LogCluster.Aspire.Hosting, and logctl as a .NET tool, in artifacts/packages

@@ -3,6 +3,19 @@
 # The number of nodes. Each is a broker, and the first five are controllers, too.
 replicas: 3
 
+# The name of all objects, and their label app.kubernetes.io/instance; empty for that of the release, or RELEASE-CHART in a subchart. It cannot change later.
+fullnameOverride: ""
+
+# Whether jobs are hooks of helm: true, false, or auto for true if helm sees the cluster. So "helm template", kustomize and Argo CD get plain jobs.
+hooks: auto
+
+# Stops all nodes, and keeps everything else.
+stopped: false
+# While the nodes are stopped, each volume gets a pod RELEASE-shell-ID with this image, such as busybox, to copy files.
+shellImage: ""
+# While the nodes are stopped, {inspect: [0, 2]} shows the metadata of these controllers, and {from: 2, followers: [0]} continues from one of them.
+recoverQuorum: {}
+
 controllers:
   # With 3 or 5, these nodes are the controllers, and the others are only brokers. It cannot change between 0 and more later.
   replicas: 0
@@ -16,6 +29,8 @@ image:
   repository: logcluster
   # The version; empty for that of the chart.
   tag: ""
+  # Pins the image, as sha256:...; the tag is then only a note.
+  digest: ""
   # When the image is pulled.
   pullPolicy: IfNotPresent
   # Names of secrets for a private registry.
@@ -56,13 +71,17 @@ topics: []
 groups: []
 
 persistence:
+  # With false, a node loses its data with its pod. That is for tests.
+  enabled: true
+  # Your own claim, for a single node. Several nodes use the claims data-RELEASE-0, data-RELEASE-1, ... if you create them first.
+  existingClaim: ""
   # The volume of each node. "helm upgrade" with another size says how to change it.
   size: 10Gi
   # The storage class; empty for the default of the cluster.
   storageClass: ""
   # Installs beside the volumes of a release that no longer exists. Its data would not be used.
   ignoreFormerRelease: false
-  # The volumes are copies from another namespace or release, and become a cluster of their own. Without this their nodes refuse to start. See "Backups" below.
+  # The volumes are copies from another namespace or release, and become a cluster of their own. Without this their nodes refuse to start.
   restoreBackup: false
 
 # Requests and limits of each node. A node adapts its buffers to its memory limit.
@@ -99,6 +118,25 @@ networkPolicy:
   # Peers of a NetworkPolicy that may connect to the listeners and read metrics; empty for everybody.
   from: []
 
+serviceAccount:
+  # Creates an account. No pod calls the API of Kubernetes, so it gets neither rights nor a token.
+  create: false
+  # The account of the pods; empty for RELEASE if it is created, otherwise for default. Jobs before a change do not use a created one.
+  name: ""
+  # Annotations of the created account.
+  annotations: {}
+
+# Restarts a node that hangs. Your fields are merged with these, and null removes the probe.
+livenessProbe: {httpGet: {path: /health/live, port: http}, failureThreshold: 6}
+# Says when a node gets clients, and when the next one may restart.
+readinessProbe: {httpGet: {path: /health/ready, port: http}, periodSeconds: 2, failureThreshold: 2}
+# A probe that must succeed before the other two begin.
+startupProbe: {}
+
+# Labels of all objects and pods, except the claims.
+commonLabels: {}
+# Annotations of the same.
+commonAnnotations: {}
 # Labels of the nodes.
 podLabels: {}
 # Annotations of the nodes.
@@ -115,3 +153,9 @@ securityContext: {runAsNonRoot: true, runAsUser: 1654, runAsGroup: 1654, fsGroup
 affinity: {}
 # More environment variables of the nodes, as in a pod. A value of the config may refer to them as ${env:NAME}.
 env: []
+# Secrets and ConfigMaps with more variables, as in a pod.
+envFrom: []
+# More volumes, as in a pod. The jobs get them and the variables, too. So with hooks, their sources must exist before the installation.
+extraVolumes: []
+# Where the containers have those volumes.
+extraVolumeMounts: []

@@ -1,22 +1,61 @@
+{{/* The label that tells this cluster from others. A subchart shares its release with the parent, and perhaps with another cluster. */}}
+{{- define "logcluster.instance" -}}
+{{- .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" (trunc 24 .Release.Name) (kebabcase .Chart.Name)) .Chart.IsRoot) -}}
+{{- end }}
+
+{{- define "logcluster.nameOfInstance" -}}
+{{- . | replace "." "-" | trunc 40 | trimSuffix "-" -}}
+{{- end }}
+
 {{/* The name of everything in this release, and of the pods: mine-0, mine-1, ... */}}
 {{- define "logcluster.name" -}}
-{{- .Release.Name | replace "." "-" | trunc 40 | trimSuffix "-" -}}
+{{- include "logcluster.nameOfInstance" (include "logcluster.instance" .) -}}
 {{- end }}
 
 {{- define "logcluster.selector" -}}
 app.kubernetes.io/name: logcluster
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ include "logcluster.instance" . }}
 {{- end }}
 
-{{- define "logcluster.labels" -}}
-{{ include "logcluster.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
+{{/* The metadata of every object: (dict "root" $ "name" "..."), perhaps with more "labels" and "annotations". */}}
+{{- define "logcluster.metadata" -}}
+{{- $chart := .root.Chart -}}
+{{- $labels := dict "app.kubernetes.io/version" $chart.AppVersion "app.kubernetes.io/managed-by" .root.Release.Service
+  "helm.sh/chart" (printf "%s-%s" $chart.Name $chart.Version | replace "+" "_") -}}
+name: {{ .name }}
+namespace: {{ quote .root.Release.Namespace }}
+labels: {{- merge $labels (.labels | default dict) (include "logcluster.selector" .root | fromYaml) .root.Values.commonLabels | toYaml | nindent 2 }}
+{{- with merge (dict) (.annotations | default dict) .root.Values.commonAnnotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* The same for a pod. It has no version, so a new chart alone restarts no node: (dict "root" $ "labels" ... "annotations" ...) */}}
+{{- define "logcluster.podMetadata" -}}
+labels: {{- merge (dict) .labels (include "logcluster.selector" .root | fromYaml) .root.Values.commonLabels | toYaml | nindent 2 }}
+{{- with merge (include "logcluster.clientAnnotation" .root | fromYaml) (.annotations | default dict) .root.Values.commonAnnotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if helm itself installs. A lookup then returns a list, even one without items; in "helm template" it returns nothing. */}}
+{{- define "logcluster.hasHooks" -}}
+{{- if kindIs "bool" .Values.hooks }}{{ ternary "true" "" .Values.hooks }}
+{{- else if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}true
+{{- end }}
+{{- end }}
+
+{{- define "logcluster.serviceAccount" -}}
+{{- .Values.serviceAccount.name | default (ternary (include "logcluster.name" .) "default" .Values.serviceAccount.create) -}}
+{{- end }}
+
+{{/* The claim of a node: (list $ id) */}}
+{{- define "logcluster.claim" -}}
+{{- (index . 0).Values.persistence.existingClaim | default (print "data-" (include "logcluster.pod" .)) -}}
 {{- end }}
 
 {{- define "logcluster.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end }}
 
 {{/* The id of the first node that is only a controller. The pods have the same numbers. */}}
@@ -213,78 +252,6 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ . }}
 {{- end }}
-{{- end }}
-
-{{/* The spec of a pod that runs a program until it ends: (dict "root" $ "name" "..." "command" (list ...) "files" "CONFIGMAP"). "before" is a list of {name, command} that run first. The pod gets the passwords of "users". */}}
-{{- define "logcluster.task" -}}
-restartPolicy: Never
-{{ include "logcluster.placement" .root }}
-{{- with .before }}
-initContainers:
-  {{- range . }}
-  - {{- include "logcluster.program" (dict "root" $.root "name" .name "command" .command "files" $.files) | nindent 4 }}
-  {{- end }}
-{{- end }}
-containers:
-  - {{- include "logcluster.program" . | nindent 4 }}
-volumes:
-  {{- include "logcluster.tlsVolume" .root | nindent 2 }}
-  {{- with .files }}
-  - {name: files, configMap: {name: {{ . }}}}
-  {{- end }}
-  {{- with .users }}
-  - name: users
-    projected:
-      sources:
-        {{- range . }}
-        {{- if not .external }}
-        - secret: {name: {{ include "logcluster.userSecret" (list $.root .) }}, items: [{key: password, path: {{ quote .name }}}]}
-        {{- end }}
-        {{- end }}
-  {{- end }}
-{{- end }}
-
-{{- define "logcluster.program" -}}
-name: {{ .name }}
-image: {{ include "logcluster.image" .root }}
-imagePullPolicy: {{ .root.Values.image.pullPolicy }}
-command: {{- toYaml .command | nindent 2 }}
-env: {{- include "logcluster.env" .root | nindent 2 }}
-  - name: LOGCLUSTER_BOOTSTRAP
-    value: {{ include "logcluster.bootstrap" .root }}
-securityContext: {{- include "logcluster.containerSecurity" .root | nindent 2 }}
-resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 256Mi}}
-volumeMounts:
-  {{- include "logcluster.tlsMount" .root | nindent 2 }}
-  {{- if .files }}
-  - {name: files, mountPath: /etc/logcluster, readOnly: true}
-  {{- end }}
-  {{- if .users }}
-  - {name: users, mountPath: /etc/logcluster-users, readOnly: true}
-  {{- end }}
-{{- end }}
-
-{{/* A job that runs before or after a change: that of logcluster.task, with "when" it runs, such as "pre-upgrade", and a "weight". */}}
-{{- define "logcluster.job" -}}
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ include "logcluster.name" .root }}-{{ .name }}
-  labels: {{- include "logcluster.labels" .root | nindent 4 }}
-  annotations:
-    helm.sh/hook: {{ .when }}
-    helm.sh/hook-weight: {{ .weight | quote }}
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
-spec:
-  backoffLimit: 0
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: logcluster-{{ .name }}
-        app.kubernetes.io/instance: {{ .root.Release.Name }}
-      annotations: { {{- include "logcluster.clientAnnotation" .root -}} }
-    spec: {{- include "logcluster.task" . | nindent 6 }}
 {{- end }}
 
 {{/* A size such as 1.5Gi in bytes. Kubernetes writes the same size in other words, such as 1536Mi. */}}

@@ -1,8 +1,6 @@
 apiVersion: v1
 kind: ConfigMap
-metadata:
-  name: {{ include "logcluster.name" . }}
-  labels: {{- include "logcluster.labels" . | nindent 4 }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (include "logcluster.name" .)) | nindent 2 }}
 data:
   {{- include "logcluster.files" . | nindent 2 }}
   topics.json: {{ concat .Values.topics .Values.groups | default list | toJson | quote }}

@@ -15,21 +15,25 @@
 {{- if and $nodes (ge (int .Values.replicas) (int $nodes.spec.replicas)) (or (not $controllers) (ge (int .Values.controllers.replicas) (int $controllers.spec.replicas))) }}
 {{- $when = "pre-rollback" }}
 {{- end }}
+{{- $hasHooks := include "logcluster.hasHooks" . }}
+{{- if $hasHooks }}
 {{ include "logcluster.job" (dict "root" . "name" "drain" "when" $when "weight" "0" "command" $drain) }}
----
+{{- end }}
+{{- if not .Values.stopped }}
 {{- /* The nodes that stay may restart in the same rollout. Each waits until the cluster no longer counts on those that left, so this is no hook: it would run after
        the rollout. It first moves partitions that came to the leaving nodes in the meantime. */}}
 {{- $spec := include "logcluster.task" (dict "root" . "name" "forget" "command" $forget "before" (list (dict "name" "drain" "command" $drain))) }}
-{{- /* Kubernetes cannot change a job, so each revision has a new one. */}}
-{{- $job := printf "%v %s" .Release.Revision $spec | sha256sum | trunc 8 | printf "forget-%s" }}
+{{- $job := include "logcluster.uniqueJob" (list . "forget" $spec) }}
+{{- if $hasHooks }}
+---
 {{- /* After an upgrade that failed, the job of the revision to which helm returns may still exist, and would not run again. Helm deletes it for a hook of the same name. */}}
 {{ include "logcluster.job" (dict "root" . "name" $job "when" "pre-rollback" "weight" "1" "command" (list "logctl" "--version")) }}
+{{- end }}
 ---
 apiVersion: batch/v1
 kind: Job
-metadata:
-  name: {{ $name }}-{{ $job }}
-  labels: {{- include "logcluster.labels" . | nindent 4 }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print $name "-" $job)
+  "annotations" (include "logcluster.timing" (dict "root" . "phase" "Sync" "weight" "0") | fromYaml)) | nindent 2 }}
 spec:
   # Longer than any rollout: "helm upgrade --wait" also waits for this job, and fails if it no longer exists.
   ttlSecondsAfterFinished: 86400
@@ -37,9 +41,6 @@ spec:
   backoffLimit: 0
   activeDeadlineSeconds: {{ add 600 $timeout }}
   template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: logcluster-forget
-        app.kubernetes.io/instance: {{ .Release.Name }}
-      annotations: { {{- include "logcluster.clientAnnotation" . -}} }
+    metadata: {{- include "logcluster.jobPodMetadata" (list . "forget") | nindent 6 }}
     spec: {{- $spec | nindent 6 }}
+{{- end }}

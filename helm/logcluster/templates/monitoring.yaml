@@ -4,10 +4,7 @@
 {{- if .Values.metrics.serviceMonitor }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-metadata:
-  name: {{ $name }}
-  labels: {{- include "logcluster.labels" . | nindent 4 }}
-    {{- with .Values.metrics.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" $name "labels" .Values.metrics.labels) | nindent 2 }}
 spec:
   selector:
     matchLabels: {{- include "logcluster.selector" . | nindent 6 }}
@@ -19,10 +16,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-metadata:
-  name: {{ $name }}
-  labels: {{- include "logcluster.labels" . | nindent 4 }}
-    {{- with .Values.metrics.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" $name "labels" .Values.metrics.labels) | nindent 2 }}
 spec:
   {{- $certificates := .Values.metrics.certificates | default (printf "%s(-.+)?" $name) }}
   {{- $rules := .Files.Get "files/alerts.yaml" }}
@@ -36,11 +30,7 @@ spec:
 ---
 apiVersion: v1
 kind: ConfigMap
-metadata:
-  name: {{ $name }}-dashboard
-  labels: {{- include "logcluster.labels" . | nindent 4 }}
-    grafana_dashboard: "1"
-    {{- with .Values.metrics.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print $name "-dashboard") "labels" (merge (dict "grafana_dashboard" "1") .Values.metrics.labels)) | nindent 2 }}
 data:
   logcluster.json: {{ .Files.Get "files/dashboard.json" | quote }}
 {{- end }}

@@ -1,16 +1,14 @@
 {{- if .Values.networkPolicy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: {{ include "logcluster.name" . }}
-  labels: {{- include "logcluster.labels" . | nindent 4 }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (include "logcluster.name" .)) | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {{- include "logcluster.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
     # The nodes themselves, and the jobs of this chart.
-    - from: [{podSelector: {matchLabels: {app.kubernetes.io/instance: {{ .Release.Name }}}}}]
+    - from: [{podSelector: {matchLabels: {app.kubernetes.io/instance: {{ include "logcluster.instance" . }}}}}]
     - ports:
         {{- range .Values.listeners }}
         - {port: {{ .port }}}

@@ -9,12 +9,10 @@
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $name }}{{ .suffix }}
-  labels: {{- include "logcluster.labels" $ | nindent 4 }}
-  annotations: {logcluster/between-nodes: {{ $.Values.security.betweenNodes }}}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print $name .suffix)
+  "annotations" (dict "logcluster/between-nodes" $.Values.security.betweenNodes "logcluster/replicas" (toString .replicas))) | nindent 2 }}
 spec:
-  replicas: {{ .replicas }}
+  replicas: {{ ternary 0 .replicas $.Values.stopped }}
   serviceName: {{ $name }}-nodes
   # No node of a new cluster is ready before a majority runs, so they start together and not in order. Restarts are still one by one.
   podManagementPolicy: Parallel
@@ -23,16 +21,13 @@ spec:
     matchLabels: {{- include "logcluster.selector" $ | nindent 6 }}
       app.kubernetes.io/component: node{{ .suffix }}
   template:
-    metadata:
-      labels: {{- include "logcluster.selector" $ | nindent 8 }}
-        app.kubernetes.io/component: node{{ .suffix }}
-        {{- with $.Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
-      annotations:
-        # A changed configuration restarts the nodes.
-        logcluster/config: {{ include "logcluster.properties" (list $ .id) | sha256sum | trunc 16 | quote }}
-        {{- include "logcluster.clientAnnotation" $ | nindent 8 }}
-        {{- with $.Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    {{- /* A changed configuration restarts the nodes. */}}
+    {{- $digest := include "logcluster.properties" (list $ .id) | sha256sum | trunc 16 }}
+    metadata: {{- include "logcluster.podMetadata" (dict "root" $
+      "labels" (merge (dict "app.kubernetes.io/component" (print "node" .suffix)) $.Values.podLabels)
+      "annotations" (merge (dict "logcluster/config" $digest) $.Values.podAnnotations)) | nindent 6 }}
     spec:
+      serviceAccountName: {{ include "logcluster.serviceAccount" $ }}
       terminationGracePeriodSeconds: {{ $.Values.terminationGracePeriodSeconds }}
       {{- include "logcluster.placement" $ | nindent 6 }}
       {{- with $.Values.affinity }}
@@ -60,6 +55,9 @@ spec:
             - name: LOGCLUSTER_BROKER_RACK
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ $.Values.topologySpread.key }}']"}}
             {{- end }}
+          {{- with $.Values.envFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             {{- if lt (int .id) $first }}
             {{- range include "logcluster.links" $ | fromJsonArray }}
@@ -73,13 +71,11 @@ spec:
             - {name: {{ lower .prefix }}controller, containerPort: {{ .controller }}}
             {{- end }}
             - {name: http, containerPort: 9464}
-          livenessProbe:
-            httpGet: {path: /health/live, port: http}
-            failureThreshold: 6
-          readinessProbe:
-            httpGet: {path: /health/ready, port: http}
-            periodSeconds: 2
-            failureThreshold: 2
+          {{- range $probe := list "startupProbe" "livenessProbe" "readinessProbe" }}
+          {{- with get $.Values $probe }}
+          {{ $probe }}: {{- toYaml . | nindent 12 }}
+          {{- end }}
+          {{- end }}
           lifecycle:
             # Waits until the others can do without this node: their replicas have caught up after the last restart. If all nodes wait, the release is being removed.
             preStop:
@@ -96,9 +92,20 @@ spec:
             - {name: data, mountPath: /var/lib/logcluster}
             - {name: config, mountPath: /etc/logcluster, readOnly: true}
             {{- include "logcluster.tlsMount" $ | nindent 12 }}
+            {{- with $.Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         {{- include "logcluster.tlsVolume" $ | nindent 8 }}
         - {name: config, configMap: {name: {{ $name }}}}
+        {{- with $.Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  {{- if not $.Values.persistence.enabled }}
+        - {name: data, emptyDir: {}}
+  {{- else if $.Values.persistence.existingClaim }}
+        - {name: data, persistentVolumeClaim: {claimName: {{ $.Values.persistence.existingClaim }}}}
+  {{- else }}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   volumeClaimTemplates:
     - metadata: {name: data}
@@ -108,4 +115,5 @@ spec:
         storageClassName: {{ . }}
         {{- end }}
         resources: {requests: {storage: {{ .size }}}}
+  {{- end }}
 {{- end }}

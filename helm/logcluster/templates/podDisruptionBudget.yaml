@@ -1,9 +1,7 @@
 {{- if .Values.podDisruptionBudget.enabled }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ include "logcluster.name" . }}
-  labels: {{- include "logcluster.labels" . | nindent 4 }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (include "logcluster.name" .)) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

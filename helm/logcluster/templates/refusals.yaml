@@ -53,6 +53,14 @@
 {{- end }}
 {{- end }}
 
+{{- $persistence := .Values.persistence }}
+{{- if and $persistence.existingClaim (or (not $persistence.enabled) (ne (include "logcluster.isAlone" .) "true")) }}
+{{- fail (printf "persistence.existingClaim needs persistence.enabled and a single node. Several nodes use the claims data-%s-0, data-%s-1, ... if those exist." $name $name) }}
+{{- end }}
+{{- if and .Values.stopped (not $persistence.enabled) }}
+{{- fail "Without persistence.enabled, stopped=true would delete all data. Uninstall instead." }}
+{{- end }}
+
 {{- $apart := .Values.controllers.replicas }}
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- /* The volumes outlive a release, and so does the place of the metadata. */}}
@@ -64,6 +72,10 @@
 
 {{- range $set, $size := dict $name .Values.persistence.size (printf "%s-controller" $name) .Values.controllers.size }}
 {{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $set }}
+{{- if ne (empty .spec.volumeClaimTemplates) (or (not $persistence.enabled) (not (empty $persistence.existingClaim))) }}
+{{- fail "persistence.enabled and persistence.existingClaim cannot change in a release: the nodes would start without their data." }}
+{{- end }}
+{{- if .spec.volumeClaimTemplates }}
 {{- $claim := (index .spec.volumeClaimTemplates 0).spec }}
 {{- $live := $claim.resources.requests.storage }}
 {{- $again := printf "run kubectl delete statefulset %s --cascade=orphan, which stops no node, and upgrade again" $set }}
@@ -75,13 +87,15 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- end }}
 
 {{- if $installed }}
-{{- if lt (int .Values.replicas) (int $installed.spec.replicas) }}
+{{- /* A stopped cluster has its number of nodes only in the annotation. */}}
+{{- if lt (int .Values.replicas) (int ($installed.spec.replicas | default (dig "metadata" "annotations" "logcluster/replicas" 0 $installed))) }}
 {{- if lt (int .Values.replicas) 3 }}
 {{- fail "A cluster cannot shrink to fewer than three nodes, because its topics have three replicas. Install a smaller one beside it, and copy the topics." }}
 {{- end }}
-{{- if not $installed.status.readyReplicas }}
+{{- if or .Values.stopped (not $installed.status.readyReplicas) }}
 {{- fail "No node is ready, so the nodes that leave could not move their partitions to the others. Reduce replicas when the cluster runs." }}
 {{- end }}
 {{- end }}
@@ -91,10 +105,19 @@
 {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
 {{- $labels := .metadata.labels | default dict }}
 {{- $former := get $labels "app.kubernetes.io/instance" }}
-{{- if and (eq (get $labels "app.kubernetes.io/name") "logcluster") (ne $former $.Release.Name) }}
-{{- if not (lookup "apps/v1" "StatefulSet" $.Release.Namespace (include "logcluster.name" (dict "Release" (dict "Name" $former)))) }}
+{{- if and (eq (get $labels "app.kubernetes.io/name") "logcluster") (ne $former (include "logcluster.instance" $)) }}
+{{- if not (lookup "apps/v1" "StatefulSet" $.Release.Namespace (include "logcluster.nameOfInstance" $former)) }}
 {{- fail (printf "The volume %s has the data of the release %s, which is not installed. Install with that name to use the data, or set persistence.ignoreFormerRelease=true to begin without it." .metadata.name $former) }}
 {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if not $installed }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- $isOfRelease := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name }}
+{{- $isOfChart := regexMatch (printf "^%s-[0-9]+[.]" $.Chart.Name) (dig "metadata" "labels" "helm.sh/chart" "" .) }}
+{{- if and $isOfRelease $isOfChart (ne .metadata.name (print $name "-controller")) }}
+{{- fail (printf "The nodes of this release are called %s. As %s they would start without their data: set fullnameOverride=%s." .metadata.name $name .metadata.name) }}
 {{- end }}
 {{- end }}
 {{- end }}

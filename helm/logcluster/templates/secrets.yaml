@@ -1,9 +1,8 @@
 {{- /* Certificates and passwords. As hooks they exist before the check of the configuration, and outlive the release as its volumes do. */}}
-{{- define "logcluster.kept" -}}
-labels: {{- include "logcluster.labels" . | nindent 2 }}
-annotations:
-  helm.sh/hook: pre-install,pre-upgrade
-  helm.sh/hook-weight: "-20"
+{{- $hasHooks := include "logcluster.hasHooks" . }}
+{{- $kept := dict "argocd.argoproj.io/sync-wave" "-20" }}
+{{- if $hasHooks }}
+{{- $kept = dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-weight" "-20" }}
 {{- end }}
 {{- $name := include "logcluster.name" . }}
 {{- $namespace := .Release.Namespace }}
@@ -27,9 +26,7 @@ annotations:
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
-metadata:
-  name: {{ $name }}
-  {{- include "logcluster.kept" . | nindent 2 }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" $name "annotations" $kept) | nindent 2 }}
 spec:
   secretName: {{ $name }}-tls
   issuerRef: {{ toJson .Values.tls.issuer }}
@@ -37,6 +34,8 @@ spec:
   dnsNames: {{ toJson $names }}
   ipAddresses: {{ toJson $addresses }}
   usages: [digital signature, key encipherment, server auth, client auth]
+{{- else if not $hasHooks }}
+{{- fail "Without helm's hooks, each rendering would generate another certificate authority. Set tls.secret or tls.issuer. To preview what helm installs, set hooks=true." }}
 {{- else }}
 {{- /* The authority is generated once. It signs another certificate when the names change, which the nodes load while they run. */}}
 {{- $digest := join "," $hosts | sha256sum }}
@@ -50,9 +49,7 @@ spec:
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
-metadata:
-  name: {{ $name }}-ca
-  {{- include "logcluster.kept" $ | nindent 2 }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print $name "-ca") "annotations" $kept) | nindent 2 }}
 data: {tls.crt: {{ b64enc $authority.Cert }}, tls.key: {{ b64enc $authority.Key }}}
 {{- end }}
 {{- $signed := genSignedCert (include "logcluster.commonName" .) $addresses $names 3650 $authority }}
@@ -60,23 +57,21 @@ data: {tls.crt: {{ b64enc $authority.Cert }}, tls.key: {{ b64enc $authority.Key 
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
-metadata:
-  name: {{ $name }}-tls
-  {{- include "logcluster.kept" . | nindent 2 }}
-    logcluster/hosts: {{ quote $digest }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print $name "-tls") "annotations" (merge (dict "logcluster/hosts" $digest) $kept)) | nindent 2 }}
 data: {tls.crt: {{ b64enc $signed.Cert }}, tls.key: {{ b64enc $signed.Key }}, ca.crt: {{ b64enc $authority.Cert }}}
 {{- end }}
 {{- end }}
 {{- end }}
 {{- range .Values.users }}
 {{- $secret := include "logcluster.userSecret" (list $ .) }}
+{{- if not (or .secret .external $hasHooks) }}
+{{- fail (printf "Without helm's hooks, each rendering would generate another password for %s. Give the user a secret: the name of a Secret with the key password." .name) }}
+{{- end }}
 {{- if not (or .secret .external (lookup "v1" "Secret" $namespace $secret)) }}
 ---
 apiVersion: v1
 kind: Secret
-metadata:
-  name: {{ $secret }}
-  {{- include "logcluster.kept" $ | nindent 2 }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" $secret "annotations" $kept) | nindent 2 }}
 data: {username: {{ b64enc .name | quote }}, password: {{ randAlphaNum 32 | b64enc | quote }}}
 {{- end }}
 {{- end }}

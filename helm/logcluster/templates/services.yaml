@@ -2,9 +2,7 @@
 # Gives each pod a name of its own, from its start on.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}-nodes
-  labels: {{- include "logcluster.labels" . | nindent 4 }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print $name "-nodes")) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -19,9 +17,7 @@ spec:
 # The address that clients within the Kubernetes cluster connect to first.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}
-  labels: {{- include "logcluster.labels" . | nindent 4 }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" $name) | nindent 2 }}
 spec:
   selector: {{- include "logcluster.selector" . | nindent 4 }}
     app.kubernetes.io/component: node
@@ -33,17 +29,13 @@ spec:
     {{- end }}
 {{- range $listener := .Values.listeners }}
 {{- if ne .type "internal" }}
+{{- $annotations := .annotations | default dict | toJson }}
 {{- $port := int (.nodePort | default .port) }}
 ---
 # The address that clients outside connect to first, and one for each node.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}-{{ lower .name }}
-  labels: {{- include "logcluster.labels" $ | nindent 4 }}
-  {{- with .annotations }}
-  annotations: {{- toYaml . | replace "{id}" "bootstrap" | nindent 4 }}
-  {{- end }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print $name "-" .name) "annotations" (replace "{id}" "bootstrap" $annotations | fromJson)) | nindent 2 }}
 spec:
   type: {{ get (dict "nodePort" "NodePort" "loadBalancer" "LoadBalancer" "ingress" "ClusterIP") .type }}
   {{- with .service }}{{ toYaml . | nindent 2 }}{{ end }}
@@ -60,12 +52,7 @@ spec:
 ---
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}-{{ lower $listener.name }}-{{ $id }}
-  labels: {{- include "logcluster.labels" $ | nindent 4 }}
-  {{- with $listener.annotations }}
-  annotations: {{- toYaml . | replace "{id}" (toString $id) | nindent 4 }}
-  {{- end }}
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (printf "%s-%s-%d" $name $listener.name $id) "annotations" (replace "{id}" (toString $id) $annotations | fromJson)) | nindent 2 }}
 spec:
   type: {{ get (dict "nodePort" "NodePort" "loadBalancer" "LoadBalancer" "ingress" "ClusterIP") $listener.type }}
   {{- with $listener.service }}{{ toYaml . | nindent 2 }}{{ end }}

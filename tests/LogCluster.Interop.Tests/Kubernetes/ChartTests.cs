@@ -19,6 +19,16 @@ public sealed class ChartTests
     [InlineData("config.ssl\\.key\\.password=x", "would stand in a ConfigMap")]
     [InlineData(Secured + ",security.acls=false,security.betweenNodes=plain", "would stay open")]
     [InlineData(Secured + ",tls.secret=own", "needs tls.subject")]
+    [InlineData("hooks=auto,security.betweenNodes=tls", "Set tls.secret or tls.issuer")]
+    [InlineData("hooks=auto,users[0].name=shop", "another password for shop")]
+    [InlineData("image.digest=latest", "/image/digest")]
+    [InlineData("persistence.existingClaim=own", "a single node")]
+    [InlineData("persistence.enabled=false,stopped=true", "would delete all data")]
+    [InlineData("shellImage=busybox", "need stopped=true")]
+    [InlineData("recoverQuorum.from=0", "need stopped=true")]
+    [InlineData("stopped=true,recoverQuorum.from=3", "the nodes are 0, 1, 2")]
+    [InlineData("stopped=true,recoverQuorum.followers={1}", "'from' required")]
+    [InlineData("stopped=true,recoverQuorum.from=0,recoverQuorum.followers={0,1}", "whose metadata is to be kept")]
     [InlineData("replica=5", "replica")]
     [InlineData("controllers.replicas=2", "/controllers/replicas")]
     [InlineData("persistence.size=big", "/persistence/size")]
@@ -48,7 +58,7 @@ public sealed class ChartTests
     )]
     public async Task A_wrong_value_is_rejected_by_name(string value, string mentioned)
     {
-        var (exitCode, _, errors) = await Helm.Run("template", "mine", Helm.Chart, "--set", value).TryAsync();
+        var (exitCode, _, errors) = await Helm.Run("template", "mine", Helm.Chart, "--set", $"hooks=true,{value}").TryAsync();
         Assert.NotEqual(0, exitCode);
         Assert.Contains(mentioned, errors, StringComparison.Ordinal);
     }

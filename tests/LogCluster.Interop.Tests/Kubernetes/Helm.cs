@@ -24,8 +24,12 @@ internal static class Helm
 
     public static Tool Kubectl(params string[] args) => new(Find("kubectl")!, args);
 
-    /// <summary>What the chart makes of these values.</summary>
-    public static Task<string> TemplateAsync(params string[] args) => Run(["template", "mine", Chart, .. args]).OutputAsync();
+    /// <summary>A PATH on which a shell finds the same programs.</summary>
+    public static string SearchPath => string.Join(':', Places);
+
+    /// <summary>What helm would install with these values, hooks included.</summary>
+    public static Task<string> TemplateAsync(params string[] args) =>
+        Run(["template", "mine", Chart, "--set", "hooks=true", .. args]).OutputAsync();
 
     /// <summary>Passes connections to this port of the machine on to a service, until the process is killed.</summary>
     public static async Task<Process> ForwardAsync(string service, int port)

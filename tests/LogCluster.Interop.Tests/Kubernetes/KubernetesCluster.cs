@@ -17,6 +17,9 @@ public sealed class KubernetesCluster : IAsyncLifetime
     /// <summary>The names of the nodes behind load balancers.</summary>
     public const string BalancedHost = "kafka-{id}.example.com";
 
+    /// <summary>The image with the programs of <see cref="PreviousRelease"/>.</summary>
+    public const string PreviousImage = "previous";
+
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-kubernetes-").FullName;
     private Release? _release;
 
@@ -30,6 +33,10 @@ public sealed class KubernetesCluster : IAsyncLifetime
                     : Archive is null ? "../shared/peers/kubernetes was not found"
                     : null
                 );
+
+    /// <summary>The directory that <c>tests/setup/previous-release</c> has built; null if there is none.</summary>
+    public static string? PreviousRelease { get; } =
+        Environment.GetEnvironmentVariable("PREVIOUS_RELEASE") is { Length: > 0 } directory ? directory : null;
 
     private static string? Archive
     {
@@ -65,24 +72,31 @@ public sealed class KubernetesCluster : IAsyncLifetime
         if (Missing is not null)
             return;
         await new Tool("bash", "-c", $"xz -dkc {Archive} >{Program}; chmod +x {Program}").RunAsync();
-        var programs = Directory.CreateDirectory(Path.Combine(_directory, "programs")).FullName;
+        // The machine's own programs stand for those of busybox.
+        List<string> images = ["busybox: {}", AddImage("logcluster", Path.Combine(Repository.Root, "artifacts"))];
+        if (PreviousRelease is not null)
+            images.Add(AddImage(PreviousImage, PreviousRelease));
         // The user of the containers reads them.
-        File.Copy(Path.Combine(Repository.Root, "artifacts/server/logcluster"), Path.Combine(programs, "logcluster"));
-        File.Copy(Path.Combine(Repository.Root, "artifacts/logctl/logctl"), Path.Combine(programs, "logctl"));
         await new Tool("chmod", "-R", "a+rX", _directory).RunAsync();
-        await File.WriteAllTextAsync(
-            Path.Combine(_directory, "images.yaml"),
-            """
-            logcluster:
-              dir: programs
+        await File.WriteAllLinesAsync(Path.Combine(_directory, "images.yaml"), images);
+        await MachinesAsync("up", "--images", Path.Combine(_directory, "images.yaml"));
+        Environment.SetEnvironmentVariable("KUBECONFIG", Path.Combine(_directory, "kubernetes", "kubeconfig"));
+    }
+
+    /// <summary>Copies both programs, and returns the entry for the list of images.</summary>
+    private string AddImage(string name, string artifacts)
+    {
+        var programs = Directory.CreateDirectory(Path.Combine(_directory, name)).FullName;
+        File.Copy(Path.Combine(artifacts, "server/logcluster"), Path.Combine(programs, "logcluster"));
+        File.Copy(Path.Combine(artifacts, "logctl/logctl"), Path.Combine(programs, "logctl"));
+        return $$"""
+            {{name}}:
+              dir: {{name}}
               mount: /usr/local/logcluster
               entrypoint: [/usr/local/logcluster/logcluster]
               user: "1654:1654"
               env: {DOTNET_EnableDiagnostics: "0"}
-            """
-        );
-        await MachinesAsync("up", "--images", Path.Combine(_directory, "images.yaml"));
-        Environment.SetEnvironmentVariable("KUBECONFIG", Path.Combine(_directory, "kubernetes", "kubeconfig"));
+            """;
     }
 
     /// <summary>Runs a command of the program that plays the machines: <c>node stop node-2</c> is a power cut.</summary>
@@ -121,3 +135,16 @@ internal sealed class KubernetesFactAttribute : FactAttribute
 {
     public KubernetesFactAttribute() => Skip = KubernetesCluster.Missing;
 }
+
+/// <summary>Like <see cref="KubernetesFactAttribute"/>, for a test that needs the previous release.</summary>
+[AttributeUsage(AttributeTargets.Method)]
+internal sealed class PreviousReleaseFactAttribute : FactAttribute
+{
+    public PreviousReleaseFactAttribute() =>
+        Skip = KubernetesCluster.Missing
+            ?? (KubernetesCluster.PreviousRelease is null ? "there is no tag v* before HEAD, and PREVIOUS names no revision" : null);
+}
+
+/// <summary>A machine has room for one Kubernetes, so its tests share it and run one after the other.</summary>
+[CollectionDefinition(nameof(OnKubernetes))]
+public sealed class OnKubernetes : ICollectionFixture<KubernetesCluster>;

@@ -7,7 +7,8 @@ using LogCluster.Interop.Processes;
 namespace LogCluster.Interop.Kubernetes;
 
 /// <summary>The chart on a real Kubernetes, with stock clients outside of it.</summary>
-public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixture<KubernetesCluster>
+[Collection(nameof(OnKubernetes))]
+public sealed class KubernetesTests(KubernetesCluster kubernetes)
 {
     private const string Topic = "kept";
 
@@ -179,6 +180,8 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes) : IClassFixtur
             await release.FailToUpgradeAsync("--set", "persistence.storageClass=fast"),
             StringComparison.Ordinal
         );
+        foreach (var value in (string[])["persistence.enabled=false", "fullnameOverride=other"])
+            Assert.Contains("would start without their data", await release.FailToUpgradeAsync("--set", value), StringComparison.Ordinal);
     }
 
     /// <summary>

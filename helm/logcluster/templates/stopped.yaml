@@ -1,0 +1,55 @@
+{{- /* Work on the volumes while the nodes are stopped. Each volume gets a pod of its own, because they may be in different zones. */}}
+{{- $name := include "logcluster.name" . }}
+{{- $ids := splitList " " (include "logcluster.ids" .) }}
+{{- $recovery := .Values.recoverQuorum | default dict }}
+{{- if and (or .Values.shellImage $recovery) (not .Values.stopped) }}
+{{- fail "shellImage and recoverQuorum need stopped=true. To start the nodes, set stopped=false,shellImage=,recoverQuorum=null." }}
+{{- end }}
+
+{{- if .Values.shellImage }}
+{{- range $id := $ids }}
+---
+apiVersion: v1
+kind: Pod
+metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print $name "-shell-" $id) "labels" (dict "app.kubernetes.io/name" "logcluster-shell")) | nindent 2 }}
+spec:
+  # sleep ignores the signal to stop.
+  terminationGracePeriodSeconds: 1
+  {{- include "logcluster.task" (dict "root" $ "name" "shell" "image" $.Values.shellImage "command" (list "sleep" "2147483647")
+    "claim" (include "logcluster.claim" (list $ $id))) | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- /* The followers come last: they must keep their metadata if the chosen controller turns out to have none. */}}
+{{- $steps := list }}
+{{- if hasKey $recovery "from" }}
+{{- $steps = append $steps (dict "id" $recovery.from "weight" "1" "options" (list "--execute")) }}
+{{- range $recovery.followers }}
+{{- if eq (int .) (int $recovery.from) }}
+{{- fail (printf "recoverQuorum.followers has node %v, whose metadata is to be kept." .) }}
+{{- end }}
+{{- $steps = append $steps (dict "id" . "weight" "2" "options" (list "--follow" "--execute")) }}
+{{- end }}
+{{- else }}
+{{- range $recovery.inspect }}
+{{- $steps = append $steps (dict "id" . "weight" "1" "options" (list)) }}
+{{- end }}
+{{- end }}
+{{- if $steps }}
+{{- range $set := list $name (print $name "-controller") }}
+{{- if lookup "apps/v1" "StatefulSet" $.Release.Namespace $set | dig "status" "replicas" 0 }}
+{{- fail (printf "%s still has pods. Set stopped=true alone, and recoverQuorum when they are gone." $set) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- range $steps }}
+{{- if not (has (toString .id) $ids) }}
+{{- fail (printf "recoverQuorum names node %v, but the nodes are %s." .id (join ", " $ids)) }}
+{{- end }}
+{{- $file := printf "/etc/logcluster/%s.properties" (include "logcluster.pod" (list $ .id)) }}
+---
+{{- /* A rollback does not run it again. It reads all the metadata, so it gets the memory of a node. */}}
+{{ include "logcluster.job" (dict "root" $ "name" (printf "recover-%v" .id) "when" "post-install,post-upgrade" "weight" .weight "reports" true
+  "files" $name "claim" (include "logcluster.claim" (list $ .id)) "resources" $.Values.resources
+  "command" (concat (list "logcluster" "recover-quorum" $file) .options)) }}
+{{- end }}

@@ -1,0 +1,78 @@
+using LogCluster.Interop.Processes;
+
+namespace LogCluster.Interop.Kubernetes;
+
+/// <summary>
+/// The shell of somebody who follows the documents: a directory with a copy of the chart, and a context of kubectl that it may change.
+/// Disposing deletes the directory, and the namespaces that it has used.
+/// </summary>
+internal sealed class OperatorShell : IAsyncDisposable
+{
+    private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-operator-").FullName;
+    private readonly string _namespace;
+
+    private OperatorShell(string space) => _namespace = space;
+
+    public static async Task<OperatorShell> OpenAsync(string space)
+    {
+        var shell = new OperatorShell(space);
+        File.Copy(Environment.GetEnvironmentVariable("KUBECONFIG")!, Path.Combine(shell._directory, "kubeconfig"));
+        await shell.RunAsync($"mkdir helm; cp -r '{Helm.Chart}' helm");
+        await shell.RunAsync($"kubectl create namespace {space}; kubectl config set-context --current --namespace {space}");
+        return shell;
+    }
+
+    public Task WriteAsync(string file, string text) => File.WriteAllTextAsync(Path.Combine(_directory, file), text);
+
+    /// <summary>Returns what the commands print to stdout, without the last line feed. Throws if one fails.</summary>
+    public async Task<string> RunAsync(string commands) => (await Bash(commands).OutputAsync()).Trim();
+
+    /// <summary>Runs the <c>bash</c> blocks under a heading of a page in docs, and returns both of their outputs.</summary>
+    public async Task<string> FollowAsync(string page, string heading)
+    {
+        var text = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs", page));
+        var blocks = text.Split($"\n## {heading}\n")[1].Split("\n## ")[0].Split("```bash\n")[1..];
+        Assert.NotEmpty(blocks);
+        var printed = new List<string>();
+        foreach (var line in blocks.SelectMany(block => block.Split("\n```")[0].Split('\n')))
+        {
+            var typed = line.Replace("--namespace default", $"--namespace {_namespace}", StringComparison.Ordinal);
+            var (exitCode, output, errors) = await Bash(typed).TryAsync();
+            Assert.True(exitCode == 0, $"{typed}\n{output}{errors}");
+            printed.Add(output + errors);
+        }
+
+        return string.Concat(printed);
+    }
+
+    public Task ProduceAsync(string value, string pod = "mine-0") =>
+        RunAsync($"echo {value} | kubectl exec -i {pod} -- logctl produce orders");
+
+    public Task<string> ConsumeAsync(string pod = "mine-0") => RunAsync($"kubectl exec {pod} -- logctl consume orders");
+
+    /// <summary>Completes when the quorum has so many voters.</summary>
+    public Task VotersAsync(int count) =>
+        RunAsync($"until [ $(kubectl exec mine-0 -- logctl quorum describe -o jsonl | grep -vc observer) = {count} ]; do sleep 1; done");
+
+    private Tool Bash(string commands) =>
+        new(
+            "env",
+            "-C",
+            _directory,
+            $"PATH={Helm.SearchPath}",
+            $"KUBECONFIG={_directory}/kubeconfig",
+            "bash",
+            "-eo",
+            "pipefail",
+            "-c",
+            commands
+        );
+
+    public async ValueTask DisposeAsync()
+    {
+        var current = await RunAsync("kubectl config view --minify -o jsonpath={..namespace}");
+        foreach (var space in new[] { _namespace, current }.Distinct(StringComparer.Ordinal))
+            await RunAsync($"kubectl delete -n {space} statefulset,pod --all --now; kubectl delete namespace {space} --wait=false");
+        Directory.Delete(_directory, recursive: true);
+    }
+}

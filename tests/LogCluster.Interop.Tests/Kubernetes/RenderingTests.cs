@@ -1,0 +1,109 @@
+using LogCluster.Interop.Processes;
+
+namespace LogCluster.Interop.Kubernetes;
+
+/// <summary>The chart as Argo CD and kustomize render it: without a cluster, and each time as the first revision.</summary>
+public sealed class RenderingTests
+{
+    internal const string ParentChart = """
+        apiVersion: v2
+        name: shop
+        version: 1.0.0
+        dependencies:
+          - {name: logcluster, version: ">=0.0.0-0", alias: events}
+          - {name: logcluster, version: ">=0.0.0-0", alias: audit, condition: audit.enabled}
+        """;
+
+    private const string Everything =
+        ChartTests.Secured
+        + ",tls.issuer.name=company,users[0].secret=shop,topics[0].name=orders,controllers.replicas=3,serviceAccount.create=true,"
+        + "networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true,"
+        + "listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100";
+
+    private const string Stopped = "stopped=true,shellImage=busybox,recoverQuorum.from=0,recoverQuorum.followers={1,2}";
+    private const string Digest = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
+
+    [HelmTheory]
+    [InlineData(Everything)]
+    [InlineData(Stopped)]
+    public async Task Two_renderings_are_equal_and_have_no_hook_and_no_name_twice(string values)
+    {
+        var objects = await RenderAsync(values);
+        Assert.Equal(objects, await RenderAsync(values));
+        Assert.Distinct(objects.Select(one => (one.Kind, one.Name)));
+        Assert.All(objects, one => Assert.DoesNotContain("helm.sh/hook", one.Text, StringComparison.Ordinal));
+    }
+
+    [HelmTheory]
+    [InlineData("image.tag=next")]
+    [InlineData("topics[0].partitions=2")]
+    [InlineData("commonLabels.team=shop")]
+    public async Task A_change_gives_each_job_another_name(string change)
+    {
+        var jobs = (await RenderAsync(Everything)).Concat(await RenderAsync($"{Everything},{change}")).Where(one => one.Kind == "Job");
+        Assert.Equal(10, jobs.Select(job => job.Name).Distinct(StringComparer.Ordinal).Count());
+    }
+
+    [HelmTheory]
+    [InlineData(Everything)]
+    [InlineData(Stopped)]
+    [InlineData(ChartTests.Secured + ",hooks=true")]
+    public async Task Each_object_has_the_name_the_namespace_and_the_common_labels_and_annotations(string values)
+    {
+        var longest = new string('n', 40);
+        foreach (var one in await RenderAsync($"{values},fullnameOverride={longest},commonLabels.team=red,commonAnnotations.owner=ann"))
+        {
+            Assert.Matches($"^{longest}.{{0,23}}$", one.Name);
+            Assert.Contains("\n  namespace: \"shop\"\n", one.Text, StringComparison.Ordinal);
+            Assert.DoesNotMatch(@"\bmine\b", one.Text);
+            var count = one.Kind is "Job" or "StatefulSet" ? 2 : 1;
+            Assert.Equal((count, count), (one.Text.AsSpan().Count("team: red"), one.Text.AsSpan().Count("owner: ann")));
+        }
+    }
+
+    [HelmTheory]
+    [InlineData("image.tag=1.2.3,image.digest=" + Digest, ":1.2.3@" + Digest)]
+    [InlineData("serviceAccount.create=false,serviceAccount.name=own", "serviceAccountName: own")]
+    [InlineData("envFrom[0].secretRef.name=extra", "secretRef:")]
+    [InlineData("extraVolumes[0].name=extra,extraVolumes[0].secret.secretName=keys", "secretName: keys")]
+    [InlineData("extraVolumeMounts[0].name=extra,extraVolumeMounts[0].mountPath=/keys", "mountPath: /keys")]
+    public async Task A_value_reaches_nodes_and_jobs(string values, string expected) =>
+        Assert.All((await RenderAsync($"{Everything},{values}")).Where(one => one.Kind is "Job" or "StatefulSet"), one =>
+            Assert.Contains(expected, one.Text, StringComparison.Ordinal)
+        );
+
+    [HelmTheory]
+    [InlineData("persistence.enabled=false", "emptyDir", "volumeClaimTemplates")]
+    [InlineData("replicas=1,persistence.existingClaim=own", "claimName: own", "volumeClaimTemplates")]
+    [InlineData("livenessProbe=null,startupProbe.tcpSocket.port=http", "startupProbe", "livenessProbe")]
+    [InlineData("readinessProbe.periodSeconds=7", "periodSeconds: 7", "periodSeconds: 2")]
+    [InlineData("stopped=true", " replicas: 0", " replicas: 3")]
+    public async Task A_value_replaces_a_part_of_the_nodes(string values, string expected, string absent)
+    {
+        var nodes = (await RenderAsync(values)).Single(one => one.Kind == "StatefulSet").Text;
+        Assert.Contains(expected, nodes, StringComparison.Ordinal);
+        Assert.DoesNotContain(absent, nodes, StringComparison.Ordinal);
+    }
+
+    [HelmTheory]
+    [InlineData("global.team=red", "mine-audit mine-events")]
+    [InlineData("audit.enabled=false", "mine-events")]
+    public async Task Subcharts_have_names_and_selectors_of_their_own(string values, string names)
+    {
+        var parent = Directory.CreateTempSubdirectory("logcluster-parent-");
+        await File.WriteAllTextAsync(Path.Combine(parent.FullName, "Chart.yaml"), ParentChart);
+        await new Tool("cp", "-r", Helm.Chart, parent.CreateSubdirectory("charts").FullName).RunAsync();
+        var sets = (await RenderAsync(values, parent.FullName)).FindAll(one => one.Kind == "StatefulSet");
+        parent.Delete(recursive: true);
+        Assert.Equal(names.Split(' '), sets.Select(set => set.Name));
+        Assert.All(sets, set => Assert.DoesNotContain("instance: mine\n", set.Text, StringComparison.Ordinal));
+    }
+
+    private static async Task<List<(string Kind, string Name, string Text)>> RenderAsync(string values, string? chart = null)
+    {
+        var manifest = await Helm.Run("template", "mine", chart ?? Helm.Chart, "--namespace", "shop", "--set", values).OutputAsync();
+        return [.. manifest.Split("\n---\n").Select(text => (Field(text, "\nkind: "), Field(text, "\n  name: "), text))];
+
+        static string Field(string text, string start) => text.Split(start)[1].Split('\n')[0];
+    }
+}
