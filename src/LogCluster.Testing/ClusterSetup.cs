@@ -89,7 +89,9 @@ internal sealed class ClusterSetup
                 throw new ArgumentException($"A test cluster sets {key} itself.");
         }
 
-        var config = NodeConfig.TryCreate(
+        foreach (var (key, value) in Defaults())
+            settings.TryAdd(key, $"{value}");
+        return NodeConfig.TryCreate(
             settings.Select(setting => new ConfigValue(
                 setting.Key,
                 setting.Value,
@@ -98,8 +100,6 @@ internal sealed class ClusterSetup
             )),
             out var fault
         ) ?? throw new ArgumentException(fault);
-        return Defaults()
-            .Aggregate(config, (changed, setting) => changed.WithDefault(setting.Key, $"{setting.Value}", "default of a test cluster"));
     }
 
     /// <summary>docs/testing.md lists these.</summary>

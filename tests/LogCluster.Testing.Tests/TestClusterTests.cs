@@ -70,6 +70,7 @@ public sealed class TestClusterTests(ITestOutputHelper output)
         kafka.AdvanceClock(TimeSpan.FromDays(30));
         using var consumer = kafka.Consumer("kept");
         Assert.True(SpinWait.SpinUntil(() => StartOf("short") == 1, Clients.Patience));
+        await Task.Delay(1_500);
         Assert.Equal(0, StartOf("kept"));
 
         long StartOf(string topic) => consumer.QueryWatermarkOffsets(new(topic, 0), Clients.Patience).Low;
