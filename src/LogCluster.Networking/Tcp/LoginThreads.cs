@@ -56,8 +56,17 @@ public static class LoginThreads
             Queue.Enqueue(continuation);
             if (_threadCount == ThreadsMax)
                 return;
-            new Thread(Work) { Name = "logins", IsBackground = true }.UnsafeStart();
             _threadCount++;
+        }
+
+        try
+        {
+            new Thread(Work) { Name = "logins", IsBackground = true }.UnsafeStart();
+        }
+        catch (Exception e) when (e is OutOfMemoryException or ThreadStartException)
+        {
+            // The process is at its limit of threads, and an exception here would end it. Even the pool might want a new thread.
+            Work();
         }
     }
 
