@@ -1,5 +1,6 @@
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Networking.Tcp;
 using LogCluster.Security.Sasl;
 using LogCluster.Security.Tls;
 using LogCluster.Testing.Machines;
@@ -26,6 +27,7 @@ internal sealed class ClusterSetup
         _fixed["process.roles"] = "broker,controller";
         _fixed["logcluster.cluster.id"] = Uuid.Random(Random.Shared).ToString();
         _fixed["listener.security.protocol.map"] = $"CLIENT:{Protocol},BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT";
+        _fixed["socket.request.max.bytes"] = $"{new TcpNetworkOptions().FrameBytesMax}";
         _fixed["inter.broker.listener.name"] = "BROKER";
         _fixed["controller.listener.names"] = "CONTROLLER";
         if (options.Users.Count > 0)
@@ -123,6 +125,8 @@ internal sealed class ClusterSetup
         yield return ("log.initial.task.delay.ms", 0);
         yield return ("log.retention.check.interval.ms", 1_000);
         yield return ("log.cleaner.backoff.ms", 1_000);
+        yield return ("offsets.retention.check.interval.ms", 1_000);
+        yield return ("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1_000);
         if (_options.NodeCount == 1)
             yield break;
         yield return ("controller.quorum.election.timeout.ms", 300);

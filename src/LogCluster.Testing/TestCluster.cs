@@ -140,8 +140,8 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Moves the time of day of all nodes forward. Delays, schedules, expiry and retention react within about a second. Sessions, locks and
-    /// back-offs keep running in real time, so no client is thrown out.
+    /// Moves the time of day of all nodes forward. Delays, schedules, expiry, retention and the timeouts of open transactions react within
+    /// about a second. Sessions, locks and back-offs keep running in real time, so groups keep their members.
     /// </summary>
     /// <param name="step">From zero to 100 years.</param>
     /// <exception cref="ArgumentOutOfRangeException">The step is outside that range.</exception>

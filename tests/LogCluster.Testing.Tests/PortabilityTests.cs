@@ -48,7 +48,7 @@ public sealed class PortabilityTests
     [Theory]
     [InlineData(CompressionCodec.Gzip)]
     [InlineData(CompressionCodec.Lz4)]
-    public void A_truncated_stream_is_never_stored_as_it_came(CompressionCodec codec)
+    public void No_stream_is_stored_as_it_came(CompressionCodec codec)
     {
         using var stream = new ByteBuffer();
         using var compressor = Compressor.Rent(codec);
@@ -58,8 +58,8 @@ public sealed class PortabilityTests
         for (var length = 0; length <= stream.Length; length++)
         {
             using var decompressor = Decompressor.Rent(codec);
-            var status = decompressor.Read(stream.Written[..length], new byte[100], out _, out var written);
-            Assert.Equal(length == stream.Length, status == DecompressStatus.Ended && decompressor.IsPortable && written > 0);
+            var status = decompressor.Read(stream.Written[..length], new byte[100], out _, out _);
+            Assert.False(status == DecompressStatus.Ended && decompressor.IsPortable);
         }
     }
 }

@@ -143,4 +143,19 @@ public sealed class TestClusterTests(ITestOutputHelper output)
         var fault = await Assert.ThrowsAsync<ArgumentException>(() => TestCluster.StartAsync(new() { Settings = { [key] = value } }));
         Assert.Contains(key, fault.Message, StringComparison.Ordinal);
     }
+
+    [Fact]
+    public async Task An_open_transaction_times_out_when_the_clock_moves()
+    {
+        await using var kafka = await TestCluster.StartAsync();
+        using var producer = kafka.Producer(config => (config.TransactionalId, config.TransactionTimeoutMs) = ("writer", 600_000));
+        producer.InitTransactions(Clients.Patience);
+        producer.BeginTransaction();
+        await producer.SendAsync("t", "aborted");
+        using var other = kafka.Producer();
+        await other.SendAsync("t", "behind it");
+        kafka.AdvanceClock(TimeSpan.FromMinutes(30));
+        using var consumer = kafka.Consumer("t");
+        Assert.Equal(["behind it"], consumer.Take(1));
+    }
 }

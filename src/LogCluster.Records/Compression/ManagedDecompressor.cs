@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.IO.Compression;
 using K4os.Compression.LZ4.Streams;
 
@@ -8,14 +7,13 @@ namespace LogCluster.Records.Compression;
 internal sealed class ManagedDecompressor(CompressionCodec codec) : Decompressor
 {
     private Stream? _decoder;
-    private uint _producedBytes;
 
     public override CompressionCodec Codec => codec;
 
     protected override void Reset()
     {
         _decoder?.Dispose();
-        (_decoder, _producedBytes) = (null, 0);
+        _decoder = null;
     }
 
     /// <summary>Consumes the source as a whole, at the end.</summary>
@@ -35,12 +33,10 @@ internal sealed class ManagedDecompressor(CompressionCodec codec) : Decompressor
             return e is EndOfStreamException ? DecompressStatus.Truncated : DecompressStatus.Damaged;
         }
 
-        _producedBytes += (uint)written;
         if (written == destination.Length)
             return DecompressStatus.DestinationFull;
-        // Neither decoder says where its stream ended. A plain gzip stream ends with its length, and a plain lz4 frame with an empty block.
-        var lastField = codec == CompressionCodec.Gzip ? _producedBytes : 0;
-        IsPortable = source.Length >= sizeof(uint) && BinaryPrimitives.ReadUInt32LittleEndian(source[^sizeof(uint)..]) == lastField;
+        // Neither decoder says whether it read exactly one whole stream, so a leader compresses the records again.
+        IsPortable = false;
         consumed = source.Length;
         Reset();
         return DecompressStatus.Ended;
