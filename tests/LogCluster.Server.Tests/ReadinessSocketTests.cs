@@ -11,6 +11,7 @@ public sealed class ReadinessSocketTests
         List<string> reasons = ["It is fenced."];
         using (new ReadinessSocket(path, () => reasons))
         {
+            Assert.Throws<System.Net.Sockets.SocketException>(() => new ReadinessSocket(path, () => []));
             Assert.Equal("It is fenced.", await ReadinessSocket.AskAsync(path));
             reasons.Clear();
             Assert.Equal(ReadinessSocket.Ready, await ReadinessSocket.AskAsync(path));

@@ -13,8 +13,10 @@ namespace LogCluster.Server.Containers;
 /// </summary>
 internal static partial class Container
 {
-    /// <summary>Each container has its own /dev/shm, and may write to it even if its root is read-only.</summary>
-    public const string ReadinessPath = "/dev/shm/logcluster.sock";
+    /// <summary>
+    /// A container may write to /dev/shm even if its root is read-only. Containers may share it, but not their mount namespace.
+    /// </summary>
+    public static string ReadinessPath => $"/dev/shm/logcluster-{new FileInfo("/proc/self/ns/mnt").LinkTarget}.sock";
 
     /// <summary>The host, as the virtual machines of Docker Desktop and of podman see it.</summary>
     private static readonly string[] DesktopHosts = ["192.168.65.1", "192.168.127.1"];

@@ -19,8 +19,9 @@ internal sealed class ReadinessSocket : IDisposable
     /// <param name="reasonsNotReady">Called on the thread pool.</param>
     public ReadinessSocket(string path, Func<IReadOnlyList<string>> reasonsNotReady)
     {
-        // A killed node leaves its file.
-        File.Delete(path);
+        // A killed node leaves its file. That of a running one stays, and the next line fails.
+        if (!IsServed(path))
+            File.Delete(path);
         _listener.Bind(new UnixDomainSocketEndPoint(path));
         _listener.Listen();
         _ = ServeAsync(reasonsNotReady);
@@ -44,6 +45,20 @@ internal sealed class ReadinessSocket : IDisposable
     }
 
     public void Dispose() => _listener.Dispose();
+
+    private static bool IsServed(string path)
+    {
+        using var probe = NewSocket();
+        try
+        {
+            probe.Connect(new UnixDomainSocketEndPoint(path));
+            return true;
+        }
+        catch (SocketException)
+        {
+            return false;
+        }
+    }
 
     private static Socket NewSocket() => new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
 

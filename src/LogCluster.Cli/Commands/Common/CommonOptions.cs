@@ -121,7 +121,8 @@ internal static class Bootstrap
         var addresses = new List<PeerAddress>();
         foreach (var entry in text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))
         {
-            if (TryParse(entry) is not { } address)
+            // Kafka's clients ignore the name of a listener, as in PLAINTEXT://host:9092.
+            if (TryParse(entry.Split("://")[^1]) is not { } address)
                 throw Mistake($"{source}: {entry} is not HOST:PORT.", isCommandLine);
             addresses.Add(address);
         }
