@@ -1,4 +1,3 @@
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Processes;
 using LogCluster.Testing;
 
