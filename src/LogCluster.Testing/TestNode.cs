@@ -14,7 +14,7 @@ public sealed class TestNode
     private bool _isRemoved;
 
     /// <summary>Completes when no earlier process can write to the disk.</summary>
-    private Task _silence = Task.CompletedTask;
+    private Task _earlierProcessesEnded = Task.CompletedTask;
 
     internal TestNode(Machine machine, Func<NodeProcess> createProcess, TimeSpan timeout) =>
         (Machine, _createProcess, _timeout) = (machine, createProcess, timeout);
@@ -53,7 +53,7 @@ public sealed class TestNode
                 lock (_sync)
                 {
                     ObjectDisposedException.ThrowIf(_isRemoved, typeof(TestCluster));
-                    killed = _silence = Task.WhenAll(_silence, KillAsync());
+                    killed = _earlierProcessesEnded = Task.WhenAll(_earlierProcessesEnded, KillAsync());
                     next = _process = _createProcess();
                 }
 
@@ -82,7 +82,7 @@ public sealed class TestNode
     {
         lock (_sync)
             _isRemoved = true;
-        await Task.WhenAll(_silence, KillAsync());
+        await Task.WhenAll(_earlierProcessesEnded, KillAsync());
         _process = null;
         Machine.Dispose();
     }
