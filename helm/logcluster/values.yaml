@@ -14,6 +14,7 @@ stopped: false
 # While the nodes are stopped, each volume gets a pod RELEASE-shell-ID with this image, such as busybox, to copy files.
 shellImage: ""
 # While the nodes are stopped, {inspect: [0, 2]} shows the metadata of these controllers, and {from: 2, followers: [0]} continues from one of them.
+# fromSucceeded: true leaves out the job of that controller. Without hooks, followers need it.
 recoverQuorum: {}
 
 controllers:
@@ -121,7 +122,8 @@ networkPolicy:
 serviceAccount:
   # Creates an account. No pod calls the API of Kubernetes, so it gets neither rights nor a token.
   create: false
-  # The account of the pods; empty for RELEASE if it is created, otherwise for default. Jobs before a change do not use a created one.
+  # The account of the pods; empty for RELEASE if it is created, otherwise for default.
+  # If the chart creates the account, the jobs that run before an install, upgrade or rollback use the account default.
   name: ""
   # Annotations of the created account.
   annotations: {}
@@ -135,7 +137,7 @@ startupProbe: {}
 
 # Labels of all objects and pods, except the claims.
 commonLabels: {}
-# Annotations of the same.
+# Annotations of all objects and pods, except the claims.
 commonAnnotations: {}
 # Labels of the nodes.
 podLabels: {}

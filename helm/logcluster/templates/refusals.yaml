@@ -89,6 +89,13 @@
 {{- end }}
 {{- end }}
 
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-controller") }}
+{{- $former := .spec.replicas | default (dig "metadata" "annotations" "logcluster/replicas" 0 .) }}
+{{- if and (lt (int $apart) (int $former)) (or $.Values.stopped (not .status.readyReplicas)) }}
+{{- fail "Controllers can only leave a quorum that runs. Reduce controllers.replicas when the cluster runs." }}
+{{- end }}
+{{- end }}
+
 {{- if $installed }}
 {{- /* A stopped cluster has its number of nodes only in the annotation. */}}
 {{- if lt (int .Values.replicas) (int ($installed.spec.replicas | default (dig "metadata" "annotations" "logcluster/replicas" 0 $installed))) }}

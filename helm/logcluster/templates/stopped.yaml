@@ -23,7 +23,18 @@ spec:
 {{- /* The followers come last: they must keep their metadata if the chosen controller turns out to have none. */}}
 {{- $steps := list }}
 {{- if hasKey $recovery "from" }}
+{{- if $recovery.inspect }}
+{{- fail "recoverQuorum has both inspect, which changes nothing, and from, which changes the metadata. To recover, set recoverQuorum.inspect=null." }}
+{{- end }}
+{{- if ne (include "logcluster.isController" (list . $recovery.from)) "true" }}
+{{- fail (printf "recoverQuorum.from names node %v, which is not a controller. Brokers can only be followers." $recovery.from) }}
+{{- end }}
+{{- if not $recovery.fromSucceeded }}
+{{- if and $recovery.followers (not (include "logcluster.hasHooks" .)) }}
+{{- fail "Without hooks, all jobs run at once. Set recoverQuorum.from alone. When its job has succeeded, add followers and fromSucceeded=true." }}
+{{- end }}
 {{- $steps = append $steps (dict "id" $recovery.from "weight" "1" "options" (list "--execute")) }}
+{{- end }}
 {{- range $recovery.followers }}
 {{- if eq (int .) (int $recovery.from) }}
 {{- fail (printf "recoverQuorum.followers has node %v, whose metadata is to be kept." .) }}

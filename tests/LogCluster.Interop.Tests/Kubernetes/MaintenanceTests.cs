@@ -25,6 +25,10 @@ public sealed class MaintenanceTests
         await shell.RunAsync("kubectl exec mine-0 -- logctl topics delete orders --execute");
 
         await shell.FollowAsync("kubernetes.md", "Stop it");
+        await shell.RunAsync("mv mine-2.tar.gz whole; head -c 100 whole >mine-2.tar.gz");
+        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => shell.FollowAsync("backup.md", "Restore on Kubernetes"));
+        Assert.Contains("mine-2.tar.gz: unexpected end of file", refusal.Message, StringComparison.Ordinal);
+        await shell.RunAsync("kubectl exec mine-shell-2 -- test -s /var/lib/logcluster/data/meta.properties; mv whole mine-2.tar.gz");
         await shell.FollowAsync("backup.md", "Restore on Kubernetes");
         await shell.ProduceAsync("original");
 
@@ -63,6 +67,18 @@ public sealed class MaintenanceTests
 
         await shell.FollowAsync("kubernetes.md", "Collect a debug bundle");
         Assert.Contains("nodes/4/log.txt", await shell.RunAsync("tar tzf bundle.tar.gz"), StringComparison.Ordinal);
+    }
+
+    [KubernetesFact]
+    public async Task Stopped_controllers_do_not_shrink()
+    {
+        await using var shell = await OperatorShell.OpenAsync("resting");
+        await shell.RunAsync("helm install mine helm/logcluster --set stopped=true,controllers.replicas=5");
+        foreach (var stopped in new[] { "true", "false" })
+        {
+            var printed = await shell.RunAsync($"! helm upgrade mine helm/logcluster --set stopped={stopped},controllers.replicas=3 2>&1");
+            Assert.Contains("Reduce controllers.replicas when the cluster runs", printed, StringComparison.Ordinal);
+        }
     }
 
     [PreviousReleaseFact]

@@ -34,7 +34,7 @@ internal sealed class OperatorShell : IAsyncDisposable
         var blocks = text.Split($"\n## {heading}\n")[1].Split("\n## ")[0].Split("```bash\n")[1..];
         Assert.NotEmpty(blocks);
         var printed = new List<string>();
-        foreach (var line in blocks.SelectMany(block => block.Split("\n```")[0].Split('\n')))
+        foreach (var line in blocks.SelectMany(block => block.Split("\n```")[0].Replace("\\\n", "", StringComparison.Ordinal).Split('\n')))
         {
             var typed = line.Replace("--namespace default", $"--namespace {_namespace}", StringComparison.Ordinal);
             var (exitCode, output, errors) = await Bash(typed).TryAsync();

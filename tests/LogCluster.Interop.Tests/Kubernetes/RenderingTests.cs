@@ -20,7 +20,8 @@ public sealed class RenderingTests
         + "networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true,"
         + "listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100";
 
-    private const string Stopped = "stopped=true,shellImage=busybox,recoverQuorum.from=0,recoverQuorum.followers={1,2}";
+    private const string Stopped =
+        "stopped=true,shellImage=busybox,recoverQuorum.from=0,recoverQuorum.fromSucceeded=true,recoverQuorum.followers={1,2}";
     private const string Digest = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
     [HelmTheory]
@@ -32,6 +33,16 @@ public sealed class RenderingTests
         Assert.Equal(objects, await RenderAsync(values));
         Assert.Distinct(objects.Select(one => (one.Kind, one.Name)));
         Assert.All(objects, one => Assert.DoesNotContain("helm.sh/hook", one.Text, StringComparison.Ordinal));
+    }
+
+    [HelmTheory]
+    [InlineData("stopped=true,recoverQuorum.inspect=null,recoverQuorum.from=0", "0")]
+    [InlineData("stopped=true,controllers.replicas=3,recoverQuorum.from=100", "100")]
+    [InlineData(Stopped, "1 2")]
+    public async Task A_recovery_has_jobs_for_the_chosen_controller_or_for_its_followers(string values, string ids)
+    {
+        var jobs = (await RenderAsync(values)).Where(one => one.Name.StartsWith("mine-recover-", StringComparison.Ordinal));
+        Assert.Equal(ids.Split(' '), jobs.Select(job => job.Name.Split('-')[2]));
     }
 
     [HelmTheory]
