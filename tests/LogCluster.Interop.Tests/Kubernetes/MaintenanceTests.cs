@@ -53,8 +53,15 @@ public sealed class MaintenanceTests
             StringComparison.Ordinal
         );
 
-        // Three nodes come back with empty volumes.
-        await shell.RunAsync("kubectl delete pvc data-mine-{0,1,2} --wait=false; kubectl delete pod mine-{0,1,2} --now");
+        // Three nodes come back with empty volumes. None may start before all have stopped, or it would join and save the quorum.
+        await shell.RunAsync(
+            """
+            trap 'kubectl uncordon $(kubectl get nodes -o name)' EXIT
+            kubectl cordon $(kubectl get nodes -o name)
+            kubectl delete pvc data-mine-{0,1,2} --wait=false
+            kubectl delete pod mine-{0,1,2} --now
+            """
+        );
         await shell.RunAsync("until kubectl get pvc data-mine-{0,1,2} && kubectl exec mine-0 -- logctl --version; do sleep 1; done");
         await shell.RunAsync("! kubectl exec mine-3 -- logctl topics create impossible --timeout 5");
 
