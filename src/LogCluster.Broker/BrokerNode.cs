@@ -166,6 +166,9 @@ public sealed class BrokerNode(
         return settings.WithOwnDefaults(config);
     }
 
+    /// <summary>The log of an area, with the levels in force. Thread-safe.</summary>
+    public ILogger LogOf(LogArea area) => _logging.Of(area);
+
     /// <summary>Returns the permissions of a caller on an HTTP page. Thread-safe.</summary>
     public Access AccessOf(Caller caller, string page) => new(Authorizer, caller, page);
 
@@ -342,6 +345,7 @@ public sealed class BrokerNode(
             WaitingBudget = runtime.Budgets.Waiting,
             Groups = replicas.Groups.Coordinator,
             GroupMonitor = replicas.Groups.Monitor,
+            Traffic = new(time),
             Queues = replicas.Queues.Parts,
             Exchanges = replicas.Exchanges.Led,
             Transactions = replicas.Transactions.Coordinator,

@@ -28,6 +28,8 @@ public static class EventIds
     public const int HealthCheckUnavailable = 1018;
     public const int MetricsUnsent = 1020;
     public const int MetricsSent = 1021;
+    public const int ConsoleStarted = 1025;
+    public const int ConsoleFailed = 1026;
     public const int ForeignSettings = 1030;
 
     // 2000: controller. The active controller logs what concerns the whole cluster.
@@ -129,4 +131,5 @@ public static class EventIds
     public const int AccessDenied = 8101;
     public const int ChangeMade = 8102;
     public const int ManyDenials = 8103;
+    public const int ConsoleLogin = 8104;
 }

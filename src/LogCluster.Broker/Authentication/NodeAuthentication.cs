@@ -33,6 +33,7 @@ public sealed class NodeAuthentication
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly Counter<long>? _failures;
+    private NodeSettings? _node;
     private volatile ImmutableSortedDictionary<string, TlsContext> _contexts = ImmutableSortedDictionary.Create<string, TlsContext>(
         StringComparer.Ordinal
     );
@@ -102,6 +103,35 @@ public sealed class NodeAuthentication
         return false;
     }
 
+    /// <summary>Whether the listener asks for neither a login nor a certificate.</summary>
+    public bool AdmitsStrangers(string listener) => _listeners[listener] is not { AdmitsStrangers: false };
+
+    /// <inheritdoc cref="SaslServer.PasswordMechanisms"/>
+    public IEnumerable<string> PasswordMechanismsOf(string listener) => _listeners[listener]?.Sasl?.PasswordMechanisms ?? [];
+
+    /// <summary>
+    /// How somebody else connects to a listener from inside this process. It never shows the node's certificate, which may be a super
+    /// user's.
+    /// </summary>
+    public ClientSecurity AsClientOf(string listener, SaslLogin? login)
+    {
+        var own = _settings.OfListener(listener);
+        var withoutKey = new SecuritySettings(key => key.StartsWith("ssl.key", StringComparison.Ordinal) ? null : own.Raw(key));
+        return new(_listeners[listener]?.Tls is null ? null : new TlsContext(withoutKey, _time), login);
+    }
+
+    /// <summary>
+    /// The address at which this process reaches a listener. With TLS it must be the advertised one, which the certificate names.
+    /// </summary>
+    public PeerAddress ReachableAddressOf(string listener, PeerAddress bound)
+    {
+        var local = bound.Host is "" or "::" or "0.0.0.0" ? bound with { Host = "127.0.0.1" } : bound;
+        if (_listeners[listener]?.Tls is null)
+            return local;
+        var advertised = _node!.Configured(_node.Listeners.First(spec => spec.Name == listener));
+        return advertised.NamesHost ? advertised.Address : local with { Host = "localhost" };
+    }
+
     public void ReportRefusal(string listener, PeerAddress remote, string reason)
     {
         _failures?.Add(1, LabelOf(listener));
@@ -111,6 +141,7 @@ public sealed class NodeAuthentication
     /// <summary>Reads all certificates and secrets. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     internal void Open(NodeSettings node)
     {
+        _node = node;
         _ = FirstUsers.Parse(_settings.Text(FirstUsers.Key), FirstUsers.Key);
         if (node.Quorum is { IsAlone: false, ListenerNames: [var first, ..] })
             ToControllers = OpenClient(node, first, "sasl.mechanism.controller.protocol");

@@ -157,4 +157,22 @@ public readonly struct Access
 
     private Fault? CheckSource(string? setting) =>
         ExchangeSource.Parse(setting) is { } source ? Check(AclOperation.Read, Resource.Topic(source.Topic)) : null;
+
+    /// <summary>True if an ACL of this user names a host, and could let it do more from another one. So no proxy may act for it.</summary>
+    public bool MayDoMoreElsewhere()
+    {
+        if (IsUnlimited)
+            return false;
+        if (Acls is not { } acls)
+            return true;
+        var caller = _caller;
+        return Enum.GetValues<ResourceType>()
+            .Any(type =>
+            {
+                var here = acls.Of(caller, type).ToHashSet();
+                return acls.Of(type)
+                    .Where(acl => acl.Host != Acl.Wildcard && (acl.Principal is "User:*" || acl.Principal == $"{caller.Principal}"))
+                    .Any(acl => here.Contains(acl) == (acl.Permission == PermissionType.Deny));
+            });
+    }
 }

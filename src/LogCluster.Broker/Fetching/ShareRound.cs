@@ -109,6 +109,7 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
         }
         (outcome.Records, outcome.Acquired) = (records.Value, outcome.Taken!.Ranges);
         context.Usage?.ChargeBytes(QuotaKeys.Consume, outcome.Records.Length);
+        node.Traffic.OnFetched(outcome.Records.Length);
         node.Metrics?.Records.Fetched(queue.Source.TopicPartition.Topic, outcome.Records.Length, ErrorCode.None);
     }
 

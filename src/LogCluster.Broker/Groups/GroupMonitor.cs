@@ -16,6 +16,7 @@ internal sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int v
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, GroupMemory> _memories = new(StringComparer.Ordinal);
+    private readonly LagHistory _lags = new();
     private readonly OffsetMonitor _stop = new(time);
 
     /// <summary>The most urgent verdicts of the latest sampling round.</summary>
@@ -39,7 +40,8 @@ internal sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int v
         if (await groups.ChangesOfAsync(groupId) is not { } changes)
             return null;
         var notes = MemoryOf(groupId).ToNotes();
-        notes.Tracks.RemoveAll(track => !isVisible(track.Topic));
+        var hiddenCount = notes.Tracks.RemoveAll(track => !isVisible(track.Topic));
+        notes.Lags = hiddenCount == 0 ? _lags.Of(groupId) : [];
         (notes.NowMs, notes.IsHeld, notes.IsPaused, notes.ExpectedDelayMs) = (
             NowMs,
             summary is { IsHeld: true },
@@ -74,11 +76,15 @@ internal sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int v
     {
         lock (_lock)
             _memories.Keys.Except(groupIds, StringComparer.Ordinal).ToList().ForEach(gone => _memories.Remove(gone));
+        _lags.KeepOnly(groupIds);
         var verdicts = new List<(string Group, Condition Condition)>();
         foreach (var some in groupIds.Chunk(GroupsPerStep))
         {
             foreach (var sample in await sampler.SampleAsync(some, NeedsRecord))
+            {
+                _lags.Add(sample);
                 verdicts.Add((sample.Group, GroupJudge.Judge(sample, Change(sample.Group, memory => memory.After(sample))).Condition));
+            }
         }
 
         sampler.ForgetUnused();

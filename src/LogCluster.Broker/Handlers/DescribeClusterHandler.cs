@@ -31,6 +31,8 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
         var response = new DescribeClusterResponse { EndpointType = EndpointTypeIn(context.Version), ClusterId = node.ClusterId };
         if (request.IncludeClusterAuthorizedOperations)
             response.ClusterAuthorizedOperations = context.Access.OperationsOn(Resource.Cluster);
+        if (request.TrafficSinceMs >= 0 && context.Access.Allows(AclOperation.Describe, Resource.Cluster))
+            response.Traffic = VersionPrefix.Encode(node.Traffic.Since(request.TrafficSinceMs));
         if (node.AnswersAsController)
             AddControllers(response, context);
         else

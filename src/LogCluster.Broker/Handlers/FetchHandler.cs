@@ -102,6 +102,8 @@ internal sealed class FetchHandler : ApiHandler<FetchRequest, FetchResponse>
                     metrics.Records.Fetched(partition?.TopicPartition.Topic ?? target.Key.TopicName, read.LengthBytes, read.Error);
             }
 
+            if (!reader.IsReplica)
+                _broker.Traffic.OnFetched(round.Reads.Sum(read => (long)read.Read.LengthBytes));
             context.Usage?.ChargeBytes(QuotaKeys.Consume, round.Reads.Sum(read => (long)read.Read.LengthBytes));
             var response = Respond(round, session, isFull: session is null || request.SessionEpoch == 0);
             if (context.Version >= CurrentLeaderVersion)

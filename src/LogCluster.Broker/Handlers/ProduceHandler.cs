@@ -68,6 +68,7 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
 
     protected override async ValueTask<ProduceResponse?> HandleAsync(ProduceRequest request, RequestContext context)
     {
+        var startedAt = broker.Time.GetTimestamp();
         var transaction = ProducedTransaction.Find(broker, request, context.Version);
         var (response, pending) = transaction is { MustVerify: true }
             ? await VerifyAndAppendAsync(request, transaction, context)
@@ -81,6 +82,7 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
             await WaitAsync(pending, request.Acks, wait.Time);
         }
 
+        broker.Traffic.OnAcknowledged(startedAt);
         if (context.Version >= LeaderHintVersion)
             HintAtLeaders(request, response, context.Connection);
         return response;
@@ -121,6 +123,8 @@ internal sealed class ProduceHandler(BrokerEnvironment broker) : ApiHandler<Prod
             {
                 var (partition, outcome) = AppendToPartition(request, topic, data, transaction, version);
                 broker.Metrics?.Records.Produced(partition?.TopicPartition.Topic ?? topic.Name, data.Records.Length, outcome.Error);
+                if (outcome.Error == ErrorCode.None)
+                    broker.Traffic.OnAppended(outcome.LastOffset - outcome.BaseOffset + 1, data.Records.Length);
                 var partitionResponse = Describe(data.Index, outcome);
                 topicResponse.PartitionResponses.Add(partitionResponse);
                 if (outcome.Error == ErrorCode.None && !partition!.Producing.MayAcknowledge(outcome, request.Acks))

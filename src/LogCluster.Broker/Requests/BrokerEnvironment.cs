@@ -120,4 +120,6 @@ internal sealed record BrokerEnvironment
     }
 
     public required GroupMonitor GroupMonitor { get; init; }
+
+    public required TrafficHistory Traffic { get; init; }
 }

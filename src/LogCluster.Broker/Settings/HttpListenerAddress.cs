@@ -17,7 +17,7 @@ public static class HttpListenerAddress
     /// Parses HOST:PORT, [IPv6]:PORT or :PORT, which means all addresses of the machine. The text may begin with http:// or https://.
     /// Throws if it has another form.
     /// </summary>
-    public static PeerAddress Parse(string text)
+    public static PeerAddress Parse(string text, string key = Key)
     {
         var colon = text.LastIndexOf(':');
         var start =
@@ -32,7 +32,7 @@ public static class HttpListenerAddress
             || port > 65535
         )
         {
-            throw new BrokerConfigurationException($"{Key} is {text}, which is no host:port.");
+            throw new BrokerConfigurationException($"{key} is {text}, which is no host:port.");
         }
 
         return new PeerAddress(host, port);

@@ -37,10 +37,19 @@ public sealed class SaslLogin : ILogin
             throw new InvalidDataException($"A login with {Mechanism} needs username and password in {JaasOptions.Key}.");
         var isToken = "true".Equals(options.GetValueOrDefault("tokenauth"), StringComparison.OrdinalIgnoreCase);
         Account = isToken ? null : (user, password);
-        _converse = scram is null
-            ? exchange => exchange($"\0{user}\0{password}")
-            : new ScramClient(scram, user, password, isToken).RunAsync;
+        _converse = ConversationOf(scram, user, password, isToken);
     }
+
+    /// <param name="mechanism">PLAIN, or one of SCRAM.</param>
+    public SaslLogin(string mechanism, string user, string password) =>
+        (Mechanism, Account, _converse) = (
+            mechanism,
+            (user, password),
+            ConversationOf(ScramMechanism.Find(mechanism), user, password, isToken: false)
+        );
+
+    private static Func<SaslExchange, Task> ConversationOf(ScramMechanism? scram, string user, string password, bool isToken) =>
+        scram is null ? exchange => exchange($"\0{user}\0{password}") : new ScramClient(scram, user, password, isToken).RunAsync;
 
     public string Mechanism { get; }
 

@@ -20,6 +20,9 @@ public sealed class SaslServer
 
     internal IReadOnlyList<SaslOffer> Offers { get; }
 
+    /// <summary>The mechanisms that take a name and a password.</summary>
+    public IEnumerable<string> PasswordMechanisms => Offers.Select(offer => offer.Name).Where(name => name != SaslNames.OAuthBearer);
+
     /// <summary>Whether a user of PLAIN or SCRAM has this password.</summary>
     public async Task<bool> AcceptsAsync(string user, string password) =>
         _plain?.Accepts(user, password) == true

@@ -35,6 +35,7 @@ public sealed class GoldenTests
             typeof(StorePage),
             typeof(QueueNotes),
             typeof(GroupNotes),
+            typeof(TrafficReport),
             typeof(OffsetChangeKey),
             typeof(OffsetChangeValue),
         ];

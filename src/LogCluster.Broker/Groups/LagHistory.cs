@@ -1,0 +1,58 @@
+using LogCluster.Core;
+using LogCluster.Core.Diagnosis;
+using LogCluster.Protocol;
+
+namespace LogCluster.Broker.Groups;
+
+/// <summary>
+/// The total lag of groups in the last three hours. Older samples are thinned out, so a group takes a few kilobytes. Thread-safe.
+/// </summary>
+internal sealed class LagHistory
+{
+    private const int GroupsMax = 1_000;
+    private const int SamplesMax = 100;
+    private const long KeptMs = 3 * 3_600_000;
+
+    private readonly Dictionary<string, List<GroupNotes.Lag>> _byGroup = new(StringComparer.Ordinal);
+
+    public void Add(GroupSample sample)
+    {
+        var lags = sample.Partitions.Select(partition => partition.Lag).Where(lag => lag.Committed is not null).ToList();
+        if (lags.Count == 0 || PartitionLag.TotalOf(lags) is not { } records)
+            return;
+        lock (_byGroup)
+        {
+            if (!_byGroup.TryGetValue(sample.Group, out var samples))
+            {
+                if (_byGroup.Count == GroupsMax)
+                    return;
+                _byGroup[sample.Group] = samples = [];
+            }
+
+            samples.RemoveAll(old => old.AtMs < sample.AtMs - KeptMs || old.AtMs >= sample.AtMs);
+            samples.Add(
+                new()
+                {
+                    AtMs = sample.AtMs,
+                    Records = records,
+                    AgeMs = (long)(lags.Max(lag => lag.LagSeconds ?? 0) * 1000),
+                }
+            );
+            // Drops the sample whose neighbours are closest together.
+            if (samples.Count > SamplesMax)
+                samples.RemoveAt(Enumerable.Range(1, SamplesMax - 1).MinBy(index => samples[index + 1].AtMs - samples[index - 1].AtMs));
+        }
+    }
+
+    public List<GroupNotes.Lag> Of(string group)
+    {
+        lock (_byGroup)
+            return [.. _byGroup.GetValueOrDefault(group, [])];
+    }
+
+    public void KeepOnly(IEnumerable<string> groups)
+    {
+        lock (_byGroup)
+            _byGroup.Keys.Except(groups, StringComparer.Ordinal).ToList().ForEach(gone => _byGroup.Remove(gone));
+    }
+}
