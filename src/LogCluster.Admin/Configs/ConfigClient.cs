@@ -122,6 +122,34 @@ public sealed class ConfigClient(Cluster cluster)
             minima[topic] = int.Parse(value, CultureInfo.InvariantCulture);
         return minima;
     }
+
+    /// <summary>These keys, or all, with their synonyms and perhaps their meanings (KIP-569).</summary>
+    public async Task<List<DescribeConfigsResponse.DescribeConfigsResourceResult>> DescribeAsync(
+        ResourceName name,
+        bool withDocumentation,
+        params string[] keys
+    )
+    {
+        using var response = await (await BrokerForAsync(name)).SendAsync(
+            new DescribeConfigsRequest
+            {
+                IncludeSynonyms = true,
+                IncludeDocumentation = withDocumentation,
+                Resources =
+                [
+                    new()
+                    {
+                        ResourceType = name.Type,
+                        ResourceName = name.Name,
+                        ConfigurationKeys = keys.Length == 0 ? null : [.. keys],
+                    },
+                ],
+            }
+        );
+        var result = response.Body.Results[0];
+        result.ErrorCode.ThrowIfError($"{name}", result.ErrorMessage);
+        return result.Configs;
+    }
 }
 
 /// <summary>A change of one key, with the operation number of IncrementalAlterConfigs.</summary>

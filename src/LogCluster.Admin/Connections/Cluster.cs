@@ -52,6 +52,8 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
 
     public string ClientId => access.ClientId;
 
+    internal ReadThrottle? Throttle => access.Throttle;
+
     public LeaderCalls Leaders => new(this);
 
     public CoordinatorCalls Coordinators => new(this);
@@ -351,8 +353,14 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     {
         lock (_connections)
         {
-            foreach (var opened in _connections.Values.Where(opening => opening.IsCompletedSuccessfully))
-                opened.Result.Dispose();
+            // Also those that are still being opened.
+            foreach (var opening in _connections.Values)
+                _ = opening.ContinueWith(
+                    opened => opened.Result.Dispose(),
+                    CancellationToken.None,
+                    TaskContinuationOptions.OnlyOnRanToCompletion | TaskContinuationOptions.ExecuteSynchronously,
+                    TaskScheduler.Default
+                );
         }
     }
 }

@@ -16,4 +16,7 @@ public sealed record ClusterAccess(
 {
     /// <summary>Opens every connection; by default without TLS and login.</summary>
     public IDialer Dialer { get; init; } = Network;
+
+    /// <summary>Null reads records as fast as it can.</summary>
+    public ReadThrottle? Throttle { get; init; }
 }

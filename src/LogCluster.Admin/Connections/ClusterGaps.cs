@@ -65,16 +65,18 @@ public sealed class GapCollector
             _copied.Add(group);
     }
 
-    internal void MoveTo(GapCollector other)
+    internal void MoveTo(GapCollector other) => other.Add(Take());
+
+    /// <summary>Adds the gaps of a report that is part of a larger result.</summary>
+    public void Add(ClusterGaps gaps)
     {
-        var gaps = Take();
-        lock (other._brokers)
+        lock (_brokers)
         {
-            other._brokers.UnionWith(gaps.SilentBrokers);
-            other._copied.AddRange(gaps.GroupsReadFromReplicas);
-            other.HasNoController |= gaps.HasNoController;
-            other.HasLeaderless |= gaps.HasLeaderless;
-            other.WrongAddress ??= gaps.WrongAddress;
+            _brokers.UnionWith(gaps.SilentBrokers);
+            _copied.AddRange(gaps.GroupsReadFromReplicas);
+            HasNoController |= gaps.HasNoController;
+            HasLeaderless |= gaps.HasLeaderless;
+            WrongAddress ??= gaps.WrongAddress;
         }
     }
 

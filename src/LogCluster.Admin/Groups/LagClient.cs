@@ -33,7 +33,7 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     /// <summary>
     /// Reads commits before high watermarks, so records that arrive in between count as lag. Skips deleted topics, and finds no ages.
     /// </summary>
-    internal async Task<List<GroupLag>> MeasureAsync(IReadOnlyList<GroupDescription> groups)
+    public async Task<List<GroupLag>> MeasureAsync(IReadOnlyList<GroupDescription> groups)
     {
         var commits = await commitClient.OfAsync(groups);
         var metadata = await cluster.DescribeAsync(PartitionLag.TopicsOf(commits.SelectMany(own => own.Keys), groups.SelectMany(Assigned)));

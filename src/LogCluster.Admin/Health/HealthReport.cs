@@ -14,6 +14,8 @@ public sealed record HealthCheck(string Area, Finding? Summary, IReadOnlyList<Fi
 /// <summary>All checks of a cluster. Each still shows what it can find out while others fail.</summary>
 public static class HealthReport
 {
+    public const double DefaultDiskPercentMax = 95;
+
     /// <param name="diskPercentMax">A log directory whose disk is fuller is a problem.</param>
     public static async Task<IReadOnlyList<HealthCheck>> RunAsync(AdminClient admin, double diskPercentMax, CancellationToken cancellation)
     {

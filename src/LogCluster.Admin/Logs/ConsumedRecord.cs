@@ -46,4 +46,8 @@ public sealed record ConsumedRecord(
 
     /// <inheritdoc cref="Header"/>
     public string? HeaderText(string name) => Header(name) is { } bytes ? Encoding.UTF8.GetString(bytes) : null;
+
+    /// <summary>Of key, value and headers.</summary>
+    public int SizeBytes =>
+        (Key?.Length ?? 0) + (Value?.Length ?? 0) + Headers.Sum(header => header.Key.Length + (header.Value?.Length ?? 0));
 }

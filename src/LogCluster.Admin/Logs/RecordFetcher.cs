@@ -29,7 +29,9 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         var records = new List<ConsumedRecord>();
         while (Open() is { Count: > 0 })
         {
+            _keptBytes = 0;
             await FetchAsync(records, cancellation);
+
             foreach (var record in records)
             {
                 // The position advances first with each record, so that a caller that stops early can continue from there.
@@ -48,6 +50,12 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
 
     /// <summary>Ends the reading, after the records before the damage were returned.</summary>
     private AdminException? _damage;
+
+    /// <summary>The records that the current fetch keeps, and all that its current response has cost.</summary>
+    private long _keptBytes;
+    private long _workBytes;
+
+    private bool IsFull => cluster.Throttle is not null && _keptBytes > ReadThrottle.KeptBytesMax;
 
     /// <summary>The offsets after the last batch read, including batches without a visible record.</summary>
     private readonly SortedDictionary<TopicPartition, long> _readTo = [];
@@ -84,7 +92,19 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
                 cluster.Timeout + TimeSpan.FromMilliseconds(settings.MaxWaitMs)
             );
             using var response = await waiting.WaitAsync(cancellation);
-            return Collect(response, records);
+            if (cluster.Throttle is not { } throttle)
+                return Collect(response, records);
+            List<(TopicPartition, ErrorCode)> retries = [];
+            await throttle.RunAsync(
+                () =>
+                {
+                    _workBytes = 0;
+                    retries = Collect(response, records);
+                    return _workBytes;
+                },
+                cancellation
+            );
+            return retries;
         }
     }
 
@@ -131,6 +151,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
             Ends[id] = partition.HighWatermark;
         if (partition.Records.IsNull)
             return;
+        _workBytes += partition.Records.Length;
         var aborted = new AbortedBatches(
             settings.IsCommittedOnly ? partition.AbortedTransactions?.Select(one => (one.ProducerId, one.FirstOffset)) : null
         );
@@ -173,15 +194,25 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
     private static AdminException Damaged(TopicPartition id, long offset, string fault, long next) =>
         new($"{id}: the batch at offset {offset} is damaged: {fault}.", AdminFault.DamagedRecords) { NextReadable = (id, next) };
 
-    /// <summary>False if the batch is damaged.</summary>
+    /// <summary>False if the batch is damaged, or the rest of it has to wait for the next fetch.</summary>
     private bool TryCollectBatch(TopicPartition id, in RecordBatchView batch, List<ConsumedRecord> records)
     {
         var end = Ends.GetValueOrDefault(id, long.MaxValue);
+        if (IsFull)
+            return false;
         using var reader = new RecordReader(batch);
         while (reader.MoveNext())
         {
-            if (reader.Current.Offset >= Positions[id] && reader.Current.Offset < end)
-                records.Add(ConsumedRecord.From(id, batch.Header, reader.Current));
+            if (IsFull)
+                return false;
+            _workBytes += ReadThrottle.RecordOverheadBytes;
+            if (reader.Current.Offset < Positions[id] || reader.Current.Offset >= end)
+                continue;
+            var record = ConsumedRecord.From(id, batch.Header, reader.Current);
+            records.Add(record);
+            var bytes = record.SizeBytes + (record.Headers.Count * (long)ReadThrottle.RecordOverheadBytes);
+            _workBytes += bytes;
+            _keptBytes += bytes + ReadThrottle.RecordOverheadBytes;
         }
 
         if (reader.Fault != RecordFault.None)
@@ -194,7 +225,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         {
             MaxWaitMs = settings.MaxWaitMs,
             MinBytes = 1,
-            MaxBytes = settings.ResponseBytesMax,
+            MaxBytes = cluster.Throttle is null ? settings.ResponseBytesMax : ReadThrottle.ResponseBytesMax,
             IsolationLevel = (sbyte)(settings.IsCommittedOnly ? 1 : 0),
             Topics =
             [

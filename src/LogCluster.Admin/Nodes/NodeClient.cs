@@ -73,6 +73,26 @@ public sealed class NodeClient(Cluster cluster)
             response.Body.ErrorCode.ThrowIfError($"Controller {node}", response.Body.ErrorMessage);
         return response.Body.ErrorCode == ErrorCode.None;
     }
+
+    /// <summary>The recent traffic of each broker that responds. Empty on Apache Kafka, and without DESCRIBE on the cluster.</summary>
+    public async Task<List<TrafficReport>> TrafficAsync(long sinceMs)
+    {
+        var brokers = (await DescribeBrokersAsync()).ToLookup(
+            broker => broker is { Responds: true, IsFenced: false },
+            broker => broker.Info.Id.Value
+        );
+        foreach (var id in brokers[false])
+            cluster.Gaps.AddBroker(id);
+        return [.. (await Task.WhenAll(brokers[true].Select(AskAsync))).OfType<TrafficReport>()];
+
+        async Task<TrafficReport?> AskAsync(int id)
+        {
+            using var response = await (await cluster.ConnectAsync(new(id))).SendAsync(
+                new DescribeClusterRequest { TrafficSinceMs = sinceMs }
+            );
+            return VersionPrefix.Decode<TrafficReport>(response.Body.Traffic.ToArray());
+        }
+    }
 }
 
 /// <summary>

@@ -1,0 +1,56 @@
+using LogCluster.Admin.Logs;
+
+namespace LogCluster.Admin.Search;
+
+/// <summary>
+/// One step through a topic. It ends after some matches or a moment, so a caller shows progress and holds nothing between steps.
+/// </summary>
+/// <param name="Next">Where the next step begins.</param>
+/// <param name="LeftCount">The offsets after that.</param>
+public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<TopicPartition, long> Next, long ReadCount, long LeftCount)
+{
+    private const int RecordsMax = 48;
+
+    /// <summary>The last offsets of a partition may be markers of transactions.</summary>
+    private const int ShareMin = 4;
+    private const int BytesMax = 8 << 20;
+    private static readonly TimeSpan DurationMax = TimeSpan.FromSeconds(1);
+
+    /// <summary>The share of each of so many partitions in a page.</summary>
+    public static int ShareOf(int partitionCount) => Math.Max(ShareMin, RecordsMax / Math.Max(1, partitionCount));
+
+    /// <summary>Also reads open and aborted transactions. An offset outside its log stands for the nearer end.</summary>
+    /// <param name="staysAtEnd">Skips records that do not fit, to follow a fast topic.</param>
+    public static async Task<RecordPage> ReadAsync(
+        AdminClient admin,
+        IReadOnlyDictionary<TopicPartition, long> from,
+        RecordFilter filter,
+        bool staysAtEnd,
+        CancellationToken cancellation
+    )
+    {
+        var fetcher = await admin.Records.OpenAsync([.. from.Keys], isCommittedOnly: false);
+        var ends = fetcher.Ends.ToDictionary();
+        var share = ShareOf(from.Count(start => start.Value < ends[start.Key]));
+        foreach (var (id, offset) in from)
+            fetcher.Positions[id] = Math.Max(Math.Clamp(offset, staysAtEnd ? ends[id] - share : 0, ends[id]), fetcher.Positions[id]);
+        var (records, readCount, bytes, startedAt) = (new List<ConsumedRecord>(), 0L, 0L, admin.Cluster.Time.GetTimestamp());
+        await foreach (var record in fetcher.ReadAsync(cancellation).Where(record => record.Offset < fetcher.Ends[record.Partition]))
+        {
+            readCount++;
+            if (filter.Matches(record))
+            {
+                records.Add(record);
+                bytes += record.SizeBytes;
+                if (records.Count(other => other.Partition == record.Partition) == share)
+                    fetcher.Ends[record.Partition] = record.Offset + 1;
+            }
+
+            if (records.Count == RecordsMax || bytes > BytesMax || admin.Cluster.Time.GetElapsedTime(startedAt) > DurationMax)
+                break;
+        }
+
+        var next = from.Keys.ToDictionary(id => id, id => Math.Min(fetcher.Positions[id], fetcher.Ends[id]));
+        return new(records, new(next), readCount, next.Sum(position => ends[position.Key] - position.Value));
+    }
+}
