@@ -145,7 +145,11 @@ internal static class TypedWords
             {
                 // Kafka's scripts select the action by an option: kafka-topics --describe.
                 var action = words.FindIndex(word => IsLongOption(word) && Find(command, word[2..]) is not null);
-                if (action >= 0)
+                // After a command it is an option of that: -b HOST:PORT exchanges create --bind.
+                var arguments = words
+                    .Take(action)
+                    .Where((_, at) => at == 0 || !words[at - 1].StartsWith('-') || words[at - 1].Contains('='));
+                if (action >= 0 && arguments.All(word => Find(command, word) is null))
                 {
                     found = Find(command, words[action][2..]);
                     i = action;
