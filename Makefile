@@ -23,6 +23,8 @@ PUBLISH := RunAnalyzers=false $(COMPILE) publish
 RUN := $(DOTNET) run $(if $(BUILT),--no-build) -c $(CONFIGURATION)
 SERVER := artifacts/server/logcluster
 RELEASE_VERSION := $(shell sed -n 's|.*<Version>\(.*\)</Version>.*|\1|p' Directory.Build.props)
+APP := src/LogCluster.WebConsole/app
+NODE_MODULES := $(APP)/node_modules/.package-lock.json tests/console/node_modules/.package-lock.json
 CSHARPIER_VERSION := 1.4.0
 CSHARPIER := artifacts/csharpier/$(CSHARPIER_VERSION)/csharpier
 UNIT_TESTS := $(filter-out %.Interop.Tests,$(patsubst tests/%/,tests/%,$(wildcard tests/LogCluster.*.Tests/)))
@@ -32,21 +34,35 @@ UNIT_TESTS := $(filter-out %.Interop.Tests,$(patsubst tests/%/,tests/%,$(wildcar
 help: ## lists the commands
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
-build: ## builds everything; warnings are errors
+build: console ## builds everything; warnings are errors
 	$(COMPILE) build LogCluster.sln -c $(CONFIGURATION)
 
-server: setup-link ## builds the node as one native program, in artifacts/server
+server: setup-link console ## builds the node as one native program, in artifacts/server
 	@$(if $(BUILT),,$(PUBLISH) src/LogCluster.Server -c $(CONFIGURATION) -r linux-x64 -o artifacts/server -v quiet)
 
-logctl: setup-link ## builds the command-line tool logctl as one native program, in artifacts/logctl
+logctl: setup-link console ## builds the command-line tool logctl as one native program, in artifacts/logctl
 	@$(if $(BUILT),,$(PUBLISH) src/LogCluster.Cli -c $(CONFIGURATION) -r linux-x64 -o artifacts/logctl -v quiet)
+
+.PHONY: console console-test
+console: artifacts/console/index.html.gz ## bundles the pages of the web console, which both programs embed
+	@:
+
+artifacts/console/index.html.gz: $(firstword $(NODE_MODULES)) $(APP)/../openapi.json $(wildcard $(APP)/*.*) $(shell find $(APP)/src -type f ! -name '*.d.ts')
+	@cd $(APP) && npm run --silent build
+
+%/node_modules/.package-lock.json: %/package-lock.json
+	@src/packaging/install node
+	@cd $* && npm ci --silent
+
+console-test: setup-test server logctl ## uses the console in Chromium, against real nodes; SCREENSHOTS=/DIR saves each view
+	@cd tests/console && npm test --silent -- $(ARGS)
 
 setup-link:
 	@src/packaging/install link
 
 dist-arm64: dist ## packs both programs for 64-bit ARM, too
 	@src/packaging/install arm64
-	@for program in Server Cli; do \
+	@for program in MultiCall Server Cli; do \
 	  $(PUBLISH) src/LogCluster.$$program -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
 	    -p:ArtifactsPath=$(CURDIR)/artifacts/arm64 -p:CppCompilerAndLinker=clang -p:ObjCopyName=aarch64-linux-gnu-objcopy || exit 1; \
 	done
@@ -58,7 +74,7 @@ setup-dist:
 setup-run:
 	@src/packaging/install kcat
 
-setup-test:
+setup-test: $(NODE_MODULES)
 	@src/packaging/install all
 	@tests/setup/kafka-classes
 
@@ -82,12 +98,16 @@ dist: setup-dist server logctl ## packs both programs for installation, in artif
 setup-image:
 	@src/packaging/install image
 
-image: setup-image server logctl ## writes both container images to artifacts/image, without Docker, and tries the default one
+.PHONY: multi-call
+multi-call: setup-link console
+	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/multi-call -v quiet
+
+image: setup-image multi-call ## writes both container images to artifacts/image, without Docker, and tries the default one
 	@rm -rf artifacts/image
-	@src/packaging/image $(RELEASE_VERSION) artifacts/image amd64 $(SERVER) artifacts/logctl/logctl
+	@src/packaging/image $(RELEASE_VERSION) artifacts/image amd64 artifacts/multi-call/LogCluster.MultiCall
 	@src/packaging/try-image artifacts/image/logcluster-$(RELEASE_VERSION)-image-amd64.tar.xz 19094
 
-image-test: image ## runs the images with podman, compose, Testcontainers and the examples; ARGS=PATTERN selects tests
+image-test: image logctl ## runs the images with podman, compose, Testcontainers and the examples; ARGS=PATTERN selects tests
 	@for tools in all podman docker-compose; do src/packaging/install $$tools || exit 1; done
 	@tests/containers/run $(RELEASE_VERSION) '$(ARGS)'
 
@@ -102,7 +122,7 @@ helm-test: setup-test setup-helm server logctl ## installs the chart on a real K
 	  $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --filter FullyQualifiedName~Interop.Kubernetes
 
 .PHONY: packages packages-test
-packages: ## packs LogCluster.Testing, LogCluster.Aspire.Hosting, and logctl as a .NET tool, in artifacts/packages
+packages: console ## packs LogCluster.Testing, LogCluster.Aspire.Hosting, and logctl as a .NET tool, in artifacts/packages
 	@rm -rf artifacts/packages
 	@for project in src/LogCluster.{Testing,Aspire.Hosting,Cli}; do \
 	  $(DOTNET) restore $$project -v quiet && ImageTag=$(RELEASE_VERSION) RunAnalyzers=false $(COMPILE) pack $$project --no-restore -o artifacts/packages -v quiet || exit 1; \
@@ -152,14 +172,17 @@ bench: setup-test server logctl ## runs the benchmark's workloads for 15 minutes
 $(CSHARPIER):
 	@$(DOTNET) tool install csharpier --version $(CSHARPIER_VERSION) --tool-path $(@D) >/dev/null
 
-lint: $(CSHARPIER) ## checks the format of the code; every build checks its style
+lint: $(CSHARPIER) $(NODE_MODULES) ## checks the format of the code; every build checks its style
 	@$(CSHARPIER) check --no-msbuild-check src tests bench chaos-tests docs
+	@cd $(APP) && npm run --silent check
+	@cd tests/console && npm run --silent format -- --check && npm run --silent lint
 	@src/packaging/install actionlint
 	@PATH=$$PATH:$(CURDIR)/artifacts/actionlint/bin; \
 	  if command -v actionlint >/dev/null; then actionlint; else echo "The workflow is not checked: install actionlint or micromamba."; fi
 
-format: $(CSHARPIER) ## formats the code
+format: $(CSHARPIER) $(NODE_MODULES) ## formats the code
 	@$(CSHARPIER) format --no-msbuild-check src tests bench chaos-tests docs
+	@cd tests/console && npm run --silent format -- --write
 
 cover: ## measures the line coverage of the unit tests, in artifacts/coverage
 	@tests/setup/cover $(UNIT_TESTS)

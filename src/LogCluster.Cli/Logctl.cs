@@ -126,6 +126,7 @@ internal static class CommandTree
         root.Subcommands.Add(ExchangesCommand.Create(common));
         root.Subcommands.Add(TransactionsCommand.Create(common));
         root.Subcommands.Add(HealthCommand.Create(common));
+        root.Subcommands.Add(ConsoleCommand.Create(common));
         root.Subcommands.Add(ClusterCommand.Create(common));
         root.Subcommands.Add(MigrateCommand.Create(common));
         root.Subcommands.Add(RebalanceCommand.Create(common));

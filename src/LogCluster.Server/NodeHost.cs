@@ -28,6 +28,8 @@ internal static class NodeHost
         using var signals = new StopSignals();
         try
         {
+            // A mistyped address must stop the start, not only the console.
+            NodeConsole.AddressOf(config);
             await using var http = HttpSide.Create(config, log);
             var node = new BrokerNode(
                 config,
@@ -44,7 +46,7 @@ internal static class NodeHost
             using var readiness = Container.ServeReadiness(() => node.ReasonsNotReady, log.Loggers);
             if (http is not null)
                 await http.StartAsync(node);
-            return await RunAsync(node, signals, config.Text("logcluster.log.format") == "json", advice);
+            return await RunAsync(node, config, signals, config.Text("logcluster.log.format") == "json", advice);
         }
         catch (Exception e) when (e is IOException or InvalidDataException or BrokerConfigurationException)
         {
@@ -59,7 +61,7 @@ internal static class NodeHost
     }
 
     /// <param name="isQuiet">Standard output is for a program, which finds the same in the log.</param>
-    private static async Task<int> RunAsync(BrokerNode node, StopSignals signals, bool isQuiet, string? advice)
+    private static async Task<int> RunAsync(BrokerNode node, NodeConfig config, StopSignals signals, bool isQuiet, string? advice)
     {
         using var interruption = new CancellationTokenSource();
         // On another thread, because the recovery of logs blocks.
@@ -86,8 +88,12 @@ internal static class NodeHost
         Say($"LogCluster {ServerVersion.Text} is ready on {addresses} (node {node.Self}, data in {node.DataDirectory})");
         if (advice is not null)
             Say(advice);
-        if (await Task.WhenAny(signals.First, node.Failed) == node.Failed)
-            await node.Failed;
+        await using (await NodeConsole.StartAsync(node, config))
+        {
+            if (await Task.WhenAny(signals.First, node.Failed) == node.Failed)
+                await node.Failed;
+        }
+
         // On another thread, because a stalled disk blocks it.
         var stop = await Task.WhenAny(Task.Run(node.StopAsync, CancellationToken.None), node.StopStuck, signals.Second);
         if (stop == signals.Second)

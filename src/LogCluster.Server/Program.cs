@@ -1,7 +1,6 @@
 using LogCluster.Broker;
 using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
-using LogCluster.Server;
 using LogCluster.Server.Configuration;
 using LogCluster.Server.Containers;
 using LogCluster.Server.Development;
@@ -9,106 +8,120 @@ using LogCluster.Server.Http;
 using LogCluster.Server.Logging;
 using LogCluster.Storage.Disk;
 
-var commandLine = CommandLine.TryParse(args, out var fault);
-if (commandLine is null)
+namespace LogCluster.Server;
+
+internal static class Program
 {
-    Console.Error.WriteLine(fault);
-    return 2;
+    public static async Task<int> Main(string[] args)
+    {
+        var commandLine = CommandLine.TryParse(args, out var fault);
+        if (commandLine is null)
+        {
+            Console.Error.WriteLine(fault);
+            return 2;
+        }
+
+        switch (commandLine.Command)
+        {
+            case "help":
+                Console.WriteLine(CommandLine.Help);
+                return 0;
+            case "ready":
+                var state = await ReadinessSocket.AskAsync(Container.ReadinessPath);
+                Console.WriteLine(state);
+                return state == ReadinessSocket.Ready ? 0 : 1;
+            case "version":
+                Console.WriteLine($"logcluster {ServerVersion.Text}");
+                return 0;
+        }
+
+        var dev = commandLine.Dev;
+        if (dev?.FindConflict() is { } conflict)
+        {
+            Console.Error.WriteLine(conflict);
+            return 1;
+        }
+
+        // Setting up the console log takes as long as reading the configuration, so do both at the same time.
+        var logging = commandLine.Command == "serve" || dev is { NodeCount: 1 } ? Task.Run(() => new ConsoleLog()) : null;
+        string[] assignments = [.. dev?.SettingsOf(1) ?? [], .. commandLine.Assignments];
+        var config = ConfigSources.Load(commandLine.ConfigFile, Environment.GetEnvironmentVariables(), assignments, out fault);
+        if (config is null)
+        {
+            Console.Error.WriteLine(fault);
+            return 1;
+        }
+
+        if (dev is not null)
+            dev = dev with
+            {
+                HasUsualConsole = dev.SettingsOf(1)
+                    .Contains($"{NodeConsole.ListenerKey}={config.Text(NodeConsole.ListenerKey)}", StringComparer.Ordinal),
+            };
+        if (logging is not null)
+        {
+            var log = await logging;
+            log.Format = config.Text("logcluster.log.format")!;
+            EnvironmentSettings.LogIgnored(Environment.GetEnvironmentVariables(), log.Loggers);
+            return await NodeHost.RunAsync(Container.Adapt(config, log.Loggers), log, dev?.Advice);
+        }
+
+        if (dev is not null)
+        {
+            using var signals = new StopSignals();
+            var layout = dev with { HttpListener = config.Text("logcluster.http.listener") };
+            return await DevCluster.RunAsync(layout, commandLine.ConfigArguments, signals.First, signals.Second);
+        }
+
+        if (commandLine.Key is { } name)
+            return OfflineCommand.Run(() =>
+                ConfigReference.Explain(name, config)
+                ?? throw new BrokerConfigurationException($"No key is called {name}. {ConfigReference.Suggest(name)}")
+            );
+
+        if (commandLine.Format is { } format)
+            return OfflineCommand.Run(() =>
+                DirectoryFormatter.Format(config, PosixDisk.Instance, new Random(), Environment.CurrentDirectory, format)
+            );
+        if (commandLine.Follows)
+            return OfflineCommand.Run(() =>
+                QuorumRecovery.Follow(config, PosixDisk.Instance, Environment.CurrentDirectory, new Random(), commandLine.IsExecuted)
+            );
+        if (commandLine.Command == CommandLine.RecoverQuorum)
+            return OfflineCommand.Run(() =>
+                QuorumRecovery.Run(
+                    config,
+                    PosixDisk.Instance,
+                    Environment.CurrentDirectory,
+                    DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
+                    commandLine.IsExecuted
+                )
+            );
+
+        try
+        {
+            config = BrokerNode.Check(config, Environment.CurrentDirectory);
+            HttpSide.Check(config);
+        }
+        catch (BrokerConfigurationException e)
+        {
+            fault = e.Message;
+        }
+
+        foreach (var definition in ConfigTable.Of(ConfigScope.Broker))
+        {
+            var value = config.Effective(definition.Name);
+            var shown = definition.IsSensitive && value.Value is not null ? "[hidden]" : value.Value;
+            Console.WriteLine($"{definition.Name}={shown}  # {value.Origin}{(definition.HasEffect ? "" : ", without effect here")}");
+        }
+
+        foreach (var (key, value) in config.OfListeners)
+            Console.WriteLine($"{key}={(ForeignKeys.FindSecurityKey(key)!.IsSensitive ? "[hidden]" : value.Value)}  # {value.Origin}");
+        foreach (var key in config.Ignored)
+            Console.WriteLine($"# {ForeignKeys.Describe(key)} is ignored");
+        if (fault is null)
+            return 0;
+        Console.Error.WriteLine(fault);
+        return 1;
+    }
 }
-
-switch (commandLine.Command)
-{
-    case "help":
-        Console.WriteLine(CommandLine.Help);
-        return 0;
-    case "ready":
-        var state = await ReadinessSocket.AskAsync(Container.ReadinessPath);
-        Console.WriteLine(state);
-        return state == ReadinessSocket.Ready ? 0 : 1;
-    case "version":
-        Console.WriteLine($"logcluster {ServerVersion.Text}");
-        return 0;
-}
-
-var dev = commandLine.Dev;
-if (dev?.FindConflict() is { } conflict)
-{
-    Console.Error.WriteLine(conflict);
-    return 1;
-}
-
-// Setting up the console log takes as long as reading the configuration, so do both at the same time.
-var logging = commandLine.Command == "serve" || dev is { NodeCount: 1 } ? Task.Run(() => new ConsoleLog()) : null;
-string[] assignments = [.. dev?.SettingsOf(1) ?? [], .. commandLine.Assignments];
-var config = ConfigSources.Load(commandLine.ConfigFile, Environment.GetEnvironmentVariables(), assignments, out fault);
-if (config is null)
-{
-    Console.Error.WriteLine(fault);
-    return 1;
-}
-
-if (logging is not null)
-{
-    var log = await logging;
-    log.Format = config.Text("logcluster.log.format")!;
-    EnvironmentSettings.LogIgnored(Environment.GetEnvironmentVariables(), log.Loggers);
-    return await NodeHost.RunAsync(Container.Adapt(config, log.Loggers), log, dev?.Advice);
-}
-
-if (dev is not null)
-{
-    using var signals = new StopSignals();
-    var layout = dev with { HttpListener = config.Text("logcluster.http.listener") };
-    return await DevCluster.RunAsync(layout, commandLine.ConfigArguments, signals.First, signals.Second);
-}
-
-if (commandLine.Key is { } name)
-    return OfflineCommand.Run(() =>
-        ConfigReference.Explain(name, config)
-        ?? throw new BrokerConfigurationException($"No key is called {name}. {ConfigReference.Suggest(name)}")
-    );
-
-if (commandLine.Format is { } format)
-    return OfflineCommand.Run(() =>
-        DirectoryFormatter.Format(config, PosixDisk.Instance, new Random(), Environment.CurrentDirectory, format)
-    );
-if (commandLine.Follows)
-    return OfflineCommand.Run(() =>
-        QuorumRecovery.Follow(config, PosixDisk.Instance, Environment.CurrentDirectory, new Random(), commandLine.IsExecuted)
-    );
-if (commandLine.Command == CommandLine.RecoverQuorum)
-    return OfflineCommand.Run(() =>
-        QuorumRecovery.Run(
-            config,
-            PosixDisk.Instance,
-            Environment.CurrentDirectory,
-            DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
-            commandLine.IsExecuted
-        )
-    );
-
-try
-{
-    config = BrokerNode.Check(config, Environment.CurrentDirectory);
-    HttpSide.Check(config);
-}
-catch (BrokerConfigurationException e)
-{
-    fault = e.Message;
-}
-
-foreach (var definition in ConfigTable.Of(ConfigScope.Broker))
-{
-    var value = config.Effective(definition.Name);
-    var shown = definition.IsSensitive && value.Value is not null ? "[hidden]" : value.Value;
-    Console.WriteLine($"{definition.Name}={shown}  # {value.Origin}{(definition.HasEffect ? "" : ", without effect here")}");
-}
-
-foreach (var (key, value) in config.OfListeners)
-    Console.WriteLine($"{key}={(ForeignKeys.FindSecurityKey(key)!.IsSensitive ? "[hidden]" : value.Value)}  # {value.Origin}");
-foreach (var key in config.Ignored)
-    Console.WriteLine($"# {ForeignKeys.Describe(key)} is ignored");
-if (fault is null)
-    return 0;
-Console.Error.WriteLine(fault);
-return 1;

@@ -32,11 +32,14 @@ public sealed class LayeringTests
             "Protocol",
             "Core",
         ],
-        ["Server"] = ["Broker"],
+        ["MultiCall"] = ["Server", "Cli"],
+        ["Wording"] = ["Admin"],
+        ["WebConsole"] = ["Wording"],
+        ["Server"] = ["Broker", "WebConsole"],
         ["Testing"] = ["Broker", "Admin"],
         ["Aspire.Hosting"] = [],
         ["Admin"] = ["Networking", "Records", "Protocol", "Core"],
-        ["Cli"] = ["Admin", "Security", "Networking", "Storage", "Records", "Protocol", "Core"],
+        ["Cli"] = ["WebConsole", "Admin", "Security", "Networking", "Storage", "Records", "Protocol", "Core"],
     };
 
     /// <summary>
@@ -44,6 +47,9 @@ public sealed class LayeringTests
     /// </summary>
     private static readonly string[] OutsideTheZone =
     [
+        "MultiCall",
+        "Wording",
+        "WebConsole",
         "Testing",
         "Aspire.Hosting",
         "Server",

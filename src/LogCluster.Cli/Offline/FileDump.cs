@@ -1,5 +1,4 @@
 using System.Text.Json;
-using LogCluster.Cli.Output;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Producers;

@@ -80,7 +80,7 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
 
     private static Cell CellOf(object? value)
     {
-        var text = Terminal.Escape((value as Shown)?.Text ?? CellText.Of(Shown.ValueOf(value)));
+        var text = SafeText.Escape((value as Shown)?.Text ?? CellText.Of(Shown.ValueOf(value)));
         int? colour = (value as Shown)?.Tone switch
         {
             Tone.Good => 32,

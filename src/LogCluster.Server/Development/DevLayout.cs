@@ -8,7 +8,8 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     public const int NodeCountMax = 9;
 
     public const int ControllerPortOffset = 100;
-    public const int PortMax = ushort.MaxValue - ControllerPortOffset - NodeCountMax;
+    public const int ConsolePortOffset = 200;
+    public const int PortMax = ushort.MaxValue - ConsolePortOffset - NodeCountMax;
 
     public string Directory => Path.GetFullPath(GivenDirectory ?? (NodeCount == 1 ? "data" : "data/cluster"));
 
@@ -16,7 +17,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public string Advice =>
         $"""
-            Only this machine can connect. Ctrl-C stops it and keeps the data. Try in another terminal:
+            {ConsoleAdvice}Only this machine can connect. Ctrl-C stops it and keeps the data. Try in another terminal:
               echo 'hello, world' | kcat -b localhost:{Port} -P -t greetings
               kcat -b localhost:{Port} -C -t greetings -o beginning -e
             """;
@@ -30,6 +31,15 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
             ? [$"logcluster.http.listener={HttpListener[..colon]}:{port + id - 1}"]
             : [];
 
+    /// <summary>False if the user has chosen another listener for the console, or none.</summary>
+    public bool HasUsualConsole { get; init; } = true;
+
+    private string ConsoleAdvice =>
+        HasUsualConsole
+            ? "The console is at "
+                + $"http://localhost:{Port + ConsolePortOffset}{(NodeCount > 1 ? ", and on the next ports for the other nodes" : "")}\n"
+            : "";
+
     public string AddressOf(int id) => $"127.0.0.1:{Port + id - 1}";
 
     public string LogOf(int id) => Path.Combine(Directory, $"{id}.log");
@@ -38,12 +48,13 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     public string[] SettingsOf(int id)
     {
         if (NodeCount == 1)
-            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}"];
+            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", ConsoleOf(id)];
         var replicas = Math.Min(NodeCount, 3);
         return
         [
             $"node.id={id}",
             $"log.dirs={DataOf(id)}",
+            ConsoleOf(id),
             $"listeners=PLAINTEXT://{AddressOf(id)},CONTROLLER://{ControllerOf(id)}",
             "controller.listener.names=CONTROLLER",
             $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(ControllerOf))}",
@@ -64,6 +75,8 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     }
 
     private static bool HasData(string directory) => File.Exists(Path.Combine(directory, "meta.properties"));
+
+    private string ConsoleOf(int id) => $"logcluster.console.listener=127.0.0.1:{Port + ConsolePortOffset + id - 1}";
 
     private string DataOf(int id) => Path.Combine(Directory, $"{id}");
 

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using LogCluster.Broker.Authentication;
 using LogCluster.Broker.Settings;
 using LogCluster.Networking;
+using LogCluster.WebConsole;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -66,7 +67,7 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
         }
     }
 
-    private static IPEndPoint EndPointOf(PeerAddress address)
+    public static IPEndPoint EndPointOf(PeerAddress address)
     {
         if (address.Host.Length == 0)
             return new IPEndPoint(Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any, address.Port);
@@ -78,7 +79,7 @@ internal sealed class HttpServer : IHttpApplication<HttpContext>, IAsyncDisposab
         }
         catch (SocketException fault)
         {
-            throw new IOException($"Cannot resolve the host of logcluster.http.listener, {address.Host}: {fault.Message}", fault);
+            throw new IOException($"Cannot resolve the host of an HTTP listener, {address.Host}: {fault.Message}", fault);
         }
     }
 

@@ -36,6 +36,7 @@ internal sealed class HttpSide : IAsyncDisposable
     /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence if <see cref="StartAsync"/> would.</summary>
     public static void Check(NodeConfig config)
     {
+        _ = NodeConsole.AddressOf(config);
         if (IsSet(config, OtlpExporter.EndpointKey))
             OtlpExporter.Check(config);
         if (IsSet(config, HttpListenerAddress.Key))

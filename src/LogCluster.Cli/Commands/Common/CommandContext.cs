@@ -40,20 +40,20 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
         _admin ??= Connect(
             Target,
             TimeSpan.FromSeconds(parsed.GetValue(common.TimeoutSeconds)),
-            ReferenceEquals(Error, Console.Error) ? awaited => Errors.WriteLine($"Waiting for {Terminal.Escape(awaited)}") : null
+            ReferenceEquals(Error, Console.Error) ? awaited => Errors.WriteLine($"Waiting for {SafeText.Escape(awaited)}") : null
         );
 
     /// <summary>A client on the real network and clock. The caller disposes it.</summary>
-    public static AdminClient Connect(ClusterTarget target, TimeSpan timeout, Action<string>? onWait = null)
+    public static AdminClient Connect(ClusterTarget target, TimeSpan timeout, Action<string>? onWait = null) =>
+        new(AccessTo(target, timeout), onWait);
+
+    public static ClusterAccess AccessTo(ClusterTarget target, TimeSpan timeout)
     {
         var network = new PortableNetwork(new TcpNetworkOptions { FrameBytesMax = int.MaxValue / 2 });
-        return new AdminClient(
-            new ClusterAccess(network, TimeProvider.System, "logctl", target.Addresses, timeout)
-            {
-                Dialer = target.ReadSecurity().Over(network),
-            },
-            onWait
-        );
+        return new ClusterAccess(network, TimeProvider.System, "logctl", target.Addresses, timeout)
+        {
+            Dialer = target.ReadSecurity().Over(network),
+        };
     }
 
     /// <summary>Keeps the gaps of the command's result for <see cref="ReportGaps"/>.</summary>

@@ -7,7 +7,7 @@ namespace LogCluster.Cli.Commands.Common;
 internal sealed class RangeOptions
 {
     private readonly Option<int?> _partition = new("--partition", "-p") { Description = "Only this partition.", HelpName = "N" };
-    private readonly Option<string?> _from = new("--from") { Description = $"Where to start: {TypedPosition.Help}.", HelpName = "WHERE" };
+    private readonly Option<string?> _from = new("--from") { Description = $"Where to start: {PositionText.Help}.", HelpName = "WHERE" };
     private readonly Option<string?> _to = new("--to")
     {
         Description = "Where to stop, exclusive, in the same form as --from.",

@@ -9,8 +9,6 @@ namespace LogCluster.Cli.Commands.Diagnosis;
 /// <summary><c>logctl health</c>: one row for each check, and exit code 1 if one of them found a problem.</summary>
 internal static class HealthCommand
 {
-    private const double DiskPercentMax = 95;
-
     /// <summary>The longest wait that the page accepts.</summary>
     private const int AnnouncedSecondsMax = 600;
 
@@ -27,7 +25,7 @@ internal static class HealthCommand
         {
             Description = "From which percentage on a disk counts as full.",
             HelpName = "PERCENT",
-            DefaultValueFactory = _ => DiskPercentMax,
+            DefaultValueFactory = _ => HealthReport.DefaultDiskPercentMax,
         };
         var stop = new Option<int?>("--before-stop")
         {

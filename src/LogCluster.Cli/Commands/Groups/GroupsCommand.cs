@@ -333,7 +333,7 @@ internal static class GroupsHoldCommand
             if (await BacklogFanOut.FindTopicAsync(admin, group) is { } topic)
                 throw new LogctlException(
                     $"Group {group} is held for a fan-out. Go on with it, or add --cancel: "
-                        + $"logctl backlog fan-out {Terminal.Quote(group)} {topic} --execute"
+                        + $"logctl backlog fan-out {SafeText.Quote(group)} {topic} --execute"
                 );
             var wasHeld = await admin.Holds.ReleaseAsync(group);
             return wasHeld ? "released" : $"was not held, and is {(await admin.Groups.DescribeAsync(group)).State}";

@@ -52,11 +52,11 @@ internal static class GroupsDiagnoseCommand
     private static void Tell(CommandContext context, DiagnosedGroup group, bool withEvidence)
     {
         var text = VerdictText.Of(group);
-        context.Output.WriteLine(Terminal.Escape(withEvidence ? text.Sentence : $"{text}"));
+        context.Output.WriteLine(SafeText.Escape(withEvidence ? text.Sentence : $"{text}"));
         if (!withEvidence)
             return;
         ShowEvidence(context, [group], EvidenceRowsMax);
-        context.Output.WriteLine(text.Next is null ? "" : $"Next: {Terminal.Escape(text.Next)}\n");
+        context.Output.WriteLine(text.Next is null ? "" : $"Next: {SafeText.Escape(text.Next)}\n");
     }
 
     private static void ShowVerdicts(CommandContext context, List<DiagnosedGroup> groups)

@@ -22,6 +22,6 @@ internal static class LagCell
 
     public static Shown ShowCommitTime(long? timeMs) =>
         timeMs is { } ms
-            ? new(TimeText.ToIso(ms), $"{Shown.Duration(Math.Max(0, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - ms) / 1000.0)} ago")
+            ? new(TimeText.ToIso(ms), $"{Units.Duration(Math.Max(0, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - ms) / 1000.0)} ago")
             : new(Value: null);
 }

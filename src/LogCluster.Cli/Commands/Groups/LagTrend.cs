@@ -35,7 +35,7 @@ internal sealed class LagTrend
         if (lag == 0)
             return new Shown("caught up", Tone: Tone.Good);
         if (read > written)
-            return new Shown($"shrinking, {Shown.Duration(lag / (read - written))} left", Tone: Tone.Good);
+            return new Shown($"shrinking, {Units.Duration(lag / (read - written))} left", Tone: Tone.Good);
         return read < written
             ? new Shown("growing", Tone: Tone.Bad)
             : new Shown(read > 0 ? "steady" : "standing still", Tone: Tone.Warning);

@@ -79,7 +79,7 @@ internal static class OffsetsUndoCommand
             var history = new OffsetHistory(context.Admin, group, context.Cancellation);
             var change = await history.FindUndoableAsync();
             await CommandContext.Errors.WriteLineAsync(
-                Terminal.Escape(
+                SafeText.Escape(
                     $"This takes back the {$"{change.Kind}".ToLowerInvariant()} of "
                         + $"{TimeText.ToIso(change.TimeMs)}{(change.Caller is null ? "" : $" by {change.Caller}")}."
                 )

@@ -18,7 +18,7 @@ internal static class OffsetsResetCommand
         var name = GroupArgument.One();
         var topics = TopicSelection.Option();
         var allTopics = new Option<bool>("--all-topics") { Description = "Every partition with a committed offset." };
-        var to = new Option<string?>("--to") { Description = $"The new position: {TypedPosition.Help}.", HelpName = "WHERE" };
+        var to = new Option<string?>("--to") { Description = $"The new position: {PositionText.Help}.", HelpName = "WHERE" };
         var key = new Option<string?>("--to-key")
         {
             Description = "The first record with this key. Other partitions stay as they are.",
@@ -53,7 +53,7 @@ internal static class OffsetsResetCommand
         {
             if (new Option[] { to, key, shift, file }.Count(context.IsGiven) != 1)
                 throw new WrongCommandLineException(
-                    $"Specify one of --to WHERE, --to-key KEY, --shift N and --file FILE. WHERE is {TypedPosition.Help}."
+                    $"Specify one of --to WHERE, --to-key KEY, --shift N and --file FILE. WHERE is {PositionText.Help}."
                 );
             var position = context.Get(to) is { } where ? TypedPosition.Parse("--to", where) : null;
             var selected = TopicSelection.Parse(context.Get(topics) ?? []);
@@ -155,7 +155,7 @@ internal static class OffsetPlan
         {
             var others = (await context.Admin.Groups.ListAsync()).Select(other => other.Group);
             await CommandContext.Errors.WriteLineAsync(
-                Terminal.Escape($"Group {group} does not exist, so this creates it.{NearestWord.Suggest(group, others)}")
+                SafeText.Escape($"Group {group} does not exist, so this creates it.{NearestWord.Suggest(group, others)}")
             );
         }
         else if (context.Get(execute))
@@ -168,7 +168,7 @@ internal static class OffsetPlan
         {
             await CommandContext.Errors.WriteLineAsync(
                 $"Group {group} is running. Before --execute, "
-                    + $"stop its members{(notes is null ? "." : $", or run: logctl groups hold {Terminal.Quote(group)}")}"
+                    + $"stop its members{(notes is null ? "." : $", or run: logctl groups hold {SafeText.Quote(group)}")}"
             );
         }
     }

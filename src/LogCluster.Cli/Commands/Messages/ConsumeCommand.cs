@@ -158,7 +158,7 @@ internal sealed class ConsumeOptions
     public Option<string?> From { get; } =
         new("--from")
         {
-            Description = $"Where to start: {TypedPosition.Help}. Default: earliest, or the committed offset of the --group.",
+            Description = $"Where to start: {PositionText.Help}. Default: earliest, or the committed offset of the --group.",
             HelpName = "WHERE",
         };
 

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Globalization;
-using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Search;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -33,50 +32,9 @@ internal static class TraceCommand
             using var rows = context.Rows("record", "time", "event", "details");
             foreach (var step in steps)
             {
-                var (name, details) = Describe(step);
+                var (name, details) = TraceText.Describe(step);
                 rows.Write(step.Record.Address, step is TraceStep.Written ? TimeText.ToIso(step.Record.TimestampMs) : null, name, details);
             }
         });
     }
-
-    private static (string Event, string Details) Describe(TraceStep step) =>
-        step switch
-        {
-            TraceStep.Written s => Describe(s, DeadLetter.Of(s.Record), RecordTrace.OriginOf(s.Record)),
-            TraceStep.Read { HasPassed: true } s => ("passed", $"by group {s.Group}{Attempts(s.Attempts)}"),
-            TraceStep.Read s => (
-                "not passed",
-                $"by group {s.Group}, "
-                    + $"which {(s.Committed is null ? "has no commit there" : $"is at offset {s.Committed}")}{Attempts(s.Attempts)}"
-            ),
-            TraceStep.Pending s => ("pending", $"{s.State}; its time is {TimeText.ToIso(s.DueMs)}"),
-            _ => ("not checked", ((TraceStep.Unchecked)step).Reason),
-        };
-
-    private static (string Event, string Details) Describe(TraceStep.Written step, DeadLetter letter, string? origin)
-    {
-        if (letter.Writer is not null)
-            return (
-                "failed",
-                $"copy of {origin ?? $"a record of {letter.Topic}"}{(letter.Group is null ? "" : $" for group {letter.Group}")}"
-                    + $"{Attempts(letter.Attempts)}: {Excerpt.Of(letter.Message ?? letter.Reason ?? "no reason")}"
-            );
-        if (origin is not null)
-            return (origin == step.Record.HeaderText(QueueHeaders.RedriveOf) ? "redriven" : "delivered", $"from {origin}");
-        if (step.Record.Producer is not var (id, epoch, isTransactional))
-            return ("written", "by a producer without an id");
-        var outcome = step.IsCommitted switch
-        {
-            true => "is committed",
-            false => "was aborted",
-            null => "is open, or behind an open one",
-        };
-        return (
-            "written",
-            $"by producer {id} in epoch "
-                + $"{epoch}{(isTransactional ? $"; its transaction of {step.TransactionalId ?? "an expired id"} {outcome}" : "")}"
-        );
-    }
-
-    private static string Attempts(long? count) => count > 0 ? $", after {count} attempt{(count == 1 ? "" : "s")}" : "";
 }

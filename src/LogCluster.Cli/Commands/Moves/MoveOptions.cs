@@ -46,7 +46,7 @@ internal sealed class MoveOptions
         if (context.Get(Execute) && context.Get(DryRun))
             throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
         var rate = context.Get(Throttle) is { } text
-            ? Shown.ParseSize(text) is > 0 and var size
+            ? Units.ParseSize(text) is > 0 and var size
                 ? size
                 : throw new WrongCommandLineException($"--throttle {text}: use a size such as 50MB.")
             : (long?)null;
@@ -68,7 +68,7 @@ internal sealed class MoveOptions
         CommandContext.Errors.WriteLine(
             moves.Count == 0
                 ? $"Nothing {(movingCount > 0 ? "else " : "")}has to move."
-                : $"Partitions that get new replicas: {copied}, with {Shown.Size(moves.Sum(move => move.Bytes))} to copy. "
+                : $"Partitions that get new replicas: {copied}, with {Units.Size(moves.Sum(move => move.Bytes))} to copy. "
                     + $"Those that only get another preferred leader: {moves.Count - copied}."
         );
     }

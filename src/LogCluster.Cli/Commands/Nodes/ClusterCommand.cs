@@ -140,7 +140,7 @@ internal static class ClusterDescribeCommand
         var seconds = quorum?.SecondsSinceFetch(node);
         return new Shown(
             seconds,
-            seconds is null ? null : $"{Shown.Duration(seconds.Value)} ago",
+            seconds is null ? null : $"{Units.Duration(seconds.Value)} ago",
             seconds > NodeChecks.SilenceSecondsMax ? Tone.Bad : Tone.Plain
         );
     }

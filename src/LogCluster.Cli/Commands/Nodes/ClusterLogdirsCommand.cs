@@ -75,7 +75,7 @@ internal static class ClusterLogdirsCommand
                 Shown.Bytes(directory.FreeBytes),
                 new Shown(directory.UsedPercent, Tone: tone),
                 Shown.Bytes(directory.LogBytes),
-                Topics(directory).Take(LargestCount).Select(topic => $"{topic.Name} {Shown.Size(topic.Bytes)}").ToList()
+                Topics(directory).Take(LargestCount).Select(topic => $"{topic.Name} {Units.Size(topic.Bytes)}").ToList()
             );
         }
     }

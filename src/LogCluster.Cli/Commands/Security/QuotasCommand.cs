@@ -110,7 +110,7 @@ internal sealed class RateOptions
         if (text == "none")
             return null;
         var rate =
-            key is QuotaKeys.Produce or QuotaKeys.Consume ? Shown.ParseSize(text) ?? 0
+            key is QuotaKeys.Produce or QuotaKeys.Consume ? Units.ParseSize(text) ?? 0
             : double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var number) ? number
             : 0;
         return rate > 0

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using LogCluster.Admin.Connections;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
@@ -81,30 +80,12 @@ internal static class ConfigDescribeCommand
         {
             var name = ResourceArgument.Parse(context.Get(resource));
             var wanted = context.Get(keys) ?? [];
-            var broker = await context.Admin.Configs.BrokerForAsync(name);
-            using var response = await broker.SendAsync(
-                new DescribeConfigsRequest
-                {
-                    IncludeSynonyms = true,
-                    IncludeDocumentation = context.Get(documentation),
-                    Resources =
-                    [
-                        new()
-                        {
-                            ResourceType = name.Type,
-                            ResourceName = name.Name,
-                            ConfigurationKeys = wanted.Length == 0 ? null : [.. wanted],
-                        },
-                    ],
-                }
-            );
-            var result = response.Body.Results[0];
-            result.ErrorCode.ThrowIfError($"{name}", result.ErrorMessage);
-            if (wanted.FirstOrDefault(key => !result.Configs.Exists(config => config.Name == key)) is { } missing)
+            var configs = await context.Admin.Configs.DescribeAsync(name, context.Get(documentation), wanted);
+            if (wanted.FirstOrDefault(key => !configs.Exists(config => config.Name == key)) is { } missing)
                 throw new LogctlException($"{name} has no key {missing}.");
             Show(
                 context,
-                result.Configs.Where(config => context.Get(all) || wanted.Length > 0 || config.ConfigSource != DefaultSource),
+                configs.Where(config => context.Get(all) || wanted.Length > 0 || config.ConfigSource != DefaultSource),
                 context.Get(documentation)
             );
         });

@@ -20,7 +20,7 @@ internal static class TopicsTrimCommand
         };
         var to = new Option<string>("--to")
         {
-            Description = $"The first record to keep: {TypedPosition.Help}.",
+            Description = $"The first record to keep: {PositionText.Help}.",
             HelpName = "WHERE",
             Required = true,
         };
@@ -78,7 +78,7 @@ internal static class TopicsTrimCommand
             if (context.Get(execute) && trimmed.Count > failed.Count)
                 CommandContext.Errors.WriteLine(
                     "The files of whole segments are deleted within "
-                        + $"{Shown.Duration(await DelaySecondsAsync(context.Admin, trimmed.Keys.First()))}."
+                        + $"{Units.Duration(await DelaySecondsAsync(context.Admin, trimmed.Keys.First()))}."
                 );
             if (failed.Count > 0)
                 throw new LogctlException($"{failed.Count} of {trimmed.Count} partitions were not trimmed.");

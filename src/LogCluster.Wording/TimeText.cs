@@ -1,10 +1,10 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace LogCluster.Cli.Output;
+namespace LogCluster.Wording;
 
 /// <summary>Parses and prints times and durations.</summary>
-internal static partial class TimeText
+public static partial class TimeText
 {
     /// <summary>Parses ms since 1970 or ISO 8601 (UTC by default); otherwise returns null.</summary>
     public static long? TryParseTimeMs(string text)

@@ -1,22 +1,21 @@
 using System.Text;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Search;
-using LogCluster.Cli.Output;
 using LogCluster.Core.Diagnosis;
 
-namespace LogCluster.Cli.Commands.Groups;
+namespace LogCluster.Wording;
 
 /// <summary>The verdict on a group in one sentence, and the command to try next, if there is one.</summary>
-internal sealed record VerdictText(string Sentence, string? Next)
+public sealed record VerdictText(string Sentence, string? Next)
 {
     public static VerdictText Of(DiagnosedGroup diagnosed)
     {
         var (verdict, group) = (diagnosed.Verdict, diagnosed.Verdict.Sample);
         var (name, unread) = (
-            Terminal.Quote(group.Group),
+            SafeText.Quote(group.Group),
             Records(PartitionLag.TotalOf(group.Partitions.Select(partition => partition.Lag)))
         );
-        var (members, since) = ($"groups describe {name} --members", Shown.Duration((group.AtMs - verdict.SinceMs) / 1000.0));
+        var (members, since) = ($"groups describe {name} --members", Units.Duration((group.AtMs - verdict.SinceMs) / 1000.0));
         var (rest, next) = verdict.Condition switch
         {
             Condition.Stopped => ($"has no members, and {unread} unread", null),
@@ -49,7 +48,7 @@ internal sealed record VerdictText(string Sentence, string? Next)
         var (topic, place) = (lag.Partition.Topic, $"{lag.Partition}{(all.Count > 1 ? $" (and {all.Count - 1} more)" : "")}");
         var (selected, unread) = ($"{name} --topic {topic}:{lag.Partition.Partition}", Records(all.Sum(one => one.Sample.Lag.Records)));
         var since = worst.StillSinceMs is { } stillMs
-            ? $"since {TimeText.ToIso(stillMs)} ({Shown.Duration((verdict.Sample.AtMs - stillMs) / 1000.0)})"
+            ? $"since {TimeText.ToIso(stillMs)} ({Units.Duration((verdict.Sample.AtMs - stillMs) / 1000.0)})"
             : "";
         var rates =
             $"it reads {all.Sum(one => one.ReadPerSecond):0.#} records a second while {all.Sum(one => one.WrittenPerSecond):0.#} "
@@ -62,12 +61,12 @@ internal sealed record VerdictText(string Sentence, string? Next)
             Condition.Behind => ($"is {unread} behind in {place}, and it is too early to say why", watch),
             Condition.CatchingUp => (
                 $"is catching up until {TimeText.ToIso(verdict.Sample.AtMs + (long)(secondsLeft * 1000))} "
-                    + $"({Shown.Duration(secondsLeft)}): {rates}",
+                    + $"({Units.Duration(secondsLeft)}): {rates}",
                 watch
             ),
             Condition.OpenTransaction => (
                 $"waits in {place} for the open transaction of {diagnosed.Transaction?.TransactionalId ?? "a producer"} {since}",
-                diagnosed.Transaction?.TransactionalId is { } id ? $"txn describe {Terminal.Quote(id)}" : "txn list"
+                diagnosed.Transaction?.TransactionalId is { } id ? $"txn describe {SafeText.Quote(id)}" : "txn list"
             ),
             Condition.TooSlow when canGrow => ($"is too slow, and could use more members: {rates}", watch),
             Condition.TooSlow => ($"is too slow: {rates}", $"backlog fan-out {name} {topic} --partitions {verdict.Partitions.Count * 10}"),

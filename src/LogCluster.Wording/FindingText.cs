@@ -2,13 +2,11 @@ using System.Diagnostics;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
-using LogCluster.Cli.Commands.Groups;
-using LogCluster.Cli.Output;
 
-namespace LogCluster.Cli.Commands.Diagnosis;
+namespace LogCluster.Wording;
 
 /// <summary>The sentence for each finding of <c>logctl health</c>, with the command that helps.</summary>
-internal static class FindingText
+public static class FindingText
 {
     public static string Of(Finding? finding) =>
         finding switch
@@ -45,7 +43,7 @@ internal static class FindingText
             Finding.QuorumLed f => $"{f.Voters - f.Late.Count} of {f.Voters} respond, controller {f.Leader} leads in epoch {f.Epoch}"
                 + string.Concat(f.Late.Select(late => $"; {Of(late)}")),
             Finding.ControllerLate f => f.SilenceSeconds is { } seconds
-                ? $"controller {f.Id} last fetched from the leader {Shown.Duration(seconds)} ago"
+                ? $"controller {f.Id} last fetched from the leader {Units.Duration(seconds)} ago"
                 : $"controller {f.Id} has not fetched from the leader",
             Finding.BrokersInService f => $"{f.Count} in service",
             Finding.WrongAddress f => f.Address.Sentence.TrimEnd('.'),
@@ -53,7 +51,7 @@ internal static class FindingText
             Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",
             Finding.DiskFailed f => $"{f.Disk.Path} of broker {f.Disk.Broker} has failed ({f.Disk.Error.Name()})",
             Finding.DiskFull f => $"{f.Disk.Path} of broker {f.Disk.Broker} is {f.Disk.UsedPercent:0} % full, "
-                + $"{Shown.Size(f.Disk.FreeBytes ?? 0)} are free",
+                + $"{Units.Size(f.Disk.FreeBytes ?? 0)} are free",
             Finding.LogDamaged f => $"{f.Partition} is damaged at offset {f.Offset} on broker {f.Broker}, in {f.File}",
             Finding.DisksInOrder f => $"{f.Count} log directories"
                 + (f.FullestPercent is null ? "" : $", the fullest disk is {f.FullestPercent:0} % full"),
@@ -68,7 +66,7 @@ internal static class FindingText
                 + $"Run: logctl partitions move {f.Topic} --to {string.Join(',', f.Wanted)} --execute",
             Finding.TransactionsUnknown => "this cluster does not list them",
             Finding.NoLateTransaction => "none is late",
-            Finding.TransactionLate f => $"{f.Id} has been open for {Shown.Duration(f.OpenSeconds)}, "
+            Finding.TransactionLate f => $"{f.Id} has been open for {Units.Duration(f.OpenSeconds)}, "
                 + $"and read_committed consumers cannot read {f.WaitingCount} records behind it",
             Finding.NoTakeover => "no active controller responds, so no other node could take over",
             Finding.MayStop f => string.Join(' ', ["It may stop now.", .. f.Safety.Interruptions]),

@@ -1,11 +1,11 @@
 using LogCluster.Admin.Connections;
 
-namespace LogCluster.Cli.Output;
+namespace LogCluster.Wording;
 
 /// <summary>Puts failures and gaps into words, with the command or option that helps.</summary>
-internal static class Advice
+public static class Advice
 {
-    public static string Explain(Exception failure) => Terminal.Escape(WithRemedy(failure), keepsLines: true);
+    public static string Explain(Exception failure) => SafeText.Escape(WithRemedy(failure), keepsLines: true);
 
     private static string WithRemedy(Exception failure) =>
         failure is not AdminException e

@@ -1,0 +1,3 @@
+return Path.GetFileName(Environment.GetCommandLineArgs()[0]) is "logctl"
+    ? await LogCluster.Cli.Logctl.Main(args)
+    : await LogCluster.Server.Program.Main(args);

@@ -1,0 +1,65 @@
+using LogCluster.Broker;
+using LogCluster.Broker.Logging;
+using LogCluster.Broker.Settings;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Networking;
+using LogCluster.WebConsole;
+using LogCluster.WebConsole.Sessions;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Server.Http;
+
+/// <summary>Runs the web console of a broker that is ready. A failure costs only the console.</summary>
+internal static partial class NodeConsole
+{
+    public const string ListenerKey = "logcluster.console.listener";
+
+    /// <summary>Null without a console. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    public static PeerAddress? AddressOf(NodeConfig config) =>
+        config.Text(ListenerKey) is { Length: > 0 } text ? HttpListenerAddress.Parse(text, ListenerKey) : null;
+
+    /// <summary>Null if it is off or has failed. The caller disposes it.</summary>
+    public static async Task<ConsoleServer?> StartAsync(BrokerNode node, NodeConfig config)
+    {
+        if (AddressOf(config) is not { } address || node.Addresses.Count == 0)
+            return null;
+        ConsoleServer? server = null;
+        try
+        {
+            var login = new NodeLogin(node, config);
+            if (address.Host.Length == 0 && login.Kind == LoginKind.None)
+                address = address with { Host = "127.0.0.1" };
+            var https = HttpListenerAddress.HasTls(config.Text(ListenerKey)!) ? new HttpsConnections(node.Authentication) : null;
+            server = new(
+                HttpServer.EndPointOf(address),
+                login,
+                [address.Host, .. config.List("logcluster.console.hosts")],
+                https is null ? null : listener => listener.Use(next => connection => https.ServeAsync(connection, next))
+            );
+            var (log, bound) = (node.LogOf(LogArea.Node), (address with { Port = await server.StartAsync() }).ToString());
+            LogConsoleStarted(log, bound);
+            return server;
+        }
+        catch (Exception e)
+        {
+            Report(node, e);
+            if (server is not null)
+                await server.DisposeAsync();
+            return null;
+        }
+    }
+
+    public static void Report(BrokerNode node, Exception failure) =>
+        LogConsoleFailed(
+            node.LogOf(LogArea.Node),
+            failure is IOException or BrokerConfigurationException ? null : failure,
+            failure.Message
+        );
+
+    [LoggerMessage(EventId = EventIds.ConsoleStarted, Level = LogLevel.Information, Message = "The console listens on {Listener}")]
+    private static partial void LogConsoleStarted(ILogger logger, string listener);
+
+    [LoggerMessage(EventId = EventIds.ConsoleFailed, Level = LogLevel.Warning, Message = "The console failed: {Reason}")]
+    private static partial void LogConsoleFailed(ILogger logger, Exception? failure, string reason);
+}

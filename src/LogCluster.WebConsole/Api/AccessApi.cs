@@ -1,0 +1,81 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Core.Security;
+using LogCluster.WebConsole.Sessions;
+
+namespace LogCluster.WebConsole.Api;
+
+/// <summary>Users, ACLs and quotas.</summary>
+internal static class AccessApi
+{
+    public static void Map(RouteGroupBuilder api)
+    {
+        api.MapGet("/users", UsersAsync).WithSummary("The users of SCRAM.");
+        api.MapPost("/users", SetPasswordAsync).WithSummary("Creates a user, or changes its password.");
+        api.MapDelete("/users", DeleteUserAsync).WithSummary("Deletes a user. Its ACLs stay.");
+        api.MapGet("/acls", AclsAsync).WithSummary("All ACLs.");
+        api.MapPost("/acls", AddAclAsync).WithSummary("Adds an ACL.");
+        api.MapPost("/acls/deletions", DeleteAclAsync).WithSummary("Deletes exactly this ACL.");
+        api.MapGet("/quotas", QuotasAsync).WithSummary("All quotas.");
+        api.MapPost("/quotas", SetQuotaAsync).WithSummary("Sets a quota. A null rate removes it.");
+    }
+
+    private static Task<View<UserRow[]>> UsersAsync(Session session) =>
+        session.ViewAsync("users", async admin =>
+            (await admin.Users.ListAsync()).Select(user => new UserRow(user.Key, [.. user.Select(mechanism => mechanism.Name)])).ToArray()
+        );
+
+    private static Task<Outcome> SetPasswordAsync(Session session, Credentials body) =>
+        session.ChangeAsync(async admin =>
+        {
+            if (body.Password.Length == 0)
+                throw Input.BadRequest("The password is empty.");
+            await admin.Users.SetPasswordAsync(body.User, body.Password);
+            return $"Set the password of {body.User}.";
+        });
+
+    private static Task<Outcome> DeleteUserAsync(Session session, string name) =>
+        session.ChangeAsync(async admin =>
+        {
+            await admin.Users.DeleteAsync(name);
+            return $"Deleted {name}.";
+        });
+
+    private static Task<View<Acl[]>> AclsAsync(Session session) =>
+        session.ViewAsync("acls", async admin => (await admin.Acls.ListAsync(new())).ToArray());
+
+    private static Task<Outcome> AddAclAsync(Session session, Acl body) =>
+        session.ChangeAsync(async admin =>
+        {
+            await admin.Acls.AddAsync([body]);
+            return "Added the ACL.";
+        });
+
+    private static Task<Outcome> DeleteAclAsync(Session session, Acl body) =>
+        session.ChangeAsync(async admin =>
+        {
+            var filter = AclFilter.Exactly(body);
+            if (!(await admin.Acls.ListAsync(filter)).Contains(body))
+                throw new AdminException("There is no such ACL.");
+            await admin.Acls.DeleteAsync([filter]);
+            return "Deleted the ACL.";
+        });
+
+    private static Task<View<QuotaRow[]>> QuotasAsync(Session session) =>
+        session.ViewAsync("quotas", async admin =>
+            (await admin.Quotas.ListAsync())
+                .Select(quota => new QuotaRow(quota.Entity.User, quota.Entity.ClientId, quota.Entity.Ip, quota.Key, quota.Rate))
+                .ToArray()
+        );
+
+    private static Task<Outcome> SetQuotaAsync(Session session, QuotaRow body) =>
+        session.ChangeAsync(async admin =>
+        {
+            await admin.Quotas.ChangeAsync(new(body.User, body.ClientId, body.Ip), [(body.Key, body.Rate)]);
+            return body.Rate is null ? "Removed the quota." : "Set the quota.";
+        });
+}
+
+public sealed record UserRow(string Name, string[] Mechanisms);
+
+/// <summary>An empty name stands for each one without a quota of its own.</summary>
+public sealed record QuotaRow(string? User, string? ClientId, string? Ip, string Key, double? Rate);

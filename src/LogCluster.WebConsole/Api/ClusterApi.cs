@@ -1,0 +1,127 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Health;
+using LogCluster.Admin.Nodes;
+using LogCluster.Protocol;
+using LogCluster.WebConsole.Sessions;
+
+namespace LogCluster.WebConsole.Api;
+
+/// <summary>Health, nodes and traffic.</summary>
+internal static class ClusterApi
+{
+    private const int PointsMax = 180;
+
+    public static void Map(RouteGroupBuilder api)
+    {
+        api.MapGet("/health", HealthAsync).WithSummary("The checks of logctl health.");
+        api.MapGet("/nodes", NodesAsync).WithSummary("Brokers with their disks, and the quorum.");
+        api.MapGet("/traffic", TrafficAsync).WithSummary("Rates and latency of up to 180 minutes. Empty on Apache Kafka.");
+    }
+
+    private static Task<View<CheckRow[]>> HealthAsync(Session session) =>
+        session.ViewAsync("health", async admin =>
+            (await HealthReport.RunAsync(admin, HealthReport.DefaultDiskPercentMax, CancellationToken.None)).Select(RowOf).ToArray()
+        );
+
+    private static CheckRow RowOf(HealthCheck check) =>
+        new(
+            check.Area,
+            check.IsHealthy,
+            !check.IsHealthy
+                && check.Problems.All(problem => problem is Finding.CheckFailed { Cause: AdminException cause } && cause.Error.IsDenial()),
+            check.IsHealthy ? [FindingText.Of(check.Summary)] : [.. check.Problems.Select(FindingText.Of)],
+            [.. check.Warnings.Select(FindingText.Of)]
+        );
+
+    private static Task<View<NodeList>> NodesAsync(Session session) => session.ViewAsync("nodes", async admin =>
+        {
+            var brokers = await admin.Nodes.DescribeBrokersAsync();
+            var disks = await admin.Directories.DescribeAsync();
+            var quorum = await admin.Cluster.TryDescribeQuorumAsync();
+            return new NodeList(
+                [
+                    .. brokers.Select(broker => new BrokerRow(
+                        broker.Info.Id.Value,
+                        $"{broker.Info.Address}",
+                        broker.Info.Rack,
+                        broker.IsFenced,
+                        broker.Responds,
+                        [.. disks.Where(disk => disk.Broker == broker.Info.Id).Select(RowOf)]
+                    )),
+                ],
+                quorum is null ? [] : VotersOf(quorum)
+            );
+        });
+
+    private static DiskRow RowOf(LogDirectoryInfo disk) =>
+        new(disk.Path, disk.HasFailed, disk.Logs.Count, disk.LogBytes, disk.FreeBytes, disk.UsedPercent);
+
+    private static VoterRow[] VotersOf(QuorumInfo quorum) =>
+        [
+            .. quorum.Partition.CurrentVoters.Select(voter => new VoterRow(
+                voter.ReplicaId,
+                voter.ReplicaId == quorum.Partition.LeaderId,
+                Math.Max(0, quorum.Partition.HighWatermark - voter.LogEndOffset),
+                quorum.SecondsSinceFetch(voter.ReplicaId)
+            )),
+        ];
+
+    private static Task<View<TrafficPoint[]>> TrafficAsync(Session session, int minutes = 15) =>
+        session.ViewAsync($"traffic {minutes}", async admin =>
+            PointsOf(await admin.Nodes.TrafficAsync(Math.Max(0, admin.NowMs() - (minutes * 60_000L))))
+        );
+
+    internal static TrafficPoint[] PointsOf(List<TrafficReport> brokers)
+    {
+        if (brokers.Count == 0)
+            return [];
+        var (fromMs, toMs, periodMs) = (brokers.Min(broker => broker.FromMs), brokers.Min(broker => broker.ToMs), brokers[0].PeriodMs);
+        var stepMs = periodMs * Math.Max(1, (toMs - fromMs) / periodMs / PointsMax);
+        var bySteps = brokers
+            .SelectMany(broker => broker.Periods)
+            .Where(period => period.StartMs < toMs)
+            .ToLookup(period => (toMs - 1 - period.StartMs) / stepMs);
+        return
+        [
+            .. Enumerable
+                .Range(0, (int)Math.Max(0, (toMs - fromMs) / stepMs))
+                .Reverse()
+                .Select(back => PointOf(toMs - (back * stepMs), stepMs / 1000.0, [.. bySteps[back]])),
+        ];
+    }
+
+    private static TrafficPoint PointOf(long atMs, double seconds, List<TrafficReport.Period> periods)
+    {
+        var requests = periods.Sum(period => period.Requests);
+        return new(
+            atMs,
+            periods.Sum(period => period.Records) / seconds,
+            periods.Sum(period => period.ProducedBytes) / seconds,
+            periods.Sum(period => period.FetchedBytes) / seconds,
+            requests == 0 ? null : periods.Sum(period => period.LatencyMicros) / 1000.0 / requests,
+            requests == 0 ? null : periods.Max(period => period.LatencyMicrosMax) / 1000.0
+        );
+    }
+}
+
+/// <summary>One check. It is denied if the user lacks the rights to make it.</summary>
+public sealed record CheckRow(string Area, bool IsHealthy, bool IsDenied, string[] Details, string[] Warnings);
+
+/// <summary>There are no voters while the controllers have no leader.</summary>
+public sealed record NodeList(BrokerRow[] Brokers, VoterRow[] Voters);
+
+public sealed record BrokerRow(int Id, string Address, string? Rack, bool IsFenced, bool Responds, DiskRow[] Disks);
+
+public sealed record DiskRow(string Path, bool HasFailed, int Replicas, long LogBytes, long? FreeBytes, double? UsedPercent);
+
+public sealed record VoterRow(int Id, bool IsLeader, long LagRecords, double? SilenceSeconds);
+
+/// <summary>All brokers together. The latency is that of produce requests inside a broker; null without any.</summary>
+public sealed record TrafficPoint(
+    long AtMs,
+    double RecordsPerSecond,
+    double BytesInPerSecond,
+    double BytesOutPerSecond,
+    double? LatencyMs,
+    double? LatencyMsMax
+);

@@ -1,0 +1,79 @@
+using System.Text.Json.Serialization;
+using LogCluster.Core.Security;
+using LogCluster.WebConsole.Sessions;
+
+namespace LogCluster.WebConsole.Api;
+
+/// <summary>
+/// All calls below <c>/api</c>. <c>make docs</c> writes openapi.json from them, and the front end takes its types from that.
+/// </summary>
+internal static class ConsoleApi
+{
+    public static void Map(WebApplication app, SessionTable sessions)
+    {
+        var api = app.MapGroup("/api").WithTags("console");
+        api.MapGet("/session", async (HttpRequest request) =>
+                new LoginState(sessions.Login.Kind, (await sessions.FindAsync(request.HttpContext))?.User)
+            )
+            .WithSummary("Who is logged in?");
+        api.MapPost("/session", (HttpRequest request, Credentials body) =>
+                sessions.LogInAsync(request.HttpContext, body.User, body.Password)
+            )
+            .WithSummary("Logs in, and sets a cookie.");
+        api.MapDelete("/session", (HttpRequest request) => sessions.LogOut(request.HttpContext)).WithSummary("Logs out.");
+        ClusterApi.Map(api);
+        TopicListApi.Map(api);
+        TopicApi.Map(api);
+        RecordApi.Map(api);
+        GroupApi.Map(api);
+        DeadLetterApi.Map(api);
+        ExchangeApi.Map(api);
+        TransactionApi.Map(api);
+        AccessApi.Map(api);
+    }
+}
+
+/// <summary>The user is null before the login.</summary>
+public sealed record LoginState(LoginKind Kind, string? User);
+
+/// <summary>A token is a password with an empty user.</summary>
+public sealed record Credentials(string User, string Password);
+
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
+    UseStringEnumConverter = true,
+    GenerationMode = JsonSourceGenerationMode.Metadata
+)]
+[JsonSerializable(typeof(Acl))]
+[JsonSerializable(typeof(ChangeRow))]
+[JsonSerializable(typeof(ChangeRow[]))]
+[JsonSerializable(typeof(ConfigEdit))]
+[JsonSerializable(typeof(Credentials))]
+[JsonSerializable(typeof(DeadLetterRow[]))]
+[JsonSerializable(typeof(LoginState))]
+[JsonSerializable(typeof(Outcome))]
+[JsonSerializable(typeof(MovePlan))]
+[JsonSerializable(typeof(Move[]))]
+[JsonSerializable(typeof(NewRecord))]
+[JsonSerializable(typeof(NewTopic))]
+[JsonSerializable(typeof(QuotaRow))]
+[JsonSerializable(typeof(RecordQuery))]
+[JsonSerializable(typeof(RecordRow))]
+[JsonSerializable(typeof(TraceRow[]))]
+[JsonSerializable(typeof(View<Acl[]>))]
+[JsonSerializable(typeof(View<CheckRow[]>))]
+[JsonSerializable(typeof(View<ConfigRow[]>))]
+[JsonSerializable(typeof(View<ExchangeDetails>))]
+[JsonSerializable(typeof(View<ExchangeRow[]>))]
+[JsonSerializable(typeof(View<GroupDetails>))]
+[JsonSerializable(typeof(View<GroupRow[]>))]
+[JsonSerializable(typeof(View<NodeList>))]
+[JsonSerializable(typeof(View<QuotaRow[]>))]
+[JsonSerializable(typeof(View<RecordList>))]
+[JsonSerializable(typeof(View<TopicDetails>))]
+[JsonSerializable(typeof(View<TopicPage>))]
+[JsonSerializable(typeof(View<TrafficPoint[]>))]
+[JsonSerializable(typeof(View<TransactionRow[]>))]
+[JsonSerializable(typeof(View<UserRow[]>))]
+[JsonSerializable(typeof(View<string[]>))]
+internal sealed partial class ApiJson : JsonSerializerContext;

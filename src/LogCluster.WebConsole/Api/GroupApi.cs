@@ -1,0 +1,203 @@
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Diagnosis;
+using LogCluster.Admin.Groups;
+using LogCluster.Admin.Positions;
+using LogCluster.Core.Diagnosis;
+using LogCluster.WebConsole.Sessions;
+
+namespace LogCluster.WebConsole.Api;
+
+/// <summary>Groups of every kind. Their names may have any character, so they are never part of a path.</summary>
+internal static class GroupApi
+{
+    private const int CommitsMax = 30;
+
+    public static void Map(RouteGroupBuilder api)
+    {
+        api.MapGet("/groups", ListAsync).WithSummary("All groups with their verdicts, worst first.");
+        api.MapGet("/group", DescribeAsync).WithSummary("Members, partitions and recent lag of a group.");
+        api.MapGet("/group/history", HistoryAsync).WithSummary("Resets, deletions and the last commits, oldest first.");
+        api.MapGet("/group/reset", PlanResetAsync).WithSummary("Previews a reset.");
+        api.MapPost("/group/reset", ResetAsync).WithSummary("Commits the offsets of a preview. The group must be stopped or held.");
+        api.MapGet("/group/undo", PlanUndoAsync).WithSummary("The change that an undo would take back.");
+        api.MapPost("/group/undo", UndoAsync).WithSummary("Takes back the last change, which must have this time.");
+        api.MapPost("/group/hold", HoldAsync).WithSummary("Takes all partitions from the members.");
+        api.MapDelete("/group/hold", ReleaseAsync).WithSummary("Gives them back.");
+    }
+
+    private static Task<View<GroupRow[]>> ListAsync(Session session) =>
+        session.ViewAsync("groups", async admin => (await DiagnoseAsync(admin, [])).Select(group => group.Row).ToArray());
+
+    private static Task<View<GroupDetails>> DescribeAsync(Session session, string name) => session.ViewAsync($"group {name}", async admin =>
+        {
+            if (await DiagnoseAsync(admin, [name]) is not [var (row, lag)])
+                throw new AdminException($"Group {name} does not exist.");
+            var notes = (await admin.Notes.OfAsync([lag.Description]))[0];
+            return new GroupDetails(
+                row,
+                notes?.IsHeld,
+                [
+                    .. lag.Description.Members.Select(member => new MemberRow(
+                        member.MemberId,
+                        member.ClientId,
+                        member.Host,
+                        [.. (member.Partitions ?? []).Select(id => $"{id}")]
+                    )),
+                ],
+                [.. lag.Partitions.Select(one => RowOf(one, lag.Offsets.GetValueOrDefault(one.Partition).Queue))],
+                [.. (notes?.Lags ?? []).Select(past => new LagPoint(past.AtMs, past.Records, past.AgeMs / 1000.0))]
+            );
+        });
+
+    private static LagRow RowOf(PartitionLag lag, QueueState? queue) =>
+        new(
+            lag.Partition.Topic,
+            lag.Partition.Partition,
+            lag.Committed,
+            lag.EndOffset,
+            lag.Records,
+            lag.LagSeconds,
+            queue?.Acquired,
+            queue?.Waiting,
+            queue?.Dead
+        );
+
+    internal static bool IsOfConsumers(GroupLag group) =>
+        !group.Description.Group.StartsWith(GroupSample.RedrivePrefix, StringComparison.Ordinal);
+
+    private static async Task<List<(GroupRow Row, GroupLag Lag)>> DiagnoseAsync(AdminClient admin, string[] names)
+    {
+        var lags = await admin.Lag.MeasureAsync(await admin.Groups.DescribeManyAsync(names, CancellationToken.None));
+        var byName = lags.Where(IsOfConsumers).ToDictionary(lag => lag.Description.Group, StringComparer.Ordinal);
+        var diagnosed = await new GroupDiagnosis(admin, CancellationToken.None).RunAsync(
+            [.. byName.Values.Select(lag => lag.Description)],
+            observation: TimeSpan.Zero
+        );
+        return diagnosed.ConvertAll(group =>
+        {
+            var lag = byName[group.Verdict.Sample.Group] with
+            {
+                Partitions = [.. group.Verdict.Sample.Partitions.Select(partition => partition.Lag)],
+            };
+            return (RowOf(group, lag), lag);
+        });
+    }
+
+    private static GroupRow RowOf(DiagnosedGroup diagnosed, GroupLag lag)
+    {
+        var (group, text) = (lag.Description, VerdictText.Of(diagnosed));
+        return new(
+            group.Group,
+            group.Type,
+            group.State,
+            group.Members.Count,
+            [.. lag.Partitions.Select(one => one.Partition.Topic).Distinct(StringComparer.Ordinal)],
+            PartitionLag.TotalOf(lag.Partitions),
+            lag.Partitions.Where(one => one.Committed is not null).Max(one => one.LagSeconds),
+            diagnosed.Verdict.Condition,
+            diagnosed.Verdict.IsProblem,
+            text.Sentence,
+            text.Next
+        );
+    }
+
+    private static Task<ChangeRow[]> HistoryAsync(Session session, string name, CancellationToken aborted) =>
+        session.CallAsync(async admin =>
+            (await new OffsetHistory(admin, name, aborted).ReadAsync(CommitsMax)).Changes.Select(RowOf).ToArray()
+        );
+
+    private static ChangeRow RowOf(OffsetChange change) =>
+        new(change.TimeMs, change.Kind, change.Caller, [.. change.Moves.Select(Move.Of)]);
+
+    private static Task<Move[]> PlanResetAsync(Session session, string name, string topic, string to, CancellationToken aborted) =>
+        session.CallAsync(async admin =>
+        {
+            var wanted = await Input.Position(to).ResolveAsync(admin.Offsets, (await admin.RequireTopicAsync(topic)).Ids);
+            return (await new GroupPosition(admin, name, aborted).PlanAsync(wanted)).Select(Move.Of).ToArray();
+        });
+
+    private static Task<Outcome> ResetAsync(Session session, string name, MovePlan body, CancellationToken aborted) =>
+        session.ChangeAsync(async admin =>
+        {
+            await RequireStillAsync(admin, name);
+            await new GroupPosition(admin, name, aborted).PlanAsync(body.Targets());
+            await admin.Commits.CommitAsync(name, body.Targets());
+            return $"Moved the offsets of {name}.";
+        });
+
+    private static Task<ChangeRow> PlanUndoAsync(Session session, string name, CancellationToken aborted) =>
+        session.CallAsync(async admin => RowOf(await new OffsetHistory(admin, name, aborted).FindUndoableAsync()));
+
+    private static Task<Outcome> UndoAsync(Session session, string name, long timeMs, CancellationToken aborted) =>
+        session.ChangeAsync(async admin =>
+        {
+            await RequireStillAsync(admin, name);
+            var history = new OffsetHistory(admin, name, aborted);
+            var change = await history.FindUndoableAsync();
+            if (change.TimeMs != timeMs)
+                throw new AdminException("Somebody has moved the offsets since your preview.");
+            await history.UndoAsync(change);
+            return $"Restored the offsets of {name}.";
+        });
+
+    /// <summary>Neither a member nor an open transaction may overwrite the change.</summary>
+    private static async Task RequireStillAsync(AdminClient admin, string name)
+    {
+        await admin.Holds.RequireChangeableAsync(name);
+        await admin.Commits.FetchAsync(name, isStable: true);
+    }
+
+    private static Task<Outcome> HoldAsync(Session session, string name) =>
+        session.ChangeAsync(async admin =>
+        {
+            await admin.Holds.HoldAsync(name);
+            return $"Holding {name}.";
+        });
+
+    private static Task<Outcome> ReleaseAsync(Session session, string name) =>
+        session.ChangeAsync(async admin =>
+        {
+            if (await BacklogFanOut.FindTopicAsync(admin, name) is { } topic)
+                throw new AdminException($"{name} is held for a fan-out of {topic}. End that with logctl backlog fan-out.");
+            await admin.Holds.ReleaseAsync(name);
+            return $"Released {name}.";
+        });
+}
+
+/// <summary>The type is classic, consumer, streams or share.</summary>
+public sealed record GroupRow(
+    string Name,
+    string Type,
+    string State,
+    int Members,
+    string[] Topics,
+    long? Lag,
+    double? LagSeconds,
+    Condition Condition,
+    bool IsProblem,
+    string Verdict,
+    string? NextCommand
+);
+
+/// <summary>On Apache Kafka, IsHeld is null and there is no past.</summary>
+public sealed record GroupDetails(GroupRow Group, bool? IsHeld, MemberRow[] Members, LagRow[] Partitions, LagPoint[] Past);
+
+public sealed record MemberRow(string Id, string Client, string Host, string[] Partitions);
+
+/// <summary>Only a queue has the last three counts.</summary>
+public sealed record LagRow(
+    string Topic,
+    int Partition,
+    long? Committed,
+    long? EndOffset,
+    long? Lag,
+    double? LagSeconds,
+    long? Acquired,
+    long? Waiting,
+    long? Dead
+);
+
+public sealed record LagPoint(long AtMs, long Lag, double LagSeconds);
+
+public sealed record ChangeRow(long TimeMs, ChangeKind Kind, string? Caller, Move[] Moves);

@@ -1,0 +1,197 @@
+using System.Text;
+using LogCluster.Admin;
+using LogCluster.Admin.Logs;
+using LogCluster.Admin.Search;
+using LogCluster.Admin.Topics;
+using LogCluster.Records;
+using LogCluster.WebConsole.Sessions;
+
+namespace LogCluster.WebConsole.Api;
+
+/// <summary>Reads, searches, traces and produces records. Bytes travel as Base64.</summary>
+internal static class RecordApi
+{
+    private const int ListedBytesMax = 256;
+    private const int ShownBytesMax = 1 << 20;
+    private const int HeadersMax = 200;
+    private const int HeaderBytesMax = 16 << 10;
+
+    public static void Map(RouteGroupBuilder api)
+    {
+        api.MapPost("/topics/{topic}/search", SearchAsync).WithSummary("Reads for about a second. Pass the cursor back to go on.");
+        api.MapGet("/topics/{topic}/records/{partition}/{offset}", ReadAsync).WithSummary("One record, up to a megabyte of it.");
+        api.MapGet("/topics/{topic}/records/{partition}/{offset}/trace", TraceAsync).WithSummary("The steps of logctl trace.");
+        api.MapPost("/topics/{topic}/records/{partition}/{offset}/copies", CopyAsync)
+            .WithSummary("Sends the same bytes again, to any topic.");
+        api.MapPost("/topics/{topic}/records", ProduceAsync).WithSummary("Produces one record with acks=all.");
+    }
+
+    private static Task<View<RecordList>> SearchAsync(Session session, string topic, RecordQuery body, CancellationToken aborted) =>
+        session.CallAsync(client => View.OfAsync(client, async admin =>
+            {
+                var info = await admin.RequireTopicAsync(topic);
+                var places = info.Places.Where(place => (body.Partition ?? place.Id.Partition) == place.Id.Partition).ToList();
+                if (places.Count == 0)
+                    throw Input.BadRequest($"{topic} has no partition {body.Partition}.");
+                var reachable = (await admin.Offsets.FindKnownAsync(places, OffsetClient.Latest)).Keys.ToList();
+                var cursor = body.Cursor ?? [];
+                var start = body.From is { Length: > 0 } text
+                    ? Input.Position(text)
+                    : new OffsetPosition.FromEnd(RecordPage.ShareOf(reachable.Count));
+                var from = await start.ResolveAsync(admin.Offsets, reachable.FindAll(id => !cursor.ContainsKey(id.Partition)));
+                foreach (var id in reachable.Where(id => cursor.ContainsKey(id.Partition)))
+                    from[id] = cursor[id.Partition];
+                var page = await RecordPage.ReadAsync(admin, from, FilterOf(body), body.StaysAtEnd, aborted);
+                foreach (var (id, offset) in page.Next)
+                    cursor[id.Partition] = offset;
+                return new RecordList(
+                    [.. page.Records.Select(record => RowOf(record, ListedBytesMax, headersMax: 0))],
+                    cursor,
+                    page.ReadCount,
+                    page.LeftCount
+                );
+            }));
+
+    private static RecordFilter FilterOf(RecordQuery query) =>
+        (query.In, query.Text.Split('=', 2)) switch
+        {
+            (_, [""]) => new(),
+            ("anywhere", _) => new() { Text = Encoding.UTF8.GetBytes(query.Text) },
+            ("key", _) => new() { Key = Encoding.UTF8.GetBytes(query.Text) },
+            ("id", _) => new() { Id = query.Text },
+            ("header", [var name, var value]) => new() { Headers = [new(name, value)] },
+            ("field", [var path, var value]) => new() { Fields = [new(path, value)] },
+            _ => throw Input.BadRequest("Search anywhere, in the key or the id, or as NAME=VALUE in a header or a field."),
+        };
+
+    private static Task<RecordRow> ReadAsync(Session session, string topic, int partition, long offset, CancellationToken aborted) =>
+        session.CallAsync(async admin => RowOf(await FindAsync(admin, new(topic, partition), offset, aborted), ShownBytesMax, HeadersMax));
+
+    private static Task<TraceRow[]> TraceAsync(Session session, string topic, int partition, long offset, CancellationToken aborted) =>
+        session.CallAsync(async admin =>
+            (await new RecordTrace(admin, aborted).FollowAsync(new(topic, partition), offset)).Select(RowOf).ToArray()
+        );
+
+    private static TraceRow RowOf(TraceStep step)
+    {
+        var (name, details) = TraceText.Describe(step);
+        return new(step.Record.Partition.Topic, step.Record.Partition.Partition, step.Record.Offset, name, details);
+    }
+
+    private static Task<Outcome> CopyAsync(
+        Session session,
+        string topic,
+        int partition,
+        long offset,
+        string target,
+        CancellationToken aborted
+    ) =>
+        session.ChangeAsync(async admin =>
+        {
+            var record = await FindAsync(admin, new(topic, partition), offset, aborted);
+            return await SendAsync(
+                admin,
+                target,
+                new(
+                    record.Key,
+                    record.Value,
+                    [.. record.Headers.Select(header => new Header(header.Key, header.Value))],
+                    target == topic ? partition : null
+                )
+            );
+        });
+
+    private static Task<Outcome> ProduceAsync(Session session, string topic, NewRecord body) =>
+        session.ChangeAsync(admin => SendAsync(admin, topic, body));
+
+    private static async Task<string> SendAsync(AdminClient admin, string topic, NewRecord record)
+    {
+        var info = await admin.RequireTopicAsync(topic);
+        if (record.Partition is { } wanted && info.Find(wanted) is null)
+            throw Input.BadRequest($"{topic} has no partition {wanted}.");
+        if (Array.Exists(record.Headers, header => header is null))
+            throw Input.BadRequest("A header cannot be null.");
+        using var producer = await RecordProducer.CreateAsync(admin.Cluster, info, new());
+        await producer.AppendAsync(
+            record.Partition,
+            admin.NowMs(),
+            record.Key,
+            record.Value,
+            [.. record.Headers.Select(header => RecordHeader.Of(header.Name, header.Value))]
+        );
+        await producer.FlushAsync();
+        var (partition, range) = producer.Produced.Single(produced => produced.Value.Records > 0);
+        return $"Sent to partition {partition} of {topic}, at offset {range.FirstOffset}.";
+    }
+
+    private static async Task<ConsumedRecord> FindAsync(
+        AdminClient admin,
+        TopicPartition partition,
+        long offset,
+        CancellationToken aborted
+    ) =>
+        await admin.Records.ReadAtAsync(partition, [offset], aborted).FirstOrDefaultAsync(aborted)
+        ?? throw new RefusedException(StatusCodes.Status404NotFound, $"{partition} has no record at offset {offset}.");
+
+    private static RecordRow RowOf(ConsumedRecord record, int bytesMax, int headersMax)
+    {
+        var shown = record with
+        {
+            Key = Cut(record.Key, bytesMax),
+            Value = Cut(record.Value, bytesMax),
+            Headers =
+            [
+                .. record
+                    .Headers.Take(headersMax)
+                    .Select(header =>
+                        KeyValuePair.Create(header.Key[..Math.Min(header.Key.Length, HeaderBytesMax)], Cut(header.Value, HeaderBytesMax))
+                    ),
+            ],
+        };
+        return new(
+            record.Partition.Partition,
+            record.Offset,
+            record.TimestampMs,
+            shown.Key,
+            shown.Value,
+            [.. shown.Headers.Select(header => new Header(header.Key, header.Value))],
+            record.SizeBytes,
+            shown.SizeBytes == record.SizeBytes,
+            record.Producer is { IsTransactional: true }
+        );
+    }
+
+    private static byte[]? Cut(byte[]? bytes, int max) => bytes?.Length > max ? bytes[..max] : bytes;
+}
+
+/// <summary>From is a position as in logctl; without it the newest records. In is anywhere, key, id, header or field.</summary>
+public sealed record RecordQuery(
+    string? From = null,
+    int? Partition = null,
+    string Text = "",
+    string In = "anywhere",
+    bool StaysAtEnd = false,
+    Dictionary<int, long>? Cursor = null
+);
+
+/// <summary>The records have only their first bytes, and no headers.</summary>
+public sealed record RecordList(RecordRow[] Records, Dictionary<int, long> Cursor, long ReadCount, long LeftCount);
+
+public sealed record RecordRow(
+    int Partition,
+    long Offset,
+    long TimestampMs,
+    byte[]? Key,
+    byte[]? Value,
+    Header[] Headers,
+    int SizeBytes,
+    bool IsWhole,
+    bool IsTransactional
+);
+
+public sealed record Header(string Name, byte[]? Value);
+
+/// <summary>Without a partition the key chooses it, as in Java's producer.</summary>
+public sealed record NewRecord(byte[]? Key, byte[]? Value, Header[] Headers, int? Partition = null);
+
+public sealed record TraceRow(string Topic, int Partition, long Offset, string Event, string Details);

@@ -1,0 +1,115 @@
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Search;
+using LogCluster.WebConsole.Sessions;
+
+namespace LogCluster.WebConsole.Api;
+
+/// <summary>The list of topics. All tabs of a session share one reading, and each gets a page of it.</summary>
+internal static class TopicListApi
+{
+    private const int PageRows = 50;
+
+    public static void Map(RouteGroupBuilder api)
+    {
+        api.MapGet("/topics", ListAsync)
+            .WithSummary(
+                "Lists 50 topics a page, from page 0. Sorts by name, partitions, records, rate, bytes, groups or lag; a minus reverses."
+            );
+    }
+
+    private static async Task<View<TopicPage>> ListAsync(
+        Session session,
+        string search = "",
+        string sort = "name",
+        int page = 0,
+        bool withInternal = false
+    )
+    {
+        var view = await session.ViewAsync<Reading>("topics", ReadAsync);
+        var rows = view
+            .Data.Rows.Where(row => (withInternal || !row.IsInternal) && row.Name.Contains(search, StringComparison.OrdinalIgnoreCase))
+            .OrderBy(KeyOf(sort.TrimStart('-')))
+            .ToList();
+        if (sort.StartsWith('-'))
+            rows.Reverse();
+        return new(
+            new(
+                [.. rows.Skip(Math.Clamp(page, 0, Math.Max(0, rows.Count - 1) / PageRows) * PageRows).Take(PageRows)],
+                rows.Count,
+                rows.Exists(row => row.Rate is not null) ? rows.Sum(row => row.Rate) : null
+            ),
+            view.Missing,
+            view.AtMs
+        );
+    }
+
+    /// <summary>The rows are in the order of their names already.</summary>
+    private static Func<TopicRow, double?> KeyOf(string column) =>
+        column switch
+        {
+            "name" => _ => 0,
+            "partitions" => row => row.Partitions,
+            "records" => row => row.Records,
+            "rate" => row => row.Rate,
+            "bytes" => row => row.Bytes,
+            "groups" => row => row.Groups,
+            "lag" => row => row.Lag,
+            _ => throw Input.BadRequest($"Topics cannot be sorted by {column}."),
+        };
+
+    private static async Task<Reading> ReadAsync(AdminClient admin, Reading? former)
+    {
+        var topics = (await admin.Cluster.DescribeAsync(null)).Topics.Values;
+        var atMs = admin.NowMs();
+        var extents = (await TopicSurvey.RunAsync(admin, topics)).ToLookup(extent => extent.Place.Id.Topic, StringComparer.Ordinal);
+        var groups = await admin.Lag.MeasureAsync(await admin.Groups.DescribeManyAsync([], CancellationToken.None));
+        var lags = groups
+            .Where(GroupApi.IsOfConsumers)
+            .SelectMany(group => group.Partitions.GroupBy(lag => lag.Partition.Topic, StringComparer.Ordinal))
+            .ToLookup(topic => topic.Key, PartitionLag.TotalOf, StringComparer.Ordinal);
+        var written = topics.ToDictionary(topic => (topic.Name, topic.Id), topic => Total(topic, extent => extent.EndOffset));
+        return new(atMs, written, [.. topics.Select(RowOf)]);
+
+        long? Total(TopicInfo topic, Func<PartitionExtent, long?> part) =>
+            extents[topic.Name].Aggregate((long?)0, (sum, extent) => sum + part(extent));
+
+        double? RateOf((string, Uuid) topic) =>
+            former is not null && atMs > former.AtMs && written[topic] - former.Written.GetValueOrDefault(topic) is >= 0 and var count
+                ? count * 1000.0 / (atMs - former.AtMs)
+                : null;
+
+        TopicRow RowOf(TopicInfo topic) =>
+            new(
+                topic.Name,
+                topic.IsInternal,
+                topic.Partitions.Count,
+                topic.Partitions.Count(partition => partition.Leader == NodeId.None),
+                topic.Partitions.Count(partition => partition.InSync.Count < partition.Replicas.Count),
+                Total(topic, extent => extent.EndOffset - extent.StartOffset),
+                RateOf((topic.Name, topic.Id)),
+                Total(topic, extent => extent.Bytes),
+                lags[topic.Name].Count(),
+                lags[topic.Name].Max()
+            );
+    }
+
+    private sealed record Reading(long AtMs, Dictionary<(string, Uuid), long?> Written, List<TopicRow> Rows);
+}
+
+/// <summary>Count and rate are those of all topics that match.</summary>
+public sealed record TopicPage(TopicRow[] Rows, int Count, double? Rate);
+
+/// <summary>The rate is in records a second since the last reading, and the lag is that of the slowest group. Null means unknown.</summary>
+public sealed record TopicRow(
+    string Name,
+    bool IsInternal,
+    int Partitions,
+    int Offline,
+    int UnderReplicated,
+    long? Records,
+    double? Rate,
+    long? Bytes,
+    int Groups,
+    long? Lag
+);

@@ -1,0 +1,90 @@
+using System.Net;
+using System.Text.Json;
+using LogCluster.Admin.Connections;
+using LogCluster.WebConsole.Api;
+using LogCluster.WebConsole.Sessions;
+
+namespace LogCluster.WebConsole;
+
+/// <summary>
+/// Stands before every handler: checks host, origin and session, sets the browser's policies, and puts failures into words.
+/// </summary>
+/// <param name="hosts">The allowed names. Any other could be a stranger's that resolves to this machine (DNS rebinding).</param>
+internal sealed class RequestGuard(SessionTable sessions, IReadOnlyList<string> hosts)
+{
+    private const string Policy =
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+        + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+
+    public async Task ServeAsync(HttpContext context, RequestDelegate next)
+    {
+        var headers = context.Response.Headers;
+        (headers.ContentSecurityPolicy, headers.XContentTypeOptions, headers.CacheControl) = (Policy, "nosniff", "no-store");
+        headers["Referrer-Policy"] = headers["Cross-Origin-Resource-Policy"] = "same-origin";
+        try
+        {
+            CheckHost(context.Request.Host.Host);
+            if (!context.Request.Path.StartsWithSegments("/api", StringComparison.Ordinal))
+            {
+                await EmbeddedPages.ServeAsync(context);
+                return;
+            }
+
+            await AdmitAsync(context);
+            await next(context);
+        }
+        catch (Exception e) when (!context.Response.HasStarted && !context.RequestAborted.IsCancellationRequested)
+        {
+            var status = context.Response.StatusCode = StatusOf(e);
+            if (status == StatusCodes.Status401Unauthorized)
+                sessions.LogOut(context);
+            if (status == StatusCodes.Status500InternalServerError)
+                sessions.Login.OnFailure(e);
+            await context.Response.WriteAsJsonAsync(
+                new Outcome((e.InnerException as JsonException ?? e).Message),
+                ApiJson.Default.Outcome,
+                cancellationToken: context.RequestAborted
+            );
+        }
+    }
+
+    private void CheckHost(string host)
+    {
+        if (!IPAddress.TryParse(host, out _) && !hosts.Append("localhost").Contains(host, StringComparer.OrdinalIgnoreCase))
+            throw new RefusedException(
+                StatusCodes.Status421MisdirectedRequest,
+                $"The console does not serve the name {host}. Add it to logcluster.console.hosts."
+            );
+    }
+
+    private async Task AdmitAsync(HttpContext context)
+    {
+        var request = context.Request;
+        // A page of another origin can send this header only after a preflight, which is never granted.
+        if (!HttpMethods.IsGet(request.Method) && request.Headers.XRequestedWith.Count == 0)
+            throw new RefusedException(StatusCodes.Status403Forbidden, "This call needs the header X-Requested-With, with any value.");
+        if (request.Headers["Sec-Fetch-Site"] is ["cross-site" or "same-site"])
+            throw new RefusedException(StatusCodes.Status403Forbidden, "Other sites may not call the console.");
+        if (context.GetEndpoint() is null)
+            throw new RefusedException(StatusCodes.Status404NotFound, "There is no such call. /openapi.json lists them.");
+        if (request.Path.Value is "/api/session")
+            return;
+        var session = await sessions.FindAsync(context) ?? throw new RefusedException(StatusCodes.Status401Unauthorized, "Log in first.");
+        if (sessions.Login.RefusalOf(session.User, SessionTable.BrowserOf(context)) is { } refusal)
+            throw new RefusedException(StatusCodes.Status403Forbidden, refusal);
+        context.Features.Set(session);
+    }
+
+    private int StatusOf(Exception failure) =>
+        failure switch
+        {
+            RefusedException e => e.Status,
+            BadHttpRequestException e => e.StatusCode,
+            NoBrokerException { IsLoginRefused: true } when sessions.Login.Kind == LoginKind.Password => StatusCodes.Status401Unauthorized,
+            AdminException e when e.Error.IsDenial() => StatusCodes.Status403Forbidden,
+            UnusableTopicException => StatusCodes.Status404NotFound,
+            NoBrokerException or IOException or TimeoutException or OperationCanceledException => StatusCodes.Status503ServiceUnavailable,
+            AdminException => StatusCodes.Status409Conflict,
+            _ => StatusCodes.Status500InternalServerError,
+        };
+}

@@ -1,0 +1,184 @@
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+
+namespace LogCluster.WebConsole.Sessions;
+
+/// <summary>One login: its connections to the cluster, and the results that all its tabs share. Thread-safe.</summary>
+internal sealed class Session(string user, ClusterAccess access) : IDisposable
+{
+    private const int CallsMax = 4;
+    private const int ViewsMax = 256;
+
+    /// <summary>A view is cached for this many times its read time, within the next two limits.</summary>
+    private const int CacheTimeFactor = 5;
+    private static readonly TimeSpan CacheTimeMin = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan CacheTimeMax = TimeSpan.FromSeconds(15);
+
+    /// <summary>Connections then log in again, so a changed password ends the session.</summary>
+    private static readonly TimeSpan ClientAgeMax = TimeSpan.FromSeconds(20);
+
+    private readonly Lock _lock = new();
+    private readonly SemaphoreSlim _calls = new(CallsMax);
+    private readonly List<(AdminClient Admin, TimeSpan OpenedAt)> _idle = [];
+    private readonly Dictionary<string, SharedView> _views = new(StringComparer.Ordinal);
+    private readonly long _createdAt = access.Time.GetTimestamp();
+    private TimeSpan _usedAt;
+    private bool _isDisposed;
+
+    public string User => user;
+
+    public TimeSpan Age => access.Time.GetElapsedTime(_createdAt);
+
+    public TimeSpan Idle => Age - _usedAt;
+
+    /// <summary>Gives a handler the session that the request was admitted with.</summary>
+    public static ValueTask<Session?> BindAsync(HttpContext context) => new(context.Features.Get<Session>());
+
+    /// <summary>Lends a client to one call. Throws <see cref="RefusedException"/> if other calls keep all of them for long.</summary>
+    public async Task<T> CallAsync<T>(Func<AdminClient, Task<T>> call)
+    {
+        var hasTurn = await _calls.WaitAsync(access.Timeout);
+        if (!hasTurn)
+            throw new RefusedException(StatusCodes.Status429TooManyRequests, "Your other calls are still running. Try again in a moment.");
+        var (client, isReusable) = (Rent(), false);
+        try
+        {
+            // A refused login must end the call, and not become a finding of the health report.
+            await client.Admin.Cluster.AnyAsync();
+            var result = await call(client.Admin);
+            // The next call must not inherit these.
+            client.Admin.Cluster.Gaps.Take();
+            isReusable = true;
+            return result;
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                if (isReusable && !_isDisposed)
+                    _idle.Add(client);
+                else
+                    client.Admin.Dispose();
+            }
+
+            _calls.Release();
+        }
+    }
+
+    /// <summary>Runs a change, after which every view is read again.</summary>
+    /// <param name="change">Returns the sentence for the user.</param>
+    public async Task<Outcome> ChangeAsync(Func<AdminClient, Task<string>> change)
+    {
+        try
+        {
+            return new(await CallAsync(change));
+        }
+        finally
+        {
+            lock (_lock)
+                _views.Clear();
+        }
+    }
+
+    /// <summary>Reads a view, unless another tab has just done so.</summary>
+    /// <param name="read">Also gets the former result if there is a recent one, to calculate rates.</param>
+    public Task<View<T>> ViewAsync<T>(string key, Func<AdminClient, T?, Task<T>> read)
+        where T : class
+    {
+        lock (_lock)
+        {
+            var known = _views.GetValueOrDefault(key);
+            var former = (Task<View<T>>?)known?.Result;
+            if (former is not null && Age < known!.FreshUntil)
+                return former;
+            if (known is null && _views.Count == ViewsMax)
+                _views.Remove(_views.MinBy(view => view.Value.FreshUntil).Key);
+            var shared = _views[key] = new();
+            var formerData = former is { IsCompletedSuccessfully: true } ? former.Result.Data : null;
+            var result = Task.Run(() => ReadAsync(shared, admin => read(admin, formerData)));
+            shared.Result = result;
+            return result;
+        }
+    }
+
+    public Task<View<T>> ViewAsync<T>(string key, Func<AdminClient, Task<T>> read)
+        where T : class => ViewAsync<T>(key, (admin, _) => read(admin));
+
+    private async Task<View<T>> ReadAsync<T>(SharedView shared, Func<AdminClient, Task<T>> read)
+    {
+        var (startedAt, cacheTime) = (Age, TimeSpan.Zero);
+        try
+        {
+            var view = await CallAsync(admin => View.OfAsync(admin, read));
+            cacheTime = TimeSpan.FromTicks(Math.Clamp((Age - startedAt).Ticks * CacheTimeFactor, CacheTimeMin.Ticks, CacheTimeMax.Ticks));
+            return view;
+        }
+        finally
+        {
+            lock (_lock)
+                shared.FreshUntil = Age + cacheTime;
+        }
+    }
+
+    private (AdminClient Admin, TimeSpan OpenedAt) Rent()
+    {
+        lock (_lock)
+        {
+            _usedAt = Age;
+            Sweep();
+            if (_idle is not [.., var client])
+                return (new(access), Age);
+            _idle.RemoveAt(_idle.Count - 1);
+            return client;
+        }
+    }
+
+    /// <summary>Closes old connections and forgets old views, so that a session without open tabs costs nothing.</summary>
+    public void Sweep()
+    {
+        lock (_lock)
+        {
+            foreach (var client in _idle.FindAll(client => _isDisposed || Age - client.OpenedAt > ClientAgeMax))
+            {
+                _idle.Remove(client);
+                client.Admin.Dispose();
+            }
+
+            foreach (var (key, _) in _views.Where(view => Age - CacheTimeMax > view.Value.FreshUntil).ToList())
+                _views.Remove(key);
+        }
+    }
+
+    /// <summary>Running calls finish.</summary>
+    public void Dispose()
+    {
+        lock (_lock)
+            _isDisposed = true;
+        Sweep();
+    }
+
+    private sealed class SharedView
+    {
+        public Task? Result { get; set; }
+
+        public TimeSpan FreshUntil { get; set; } = TimeSpan.MaxValue;
+    }
+}
+
+/// <summary>The result of a read.</summary>
+/// <param name="Missing">Says what it lacks because nodes are down; null if it is complete.</param>
+/// <param name="AtMs">When the read began, since 1970.</param>
+public sealed record View<T>(T Data, string? Missing, long AtMs);
+
+internal static class View
+{
+    public static async Task<View<T>> OfAsync<T>(AdminClient admin, Func<AdminClient, Task<T>> read)
+    {
+        var atMs = admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        var (data, gaps) = await admin.Cluster.WithGapsAsync(() => read(admin));
+        return new(data, Advice.Explain(gaps, "This is incomplete: "), atMs);
+    }
+}
+
+/// <summary>The outcome of a change, or the reason of a failure, as a sentence.</summary>
+public sealed record Outcome(string Text);

@@ -1,0 +1,222 @@
+import { type Schemas, api, useLive } from "../api";
+import { asCount, asWords } from "../format";
+import { Table } from "../parts/Table";
+import { Change, Opener } from "../parts/dialogs";
+import { Field, type Fields, Filter, Select, useMatcher } from "../parts/inputs";
+import { Badge, Card, Live, Notice, Page } from "../parts/layout";
+
+type Acl = Schemas["Acl"];
+
+const operations: Acl["operation"][] = [
+  "Read",
+  "Write",
+  "Describe",
+  "Create",
+  "Delete",
+  "Alter",
+  "DescribeConfigs",
+  "AlterConfigs",
+  "ClusterAction",
+  "All",
+];
+const quotaKeys: Record<string, string> = {
+  producer_byte_rate: "Produced bytes a second",
+  consumer_byte_rate: "Consumed bytes a second",
+  request_percentage: "Percent of a thread",
+  controller_mutation_rate: "Partition changes a second",
+  connection_creation_rate: "Connections a second",
+};
+
+export function Access() {
+  return (
+    <Page title="Access" actions={<Filter label="Search for a user" />}>
+      <Users />
+      <Acls />
+      <Quotas />
+    </Page>
+  );
+}
+
+function Users() {
+  const matches = useMatcher();
+  const query = useLive(["users"], () => api.GET("/api/users"));
+  const actionsOf = ({ name }: Schemas["UserRow"]) => (
+    <>
+      <SetPassword label="Set password" user={name} />
+      <Opener label="Delete" title={`Delete ${name}`} kind="danger">
+        <Change verb="Delete user" confirm={name} send={() => api.DELETE("/api/users", { params: { query: { name } } })}>
+          <Notice tone="warn">The user can no longer log in. Its open connections and its ACLs stay.</Notice>
+        </Change>
+      </Opener>
+    </>
+  );
+  return (
+    <Card title="Users" actions={<SetPassword label="Add user" />}>
+      <Live query={query}>
+        {(users) => (
+          <Table
+            label="Users"
+            rows={users.filter((user) => matches(user.name))}
+            keyOf={(user) => user.name}
+            empty="No SCRAM users."
+            columns={[
+              ["Name", (user) => <b>{user.name}</b>],
+              ["Mechanisms", (user) => user.mechanisms.join(", ")],
+              ["Change", actionsOf, "action"],
+            ]}
+          />
+        )}
+      </Live>
+    </Card>
+  );
+}
+
+function SetPassword({ label, user }: { label: string; user?: string }) {
+  return (
+    <Opener label={label}>
+      <Change verb="Save" send={(field) => api.POST("/api/users", { body: { user: field("user"), password: field("password") } })}>
+        <Field label="Name" name="user" defaultValue={user} readOnly={user !== undefined} required />
+        <Field
+          label="Password"
+          name="password"
+          type="password"
+          autoComplete="new-password"
+          required
+          hint="If the user exists, this replaces its password."
+        />
+      </Change>
+    </Opener>
+  );
+}
+
+function Acls() {
+  const matches = useMatcher();
+  const query = useLive(["acls"], () => api.GET("/api/acls"));
+  const deletion = (acl: Acl) => (
+    <Opener label="Delete" title="Delete an ACL" kind="danger">
+      <Change verb="Delete ACL" confirm={acl.principal} send={() => api.POST("/api/acls/deletions", { body: acl })}>
+        <Notice tone="warn">
+          This rule ends at once: {acl.permission} {acl.principal} {acl.operation} on {acl.resources}.
+        </Notice>
+      </Change>
+    </Opener>
+  );
+  return (
+    <Card title="ACLs" actions={<AddAcl />}>
+      <Live query={query}>
+        {(acls) => (
+          <Table
+            label="ACLs"
+            rows={acls.filter((acl) => matches(acl.principal))}
+            keyOf={(acl) => JSON.stringify(acl)}
+            empty="No ACLs."
+            columns={[
+              ["Principal", (acl) => <b>{acl.principal}</b>],
+              ["Permission", (acl) => <Badge tone={acl.permission === "Allow" ? "good" : "bad"}>{acl.permission}</Badge>],
+              ["Operation", (acl) => asWords(acl.operation)],
+              ["Resource", (acl) => acl.resources, "code"],
+              ["Host", (acl) => acl.host],
+              ["Change", deletion, "action"],
+            ]}
+          />
+        )}
+      </Live>
+    </Card>
+  );
+}
+
+function AddAcl() {
+  const aclOf = (field: Fields) =>
+    ({
+      principal: `User:${field("user")}`,
+      permission: field("permission"),
+      operation: field("operation"),
+      type: field("type"),
+      name: field("type") === "Cluster" ? "kafka-cluster" : field("name"),
+      pattern: field("pattern"),
+      host: field("host"),
+    }) as Acl;
+  return (
+    <Opener label="Add ACL">
+      <Change verb="Add" send={(field) => api.POST("/api/acls", { body: aclOf(field) })}>
+        <Field label="User" name="user" required hint="* stands for all users." />
+        <div className="pair">
+          <Select label="Permission" name="permission" options={["Allow", "Deny"]} />
+          <Select label="Operation" name="operation" options={operations} />
+          <Select label="Resource" name="type" options={["Topic", "Group", "TransactionalId", "Cluster"]} />
+          <Select label="Match" name="pattern" options={{ Literal: "Exact", Prefixed: "Prefix" }} />
+          <Field label="Name" name="name" />
+          <Field label="Host" name="host" defaultValue="*" required />
+        </div>
+      </Change>
+    </Opener>
+  );
+}
+
+function Quotas() {
+  const matches = useMatcher();
+  const query = useLive(["quotas"], () => api.GET("/api/quotas"));
+  const shown = (name: string | null) => (name === "" ? "*" : name);
+  const removal = (quota: Schemas["QuotaRow"]) => (
+    <Opener label="Remove" title="Remove a quota">
+      <Change verb="Remove" send={() => api.POST("/api/quotas", { body: { ...quota, rate: null } })}>
+        <p>The default quota then applies, if there is one.</p>
+      </Change>
+    </Opener>
+  );
+  return (
+    <Card title="Quotas" actions={<SetQuota />}>
+      <Live query={query}>
+        {(quotas) => (
+          <Table
+            label="Quotas"
+            rows={quotas.filter((quota) => matches(quota.user ?? ""))}
+            keyOf={(quota) => JSON.stringify(quota)}
+            empty="No quotas."
+            columns={[
+              ["User", (quota) => <b>{shown(quota.user)}</b>],
+              ["Client id", (quota) => shown(quota.clientId)],
+              ["Address", (quota) => shown(quota.ip)],
+              ["Quota", (quota) => quotaKeys[quota.key] ?? quota.key],
+              ["Limit", (quota) => asCount(quota.rate), "number"],
+              ["Change", removal, "action"],
+            ]}
+          />
+        )}
+      </Live>
+    </Card>
+  );
+}
+
+function SetQuota() {
+  const nameOf = (text: string) => (text === "*" ? "" : text || null);
+  return (
+    <Opener label="Set quota">
+      <Change
+        verb="Save"
+        send={(field) =>
+          api.POST("/api/quotas", {
+            body: {
+              user: nameOf(field("user")),
+              clientId: nameOf(field("client")),
+              ip: nameOf(field("ip")),
+              key: field("key"),
+              rate: Number(field("rate")),
+            },
+          })
+        }
+      >
+        <p className="muted">
+          Name a user, a client id or both; for connections, an address. * stands for each one without a quota of its own.
+        </p>
+        <div className="pair">
+          <Field label="User" name="user" />
+          <Field label="Client id" name="client" />
+          <Select label="Quota" name="key" options={quotaKeys} />
+          <Field label="Limit on each broker" name="rate" type="number" min={0} step="any" required />
+          <Field label="Address" name="ip" />
+        </div>
+      </Change>
+    </Opener>
+  );
+}

@@ -1,0 +1,114 @@
+import { Link } from "wouter";
+import { groupPath, setParameters, topicPath, useParameter } from "../address";
+import { type Schemas, api, useLive, useOnce } from "../api";
+import { visible } from "../bytes";
+import { asCount, asTime } from "../format";
+import { type Column, Table } from "../parts/Table";
+import { Change, Opener } from "../parts/dialogs";
+import { Field, Select } from "../parts/inputs";
+import { Live, Loaded, Page } from "../parts/layout";
+
+type Row = Schemas["DeadLetterRow"];
+type Selection = { origin?: string; group?: string; reason?: string };
+
+const useCounts = (topic: string, query: Selection) =>
+  useOnce(["dead letters", topic, query], (signal) => api.GET("/api/dead-letters/{topic}", { params: { path: { topic }, query }, signal }));
+
+const columns: Column<Row>[] = [
+  ["Reason", (row) => <b>{visible(row.reason ?? "Unknown")}</b>, "prose"],
+  ["Waiting", (row) => asCount(row.count - row.redriven), "number"],
+  ["Origin", (row) => row.origin && <Link href={topicPath(row.origin)}>{visible(row.origin)}</Link>],
+  ["Group", (row) => row.group && <Link href={groupPath(row.group)}>{visible(row.group)}</Link>],
+];
+
+/** One topic at a time, because counting reads all of it. */
+export function DeadLetters() {
+  const chosen = useParameter("topic");
+  const topics = useLive(["dead letters"], () => api.GET("/api/dead-letters"));
+  return (
+    <Page title="Dead letters">
+      <div className="card">
+        <Live query={topics}>
+          {(names) => {
+            const topic = chosen || names[0];
+            if (!topic) return <p className="empty">No dead-letter topics. Those of queues, exchanges and frameworks appear here.</p>;
+            return (
+              <>
+                <div className="toolbar">
+                  <Select
+                    label="Dead-letter topic"
+                    options={names}
+                    value={topic}
+                    onChange={(event) => setParameters({ topic: event.target.value })}
+                  />
+                  <Link className="check" href={topicPath(topic)}>
+                    Browse its messages
+                  </Link>
+                </div>
+                <Reasons topic={topic} />
+              </>
+            );
+          }}
+        </Live>
+      </div>
+    </Page>
+  );
+}
+
+function Reasons({ topic }: { topic: string }) {
+  return (
+    <Loaded query={useCounts(topic, {})}>
+      {(rows) => (
+        <Table
+          label="Dead letters"
+          rows={rows}
+          empty="This topic is empty."
+          keyOf={(row) => JSON.stringify([row.origin, row.group, row.reason])}
+          columns={[
+            ...columns,
+            ["Redriven", (row) => asCount(row.redriven), "number"],
+            ["Last", (row) => asTime(row.lastMs)],
+            [
+              "Redrive",
+              (row) =>
+                row.count > row.redriven && (
+                  <Opener label="Redrive">
+                    <Redrive
+                      topic={topic}
+                      selection={{ origin: row.origin ?? undefined, group: row.group ?? undefined, reason: row.reason ?? undefined }}
+                    />
+                  </Opener>
+                ),
+              "action",
+            ],
+          ]}
+        />
+      )}
+    </Loaded>
+  );
+}
+
+/** It counts again, because a reason also selects longer ones that contain it. */
+function Redrive({ topic, selection }: { topic: string; selection: Selection }) {
+  const counts = useCounts(topic, selection);
+  return (
+    <Change
+      verb="Send back"
+      isReady={counts.isSuccess}
+      send={(field) =>
+        api.POST("/api/dead-letters/{topic}/redrive", {
+          params: { path: { topic }, query: { ...selection, target: field("target") || undefined } },
+        })
+      }
+    >
+      <Loaded query={counts}>{(rows) => <Table label="Preview" rows={rows} columns={columns} />}</Loaded>
+      <Field
+        label="Send to"
+        name="target"
+        placeholder={selection.origin}
+        required={!selection.origin}
+        hint="Each record is sent once. Every group that reads this topic gets it."
+      />
+    </Change>
+  );
+}

@@ -1,0 +1,120 @@
+import { Link } from "wouter";
+import { topicPath } from "../address";
+import { type Schemas, api, useLive, useOnce } from "../api";
+import { visible } from "../bytes";
+import { asCount, asDuration, asRate, asTime, asWords } from "../format";
+import { GroupActions } from "./GroupActions";
+import { kindOf, toneOf } from "./Groups";
+import { Chart, useSamples } from "../parts/Chart";
+import { type Column, Table } from "../parts/Table";
+import { Badge, Card, Live, Loaded, Notice, Page } from "../parts/layout";
+
+type Row = Schemas["LagRow"];
+
+const lagColumns: Column<Row>[] = [
+  [
+    "Partition",
+    (row) => (
+      <Link
+        href={`${topicPath(row.topic)}?partition=${row.partition}&from=${row.committed ?? "earliest"}`}
+      >{`${row.topic}-${row.partition}`}</Link>
+    ),
+  ],
+  ["Lag", (row) => asCount(row.lag), "number"],
+  ["Behind by", (row) => asDuration(row.lagSeconds), "number"],
+  ["Committed", (row) => asCount(row.committed), "number"],
+  ["End", (row) => asCount(row.endOffset), "number"],
+];
+const queueColumns: Column<Row>[] = [
+  ...lagColumns,
+  ["Acquired", (row) => asCount(row.acquired), "number"],
+  ["Waiting", (row) => asCount(row.waiting), "number"],
+  ["Dead", (row) => asCount(row.dead), "number"],
+];
+
+export function Group({ name }: { name: string }) {
+  const query = useLive(["group", name], () => api.GET("/api/group", { params: { query: { name } } }));
+  const known = query.data?.data;
+  const seen = useSamples(query.data && { atMs: query.data.atMs, lag: known?.group.lag, lagSeconds: known?.group.lagSeconds });
+  const points = [...(known?.past ?? []), ...seen].toSorted((a, b) => a.atMs - b.atMs);
+  return (
+    <Page title={name} parent="Groups" actions={known && <GroupActions details={known} />}>
+      <Live query={query}>
+        {({ group, members, partitions }) => (
+          <>
+            <Notice tone={toneOf(group)}>
+              <h2>{asWords(group.condition)}</h2>
+              <p>{visible(group.verdict)}</p>
+              {group.nextCommand && (
+                <p>
+                  Next: <code>{visible(group.nextCommand)}</code>
+                </p>
+              )}
+            </Notice>
+            <div className="charts">
+              <Chart title="Lag in records" points={points} format={asRate} lines={{ unread: (point) => point.lag }} />
+              <Chart title="Lag in time" points={points} format={asDuration} lines={{ behind: (point) => point.lagSeconds }} />
+            </div>
+            <Card title="Partitions">
+              <Table
+                label="Partitions"
+                rows={partitions}
+                columns={group.type === "share" ? queueColumns : lagColumns}
+                empty="The group reads no topic yet."
+              />
+            </Card>
+            <Card
+              title="Members"
+              actions={
+                <Badge>
+                  {kindOf(group)} · {group.state}
+                </Badge>
+              }
+            >
+              <Table
+                label="Members"
+                rows={members}
+                empty="The group has no members now."
+                columns={[
+                  ["Client", (member) => visible(member.client)],
+                  ["Host", (member) => member.host],
+                  ["Partitions", (member) => member.partitions.join(", "), "prose"],
+                  ["Member id", (member) => visible(member.id), "code"],
+                ]}
+              />
+            </Card>
+            <History name={name} />
+          </>
+        )}
+      </Live>
+    </Page>
+  );
+}
+
+function History({ name }: { name: string }) {
+  const history = useOnce(["history", name], (signal) => api.GET("/api/group/history", { params: { query: { name } }, signal }));
+  const describe = (moves: Schemas["Move"][]) =>
+    moves
+      .slice(0, 3)
+      .map((move) => `${move.topic}-${move.partition}: ${asCount(move.from)} → ${asCount(move.to)}`)
+      .join(" · ") + (moves.length > 3 ? ` and ${moves.length - 3} more` : "");
+  return (
+    <Card title="History" actions={<button onClick={() => history.refetch()}>Refresh</button>}>
+      <Loaded query={history}>
+        {(changes) => (
+          <Table
+            label="History"
+            rows={changes.toReversed()}
+            empty="No offset has moved yet."
+            columns={[
+              ["Time", (change) => asTime(change.timeMs)],
+              ["Change", (change) => <Badge tone={change.kind === "Commit" ? "plain" : "warn"}>{change.kind}</Badge>],
+              ["Offsets", (change) => describe(change.moves), "prose"],
+              ["By", (change) => change.caller, "prose"],
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,50 @@
+import { useMutation } from "@tanstack/react-query";
+import { type Schemas, api, bodyOf, queries } from "../api";
+import { Field, type Fields, fieldsOf } from "../parts/inputs";
+import { Failure, Notice } from "../parts/layout";
+
+/** logctl console prints its token after the #, which no request and no log contains. */
+export async function readSession() {
+  const token = /^#([0-9a-f]{32})$/.exec(location.hash)?.[1];
+  if (token) {
+    history.replaceState(null, "", location.pathname + location.search);
+    await api.POST("/api/session", { body: { user: "", password: token } });
+  }
+  return bodyOf(api.GET("/api/session"));
+}
+
+export function Login({ kind }: { kind: Schemas["LoginKind"] }) {
+  const login = useMutation({
+    mutationFn: (field: Fields) => bodyOf(api.POST("/api/session", { body: { user: field("user"), password: field("password") } })),
+    // Nothing that an earlier user has seen may stay.
+    onSuccess: () => queries.resetQueries(),
+  });
+  return (
+    <main className="login">
+      <form
+        className="card stack"
+        onSubmit={(event) => {
+          event.preventDefault();
+          login.mutate(fieldsOf(event.currentTarget));
+        }}
+      >
+        <h1 className="brand">
+          <img src="/icon.svg" alt="" />
+          LogCluster
+        </h1>
+        <p className="muted">
+          {kind === "Token"
+            ? "The token is after the # in the address that logctl console has printed."
+            : "Log in as a user of the cluster. You get the same rights as in any client."}
+        </p>
+        {!isSecureContext && <Notice tone="warn">This connection is not encrypted, so others could read your password.</Notice>}
+        {kind === "Password" && <Field label="User" name="user" autoComplete="username" required autoFocus />}
+        <Field label={kind} name="password" type="password" autoComplete="current-password" required />
+        <Failure error={login.error} />
+        <button className="primary" disabled={login.isPending}>
+          Log in
+        </button>
+      </form>
+    </main>
+  );
+}

@@ -1,0 +1,213 @@
+import { type ReactNode } from "react";
+import { Link } from "wouter";
+import { setParameters, useParameter } from "../address";
+import { type Schemas, api, useLive } from "../api";
+import { visible } from "../bytes";
+import { asCount, asDuration, asMilliseconds, asRate, asSize } from "../format";
+import { Chart, useSamples } from "../parts/Chart";
+import { Table } from "../parts/Table";
+import { Toggles } from "../parts/inputs";
+import { Badge, Card, Live, Loaded, Notice, Page, Share, type Tone } from "../parts/layout";
+
+const areasWithPages = ["groups", "exchanges", "transactions"];
+
+export function Overview() {
+  const minutes = useParameter("minutes", "15");
+  const health = useLive(["health"], () => api.GET("/api/health"));
+  const nodes = useLive(["nodes"], () => api.GET("/api/nodes"));
+  const traffic = useLive(["traffic", minutes], () => api.GET("/api/traffic", { params: { query: { minutes: Number(minutes) } } }));
+  return (
+    <Page
+      title="Overview"
+      actions={
+        <Toggles
+          label="Period"
+          options={{ 15: "15 min", 60: "1 h", 180: "3 h" }}
+          value={minutes}
+          onChange={(value) => setParameters({ minutes: value })}
+        />
+      }
+    >
+      <Loaded query={health}>{(view) => <Summary checks={view.data!} />}</Loaded>
+      <Live query={traffic}>{(points) => (points.length > 0 ? <Traffic points={points} /> : <ObservedTraffic />)}</Live>
+      <Card title="Brokers">
+        <Live query={nodes}>{({ brokers }) => <Brokers brokers={brokers} />}</Live>
+      </Card>
+      <div className="columns">
+        {health.data && <Checks checks={health.data.data!} />}
+        {nodes.data && <Quorum voters={nodes.data.data!.voters} />}
+      </div>
+    </Page>
+  );
+}
+
+function Summary({ checks }: { checks: Schemas["CheckRow"][] }) {
+  const failed = checks.filter((check) => !check.isHealthy && !check.isDenied);
+  const findings = [
+    ...failed.map(({ area, details }) => ({ area, lines: details })),
+    ...checks.map(({ area, warnings }) => ({ area, lines: warnings })),
+  ].filter(({ lines }) => lines.length > 0);
+  const [tone, headline]: [Tone, string] =
+    failed.length > 0
+      ? ["bad", "The cluster needs attention"]
+      : checks.some((check) => check.isDenied)
+        ? ["plain", "You may see only a part of this cluster"]
+        : findings.length > 0
+          ? ["warn", "The cluster is healthy, with warnings"]
+          : ["good", "The cluster is healthy"];
+  return (
+    <Notice tone={tone}>
+      <h2>{headline}</h2>
+      {checks[0]?.isHealthy && !failed.some((check) => check.area === "controllers") && <p>{checks[0].details}.</p>}
+      {findings.length > 0 && (
+        <ul>
+          {findings.map(({ area, lines }) =>
+            lines.slice(0, 5).map((line) => (
+              <li key={line}>
+                <b className="area">{areasWithPages.includes(area) ? <Link href={`/${area}`}>{area}</Link> : area}:</b>{" "}
+                <WithCommand text={line} />
+              </li>
+            )),
+          )}
+        </ul>
+      )}
+      {failed.some((check) => check.area === "brokers") && (
+        <p>Start the missing brokers, or read in their logs why they have stopped. They then catch up by themselves.</p>
+      )}
+    </Notice>
+  );
+}
+
+function WithCommand({ text }: { text: string }) {
+  const [sentence, command] = visible(text).split(/(?<=: )(logctl .*)/);
+  return (
+    <>
+      {sentence}
+      {command && <code>{command}</code>}
+    </>
+  );
+}
+
+function Traffic({ points }: { points: Schemas["TrafficPoint"][] }) {
+  return (
+    <div className="charts">
+      <Chart title="Records a second" points={points} format={asRate} lines={{ produced: (point) => point.recordsPerSecond }} />
+      <Chart
+        title="Bytes a second"
+        points={points}
+        format={asSize}
+        lines={{ in: (point) => point.bytesInPerSecond, out: (point) => point.bytesOutPerSecond }}
+      />
+      <Chart
+        title="Produce latency"
+        points={points}
+        format={asMilliseconds}
+        lines={{ mean: (point) => point.latencyMs, max: (point) => point.latencyMsMax }}
+      />
+    </div>
+  );
+}
+
+/** Apache Kafka keeps no history, so this watches the ends of the logs. */
+function ObservedTraffic() {
+  const view = useLive(["topics"], () => api.GET("/api/topics")).data;
+  const points = useSamples(view && { atMs: view.atMs, rate: view.data?.rate });
+  return (
+    <Chart
+      title="Records a second, since you opened this page"
+      points={points}
+      format={asRate}
+      lines={{ produced: (point) => point.rate }}
+    />
+  );
+}
+
+function Brokers({ brokers }: { brokers: Schemas["BrokerRow"][] }) {
+  return (
+    <Table
+      label="Brokers"
+      rows={brokers}
+      columns={[
+        ["Broker", (broker) => <b>{broker.id}</b>],
+        [
+          "State",
+          ({ responds, isFenced }) => (
+            <Badge tone={responds && !isFenced ? "good" : "bad"}>{!responds ? "No response" : isFenced ? "Fenced" : "In service"}</Badge>
+          ),
+        ],
+        ["Address", ({ address, rack }) => (rack ? `${address} in ${rack}` : address)],
+        ["Replicas", eachDisk((disk) => asCount(disk.replicas)), "number"],
+        ["Logs", eachDisk((disk) => asSize(disk.logBytes)), "number"],
+        ["Free", eachDisk((disk) => asSize(disk.freeBytes)), "number"],
+        [
+          "Disk used",
+          eachDisk(({ hasFailed, usedPercent }) =>
+            hasFailed ? <Badge tone="bad">Failed</Badge> : usedPercent !== null && <Share percent={usedPercent} isBad={usedPercent > 85} />,
+          ),
+        ],
+      ]}
+    />
+  );
+}
+
+const eachDisk = (cell: (disk: Schemas["DiskRow"]) => ReactNode) => (broker: Schemas["BrokerRow"]) =>
+  broker.disks.map((disk) => (
+    <div key={disk.path} title={disk.path}>
+      {cell(disk)}
+    </div>
+  ));
+
+function Checks({ checks }: { checks: Schemas["CheckRow"][] }) {
+  return (
+    <Card title="Checks">
+      <Table
+        label="Checks"
+        rows={checks}
+        columns={[
+          ["Area", (check) => <span className="area">{check.area}</span>],
+          [
+            "State",
+            (check) =>
+              check.isDenied ? (
+                <Badge>Not allowed</Badge>
+              ) : !check.isHealthy ? (
+                <Badge tone="bad">Problem</Badge>
+              ) : check.warnings.length > 0 ? (
+                <Badge tone="warn">Warning</Badge>
+              ) : (
+                <Badge tone="good">OK</Badge>
+              ),
+          ],
+          [
+            "Details",
+            (check) =>
+              check.details.map((line) => (
+                <p key={line}>
+                  <WithCommand text={line} />
+                </p>
+              )),
+            "prose",
+          ],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Quorum({ voters }: { voters: Schemas["VoterRow"][] }) {
+  return (
+    <Card title="Quorum">
+      <Table
+        label="Quorum"
+        rows={voters}
+        empty="No controller leads."
+        columns={[
+          ["Controller", (voter) => <b>{voter.id}</b>],
+          ["Role", (voter) => (voter.isLeader ? <Badge tone="good">Leader</Badge> : <Badge>Follower</Badge>)],
+          ["Lag", (voter) => asCount(voter.lagRecords), "number"],
+          ["Last fetch", (voter) => asDuration(voter.silenceSeconds), "number"],
+        ]}
+      />
+    </Card>
+  );
+}

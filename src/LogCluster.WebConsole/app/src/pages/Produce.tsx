@@ -1,0 +1,36 @@
+import { useState } from "react";
+import { type Schemas, api } from "../api";
+import { base64Of, textOf } from "../bytes";
+import { Change } from "../parts/dialogs";
+import { Field, type Fields, Lines, numberOf, pairsOf } from "../parts/inputs";
+
+export function Produce({ topic, original }: { topic: string; original?: Schemas["RecordRow"] }) {
+  const [isTombstone, setTombstone] = useState(original?.value === null);
+  const send = (field: Fields) =>
+    api.POST("/api/topics/{topic}/records", {
+      params: { path: { topic } },
+      body: {
+        key: field("key") ? base64Of(field("key")) : null,
+        value: isTombstone ? null : base64Of(field("value")),
+        headers: pairsOf(field("headers")).map(([name, value]) => ({ name, value: base64Of(value) })),
+        partition: numberOf(field("partition")),
+      },
+    });
+  return (
+    <Change verb="Send" send={send} confirm={isTombstone ? topic : undefined}>
+      <Field label="Key" name="key" defaultValue={original && textOf(original.key)} />
+      <Lines label="Value" name="value" rows={6} disabled={isTombstone} defaultValue={original && textOf(original.value)} />
+      <label className="check">
+        <input type="checkbox" checked={isTombstone} onChange={(event) => setTombstone(event.target.checked)} />
+        Tombstone: in a compacted topic it deletes the earlier records
+      </label>
+      <Lines
+        label="Headers"
+        name="headers"
+        placeholder="name=value"
+        defaultValue={original?.headers.map((header) => `${header.name}=${textOf(header.value)}`).join("\n")}
+      />
+      <Field label="Partition" name="partition" type="number" min={0} placeholder="by the key" defaultValue={original?.partition} />
+    </Change>
+  );
+}

@@ -1,0 +1,157 @@
+import { useMemo, useState } from "react";
+import { Link } from "wouter";
+import { recordPath, setParameters, useParameter } from "../address";
+import { type Schemas, api, useOnce } from "../api";
+import { bytesOf, hexDump, indentedJson, isText, textOf, visible } from "../bytes";
+import { asSize, asTime } from "../format";
+import { Produce } from "./Produce";
+import { Table } from "../parts/Table";
+import { Change, Dialog, Opener } from "../parts/dialogs";
+import { Field, Toggles } from "../parts/inputs";
+import { Badge, Loaded, Notice } from "../parts/layout";
+
+type Path = { topic: string; partition: number; offset: number };
+
+export function Excerpt({ base64 }: { base64: string | null }) {
+  return base64 === null ? <i className="muted">null</i> : visible(textOf(base64));
+}
+
+export function RecordDialog({ path }: { path: Path }) {
+  const query = useOnce(["record", path], (signal) =>
+    api.GET("/api/topics/{topic}/records/{partition}/{offset}", { params: { path }, signal }),
+  );
+  const traces = useParameter("trace") !== "";
+  return (
+    <Dialog
+      isWide
+      title={`${path.topic}, partition ${path.partition}, offset ${path.offset}`}
+      onClose={() => setParameters({ record: "", trace: "" })}
+    >
+      <Loaded query={query}>
+        {(record) => (
+          <div className="stack">
+            <p className="muted">
+              {asTime(record.timestampMs)} · {asSize(record.sizeBytes)}
+            </p>
+            {!record.isWhole && <Notice tone="plain">This record is too large to show completely. logctl consume prints all of it.</Notice>}
+            {record.isTransactional && (
+              <Notice tone="warn">A transaction wrote this record, and may have been aborted. Trace it before you send it again.</Notice>
+            )}
+            <Content title="Key" base64={record.key} />
+            <Content title="Value" base64={record.value} />
+            {record.headers.length > 0 && (
+              <Table
+                label="Headers"
+                rows={record.headers}
+                columns={[
+                  ["Header", (header) => visible(header.name), "prose"],
+                  [
+                    "Value",
+                    (header) =>
+                      isText(header.value) ? (
+                        <Excerpt base64={header.value} />
+                      ) : (
+                        <pre className="hex" tabIndex={0}>
+                          {hexDump(bytesOf(header.value!))}
+                        </pre>
+                      ),
+                    "prose",
+                  ],
+                ]}
+              />
+            )}
+            {traces && <Trace path={path} />}
+            <div className="actions">
+              {!traces && <button onClick={() => setParameters({ trace: "1" })}>Trace</button>}
+              {isEditable(record) && (
+                <Opener label="Edit a copy">
+                  <Produce topic={path.topic} original={record} />
+                </Opener>
+              )}
+              <Opener label="Send again" kind="primary">
+                <Change
+                  verb="Send"
+                  send={(field) =>
+                    api.POST("/api/topics/{topic}/records/{partition}/{offset}/copies", {
+                      params: { path, query: { target: field("target") } },
+                    })
+                  }
+                >
+                  <Field
+                    label="Topic"
+                    name="target"
+                    defaultValue={path.topic}
+                    required
+                    hint="It gets the same key, value and headers, and every group that reads it gets the record."
+                  />
+                </Change>
+              </Opener>
+            </div>
+          </div>
+        )}
+      </Loaded>
+    </Dialog>
+  );
+}
+
+const isEditable = ({ isWhole, key, value, headers }: Schemas["RecordRow"]) =>
+  isWhole &&
+  isText(value) &&
+  key !== "" &&
+  headers.every((header) => header.value !== null && /^[^=\s]+$/.test(header.name)) &&
+  [key, ...headers.map((header) => header.value)].every((line) => isText(line) && !textOf(line).includes("\n"));
+
+function Content({ title, base64 }: { title: string; base64: string | null }) {
+  const json = useMemo(() => indentedJson(textOf(base64)), [base64]);
+  const [format, setFormat] = useState(() => (json ? "json" : isText(base64) ? "text" : "hex"));
+  const text = useMemo(
+    () => (format === "json" ? json! : format === "hex" ? hexDump(bytesOf(base64 ?? "")) : textOf(base64)),
+    [format, json, base64],
+  );
+  if (base64 === null)
+    return (
+      <h3>
+        {title} <Badge>null</Badge>
+      </h3>
+    );
+  return (
+    <section aria-label={title}>
+      <div className="heading">
+        <h3>{title}</h3>
+        <div className="actions">
+          <Toggles
+            label="Format"
+            options={{ ...(json && { json: "JSON" }), text: "Text", hex: "Hex" }}
+            value={format}
+            onChange={setFormat}
+          />
+          {isSecureContext && <button onClick={() => navigator.clipboard.writeText(text)}>Copy</button>}
+        </div>
+      </div>
+      <pre className={format} tabIndex={0}>
+        {visible(text)}
+      </pre>
+    </section>
+  );
+}
+
+function Trace({ path }: { path: Path }) {
+  const steps = useOnce(["trace", path], (signal) =>
+    api.GET("/api/topics/{topic}/records/{partition}/{offset}/trace", { params: { path }, signal }),
+  );
+  return (
+    <Loaded query={steps}>
+      {(rows) => (
+        <Table
+          label="Trace"
+          rows={rows}
+          columns={[
+            ["Record", (step) => <Link href={recordPath(step.topic, step)}>{`${step.topic}:${step.partition}:${step.offset}`}</Link>],
+            ["Event", (step) => <Badge>{step.event}</Badge>],
+            ["Details", (step) => visible(step.details), "prose"],
+          ]}
+        />
+      )}
+    </Loaded>
+  );
+}

@@ -1,0 +1,105 @@
+import { Link } from "wouter";
+import { setParameters, topicPath, useParameter } from "../address";
+import { type Schemas, api, useLive } from "../api";
+import { asCount, asRate, asSize } from "../format";
+import { type Column, Table } from "../parts/Table";
+import { Change, Opener } from "../parts/dialogs";
+import { Field, type Fields, Filter, Lines, numberOf, pairsOf } from "../parts/inputs";
+import { Badge, Live, Page } from "../parts/layout";
+
+const columns: Column<Schemas["TopicRow"]>[] = [
+  [
+    "Name",
+    (topic) => (
+      <>
+        <Link href={topicPath(topic.name)}>{topic.name}</Link>{" "}
+        {topic.offline > 0 ? (
+          <Badge tone="bad">{topic.offline} offline</Badge>
+        ) : (
+          topic.underReplicated > 0 && <Badge tone="warn">{topic.underReplicated} under-replicated</Badge>
+        )}
+      </>
+    ),
+    "prose",
+    "name",
+  ],
+  ["Records/s", (topic) => asRate(topic.rate), "number", "rate"],
+  ["Lag", (topic) => asCount(topic.lag), "number", "lag"],
+  ["Groups", (topic) => asCount(topic.groups), "number", "groups"],
+  ["Records", (topic) => asCount(topic.records), "number", "records"],
+  ["Size", (topic) => asSize(topic.bytes), "number", "bytes"],
+  ["Partitions", (topic) => asCount(topic.partitions), "number", "partitions"],
+];
+
+export function Topics() {
+  const query = {
+    search: useParameter("search"),
+    sort: useParameter("sort", "name"),
+    page: Number(useParameter("page")),
+    withInternal: useParameter("internal") !== "",
+  };
+  const topics = useLive(["topics", query], () => api.GET("/api/topics", { params: { query } }));
+  return (
+    <Page title="Topics" actions={<CreateTopic />}>
+      <div className="card">
+        <div className="toolbar">
+          <Filter label="Search topics" />
+          <label className="check">
+            <input
+              type="checkbox"
+              checked={query.withInternal}
+              onChange={(event) => setParameters({ internal: event.target.checked ? "1" : "" })}
+            />
+            Internal topics
+          </label>
+        </div>
+        <Live query={topics}>
+          {({ rows, count }) => (
+            <Table
+              label="Topics"
+              rows={rows}
+              columns={columns}
+              keyOf={(topic) => topic.name}
+              remote={{ ...query, count }}
+              empty={query.search ? "No topic matches." : "There are no topics that you may see. Create the first one."}
+            />
+          )}
+        </Live>
+      </div>
+    </Page>
+  );
+}
+
+function CreateTopic() {
+  const send = (field: Fields) =>
+    api.POST("/api/topics", {
+      body: {
+        name: field("name"),
+        partitions: numberOf(field("partitions")),
+        replicas: numberOf(field("replicas")),
+        config: Object.fromEntries(pairsOf(field("config"))),
+      },
+    });
+  return (
+    <Opener label="Create topic" kind="primary">
+      <Change verb="Create" send={send}>
+        <Field label="Name" name="name" required />
+        <Field
+          label="Partitions"
+          name="partitions"
+          type="number"
+          min={1}
+          placeholder="default"
+          hint="So many consumers of a group can read at the same time."
+        />
+        <Field label="Replicas" name="replicas" type="number" min={1} placeholder="default" hint="So many brokers keep a copy." />
+        <Lines
+          label="Settings"
+          name="config"
+          placeholder="retention.ms=86400000"
+          hint="One on each line. The page of the topic explains every key."
+        />
+      </Change>
+    </Opener>
+  );
+}

@@ -1,0 +1,51 @@
+import { type Schemas, api, useLive } from "../api";
+import { visible } from "../bytes";
+import { asDuration, asWords } from "../format";
+import { Table } from "../parts/Table";
+import { Change, Opener } from "../parts/dialogs";
+import { Filter, useMatcher } from "../parts/inputs";
+import { Badge, Live, Notice, Page } from "../parts/layout";
+
+export function Transactions() {
+  const matches = useMatcher();
+  const query = useLive(["transactions"], () => api.GET("/api/transactions"));
+  return (
+    <Page title="Transactions">
+      <div className="card">
+        <div className="toolbar">
+          <Filter label="Search transactions" />
+        </div>
+        <Live query={query}>
+          {(rows) => (
+            <Table
+              label="Transactions"
+              empty="No transactional producers."
+              keyOf={(row) => `${row.id} ${row.startedMs}`}
+              rows={rows.filter((row) => matches(row.id)).toSorted((a, b) => (b.openSeconds ?? -1) - (a.openSeconds ?? -1))}
+              columns={[
+                ["Transactional id", (row) => <b>{visible(row.id)}</b>, "prose"],
+                ["State", (row) => <Badge tone={row.openSeconds === null ? "plain" : "warn"}>{asWords(row.state)}</Badge>],
+                ["Open for", (row) => asDuration(row.openSeconds), "number"],
+                ["Timeout", (row) => asDuration(row.timeoutMs / 1000), "number"],
+                ["Partitions", (row) => row.partitions.join(", "), "prose"],
+                ["Abort", (row) => row.state === "Ongoing" && <Abort {...row} />, "action"],
+              ]}
+            />
+          )}
+        </Live>
+      </div>
+    </Page>
+  );
+}
+
+function Abort({ id, startedMs, partitions }: Schemas["TransactionRow"]) {
+  return (
+    <Opener label="Abort" title={`Abort ${id}`} kind="danger">
+      <Change verb="Abort" confirm={id} send={() => api.DELETE("/api/transactions", { params: { query: { id, startedMs } } })}>
+        <Notice tone="warn">
+          Its records in {partitions.join(", ")} are discarded, and its producer is fenced. Consumers that wait behind it go on.
+        </Notice>
+      </Change>
+    </Opener>
+  );
+}

@@ -1,0 +1,138 @@
+import { useMutation } from "@tanstack/react-query";
+import { XIcon } from "lucide-react";
+import { type ReactNode, useEffect, useRef, useState } from "react";
+import { navigate } from "wouter/use-browser-location";
+import { type Reply, type Schemas, bodyOf, queries } from "../api";
+import { visible } from "../bytes";
+import { Field, type Fields, fieldsOf } from "./inputs";
+import { Failure } from "./layout";
+import { createPortal } from "react-dom";
+
+const outcomes = new EventTarget();
+
+/** The browser's modal dialog, which keeps the focus, closes on Escape, and returns the focus. */
+export function Dialog({
+  title,
+  isWide,
+  onClose,
+  children,
+}: {
+  title: string;
+  isWide?: boolean;
+  onClose: () => void;
+  children: ReactNode;
+}) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  useEffect(() => dialog.current?.showModal(), []);
+  return createPortal(
+    <dialog
+      ref={dialog}
+      aria-label={title}
+      className={isWide ? "wide" : ""}
+      onClose={(event) => event.target === dialog.current && onClose()}
+    >
+      <h2>{visible(title)}</h2>
+      {children}
+      <button className="close" aria-label="Close" onClick={() => dialog.current?.close()}>
+        <XIcon size={18} />
+      </button>
+    </dialog>,
+    document.body,
+  );
+}
+
+/** A button that opens a dialog. Its content exists only while it is open, so each preview is fresh. */
+export function Opener({
+  label,
+  title = label,
+  kind,
+  children,
+}: {
+  label: string;
+  title?: string;
+  kind?: "primary" | "danger";
+  children: ReactNode;
+}) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <>
+      <button type="button" className={kind} onClick={() => setOpen(true)}>
+        {label}
+      </button>
+      {isOpen && (
+        <Dialog title={title} onClose={() => setOpen(false)}>
+          {children}
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+type ChangeProps = {
+  verb: string;
+  /** For a change that destroys something: the name that the user must type. */
+  confirm?: string;
+  isReady?: boolean;
+  send: (field: Fields) => Reply<Schemas["Outcome"]>;
+  /** The page to open afterwards. */
+  next?: string;
+  children: ReactNode;
+};
+
+/** The form in a dialog. After a success it closes the dialog, announces the outcome, and has every view read again. */
+export function Change({ verb, confirm, isReady = true, send, next, children }: ChangeProps) {
+  const [typed, setTyped] = useState("");
+  const change = useMutation({
+    mutationFn: (form: HTMLFormElement) => bodyOf(send(fieldsOf(form))),
+    onSuccess(outcome, form) {
+      form.closest("dialog")?.close();
+      outcomes.dispatchEvent(new MessageEvent("outcome", { data: outcome }));
+      if (next) navigate(next);
+      void queries.invalidateQueries();
+    },
+  });
+  return (
+    <form
+      className="stack"
+      onSubmit={(event) => {
+        event.preventDefault();
+        change.mutate(event.currentTarget);
+      }}
+    >
+      {children}
+      {confirm && <Field label={`Type ${confirm} to confirm`} value={typed} onChange={(event) => setTyped(event.target.value)} />}
+      <Failure error={change.error} />
+      <div className="actions">
+        <button type="button" onClick={(event) => event.currentTarget.closest("dialog")?.close()}>
+          Back
+        </button>
+        <button className={confirm ? "primary danger" : "primary"} disabled={!isReady || change.isPending || typed !== (confirm ?? typed)}>
+          {change.isPending ? "Working…" : verb}
+        </button>
+      </div>
+    </form>
+  );
+}
+
+/** Shows the outcome of the last change for a while. As a popover it also lies above an open dialog. */
+export function Toast() {
+  const [outcome, setOutcome] = useState<Schemas["Outcome"]>();
+  useEffect(() => {
+    const show = (event: Event) => setOutcome((event as MessageEvent).data);
+    outcomes.addEventListener("outcome", show);
+    const timer = setTimeout(setOutcome, 8000);
+    return () => {
+      outcomes.removeEventListener("outcome", show);
+      clearTimeout(timer);
+    };
+  }, [outcome]);
+  return (
+    <div role="status">
+      {outcome && (
+        <div key={outcome.text} className="toast" popover="manual" ref={(toast) => toast?.showPopover()}>
+          {outcome.text}
+        </div>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,32 @@
+using System.Globalization;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Wording;
+
+/// <summary>A position in a log as the user types it.</summary>
+public static class PositionText
+{
+    public const string Help =
+        "earliest, latest, an OFFSET, -N (the last N), a time (2026-01-31T12:00:00Z or @MS), or a duration before now (2h30m)";
+
+    /// <summary>Null for a text that <see cref="Help"/> does not describe.</summary>
+    public static OffsetPosition? TryParse(string text)
+    {
+        if (text is "earliest" or "beginning")
+            return new OffsetPosition.Earliest();
+        if (text is "latest" or "end" or "now")
+            return new OffsetPosition.Latest();
+        if (text.StartsWith('-') && long.TryParse(text.AsSpan(1), NumberStyles.None, CultureInfo.InvariantCulture, out var back))
+            return new OffsetPosition.FromEnd(back);
+        if (text.StartsWith('@') && long.TryParse(text.AsSpan(1), NumberStyles.None, CultureInfo.InvariantCulture, out var milliseconds))
+            return new OffsetPosition.Since(milliseconds);
+        if (long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var offset))
+            return new OffsetPosition.At(offset);
+        if (TimeText.TryParseTimeMs(text) is { } time)
+            return new OffsetPosition.Since(time);
+        // Some type -2h for two hours ago.
+        if (TimeText.TryParseDuration(text.TrimStart('-')) is { } ago)
+            return new OffsetPosition.Since(DateTimeOffset.UtcNow.Subtract(ago).ToUnixTimeMilliseconds());
+        return null;
+    }
+}

@@ -1,0 +1,30 @@
+namespace LogCluster.Wording;
+
+/// <summary>Makes text that a stranger chose harmless in a terminal and a shell.</summary>
+public static class SafeText
+{
+    /// <summary>
+    /// Writes control characters as <c>\x1b</c>, because a terminal would obey them. So it does with overrides of the direction.
+    /// </summary>
+    /// <param name="keepsLines">Leaves line feeds and tabs.</param>
+    public static string Escape(string text, bool keepsLines = false)
+    {
+        return text.AsSpan().ContainsAnyExceptInRange(' ', '~') ? string.Concat(text.Select(Of)) : text;
+
+        string Of(char letter) =>
+            letter switch
+            {
+                '\n' or '\t' when keepsLines => $"{letter}",
+                '\n' => @"\n",
+                '\t' => @"\t",
+                (>= '\u202a' and <= '\u202e') or (>= '\u2066' and <= '\u2069') => $@"\u{(int)letter:x4}",
+                _ => char.IsControl(letter) ? $@"\x{(int)letter:x2}" : $"{letter}",
+            };
+    }
+
+    /// <summary>A name as one word of a command that the user may paste into a shell.</summary>
+    public static string Quote(string name) =>
+        name.Length > 0 && name.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '.' or '-' or '_')
+            ? name
+            : $"'{name.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+}
