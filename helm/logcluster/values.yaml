@@ -113,6 +113,14 @@ metrics:
   # The certificates of cert-manager whose expiry raises an alert, as a regular expression for their names; empty for RELEASE and RELEASE-*. See "Alerts" below.
   certificates: ""
 
+console:
+  # Serves the web console in each broker's pod, on port 9292. It is reached through kubectl port-forward.
+  enabled: false
+  # Also exposes it as the Service NAME-console of this type: ClusterIP, NodePort or LoadBalancer. Without logins, all who reach it are admins.
+  service: ""
+  # The host names under which browsers open it, such as that of your Ingress.
+  hosts: []
+
 networkPolicy:
   # Allows connections to the nodes only from each other, and from the peers below.
   enabled: false

@@ -14,6 +14,9 @@ spec:
         - {port: {{ .port }}}
         {{- end }}
         - {port: 9464}
+        {{- if (.Values.console).service }}
+        - {port: 9292}
+        {{- end }}
       {{- with .Values.networkPolicy.from }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}

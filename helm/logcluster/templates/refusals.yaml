@@ -7,6 +7,9 @@
 {{- if has .name (list "controller" "http" "nodes" "replication") }}
 {{- fail (printf "A listener cannot have the name %s: the chart uses controller, http, nodes and replication itself." .name) }}
 {{- end }}
+{{- if and ($.Values.console).enabled (or (eq .name "console") (eq (int .port) 9292)) }}
+{{- fail (printf "Listener %s needs another name or port: the console has the name console and the port 9292." .name) }}
+{{- end }}
 {{- if has (int .port) (list 9091 9093 9464) }}
 {{- fail (printf "Listener %s cannot have the port %v: the nodes use 9091 for replication, 9093 for controllers and 9464 for HTTP." .name .port) }}
 {{- end }}

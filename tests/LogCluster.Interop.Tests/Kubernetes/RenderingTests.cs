@@ -110,6 +110,16 @@ public sealed class RenderingTests
         Assert.All(sets, set => Assert.DoesNotContain("instance: mine\n", set.Text, StringComparison.Ordinal));
     }
 
+    [HelmTheory]
+    [InlineData("console.enabled=true", "127.0.0.1", 0)]
+    [InlineData("console.enabled=true,console.service=NodePort", "0.0.0.0", 1)]
+    public async Task The_console_leaves_loopback_only_for_a_Service(string values, string host, int services)
+    {
+        var objects = await RenderAsync(values);
+        Assert.Contains(objects, one => one.Text.Contains($"logcluster.console.listener={host}:9292", StringComparison.Ordinal));
+        Assert.Equal(services, objects.Count(one => one.Name == "mine-console"));
+    }
+
     private static async Task<List<(string Kind, string Name, string Text)>> RenderAsync(string values, string? chart = null)
     {
         var manifest = await Helm.Run("template", "mine", chart ?? Helm.Chart, "--namespace", "shop", "--set", values).OutputAsync();
