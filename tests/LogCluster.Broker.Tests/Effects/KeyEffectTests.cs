@@ -168,6 +168,7 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Failures/StalledDiskTests.cs", ["log.dir.failure.timeout.ms"]),
         ("LogCluster.Broker.Tests/Metrics/ClusterMetricsTests.cs", ["logcluster.metrics.groups.max"]),
         ("LogCluster.Interop.Tests/Nodes/ConfigurationTests.cs", ["logcluster.log.format"]),
+        ("console/cluster.ts", ["logcluster.console.listener", "logcluster.console.hosts"]),
         ("LogCluster.Interop.Tests/Nodes/HttpTests.cs", ["logcluster.http.listener", "logcluster.metrics.topics.max"]),
         ("LogCluster.Server.Tests/Metrics/OtlpTests.cs", ["logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]),
         (
