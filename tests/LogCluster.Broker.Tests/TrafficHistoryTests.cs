@@ -40,12 +40,13 @@ public sealed class TrafficHistoryTests
         for (var atMs = 0L; atMs <= EndMs; atMs += 15_000)
             history.Add(new("g", atMs, [], [new(PartitionLag.Of(new("t", 0), 0, 0, atMs), 0, atMs)]));
 
-        var lags = history.Of("g");
+        var lags = history.Of("g", _ => true);
         Assert.InRange(lags.Count, 90, 100);
         Assert.Equal(EndMs, lags[^1].Records);
         Assert.InRange(EndMs - lags[0].AtMs, 170 * 60_000, 180 * 60_000);
         Assert.All(lags.Zip(lags.Skip(1)), pair => Assert.InRange(pair.Second.AtMs - pair.First.AtMs, 1, 5 * 60_000));
+        Assert.Empty(history.Of("g", topic => topic is not "t"));
         history.KeepOnly([]);
-        Assert.Empty(history.Of("g"));
+        Assert.Empty(history.Of("g", _ => true));
     }
 }

@@ -68,6 +68,14 @@ test("a search finds each match once in more than its buffers hold", async ({ re
     found.push(...step.records.map((record) => atob(record.value).trim()));
   }
   expect(found.toSorted()).toEqual(lines.filter((line) => line.endsWith("needle")).toSorted());
+
+  await cluster.logctl("topics create wide --partitions 24");
+  const producer = cluster.kafka.producer(producerOptions);
+  await producer.connect();
+  await producer.send({ topic: "wide", messages: Array.from({ length: 240 }, (_, index) => ({ partition: index % 24, value: "x" })) });
+  await producer.disconnect();
+  const newest = await (await request.post("/api/topics/wide/search", { headers: asScript, data: {} })).json();
+  expect(newest.data.records, "four of each partition").toHaveLength(96);
 });
 
 test("without logins it listens on loopback only, and after the node is ready", async ({ request }) => {

@@ -201,18 +201,19 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         if (IsFull)
             return false;
         using var reader = new RecordReader(batch);
-        while (reader.MoveNext())
+        for (var charged = 0L; reader.MoveNext(); charged = reader.ProducedBytes)
         {
+            // Skipped records are decompressed, too.
+            _workBytes += reader.ProducedBytes - charged + ReadThrottle.RecordOverheadBytes;
             if (IsFull)
                 return false;
-            _workBytes += ReadThrottle.RecordOverheadBytes;
             if (reader.Current.Offset < Positions[id] || reader.Current.Offset >= end)
                 continue;
             var record = ConsumedRecord.From(id, batch.Header, reader.Current);
             records.Add(record);
-            var bytes = record.SizeBytes + (record.Headers.Count * (long)ReadThrottle.RecordOverheadBytes);
-            _workBytes += bytes;
-            _keptBytes += bytes + ReadThrottle.RecordOverheadBytes;
+            var headerBytes = record.Headers.Count * (long)ReadThrottle.RecordOverheadBytes;
+            _workBytes += headerBytes;
+            _keptBytes += record.SizeBytes + headerBytes + ReadThrottle.RecordOverheadBytes;
         }
 
         if (reader.Fault != RecordFault.None)

@@ -1,15 +1,17 @@
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 
 namespace LogCluster.Admin.Search;
 
 /// <summary>
-/// One step through a topic. It ends after some matches or a moment, so a caller shows progress and holds nothing between steps.
+/// One step through a topic. It ends after some matches in each partition or a moment, so a caller shows progress and holds nothing between
+/// steps.
 /// </summary>
 /// <param name="Next">Where the next step begins.</param>
 /// <param name="LeftCount">The offsets after that.</param>
 public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<TopicPartition, long> Next, long ReadCount, long LeftCount)
 {
-    private const int RecordsMax = 48;
+    private const int UsualRecords = 48;
 
     /// <summary>The last offsets of a partition may be markers of transactions.</summary>
     private const int ShareMin = 4;
@@ -17,7 +19,7 @@ public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<T
     private static readonly TimeSpan DurationMax = TimeSpan.FromSeconds(1);
 
     /// <summary>The share of each of so many partitions in a page.</summary>
-    public static int ShareOf(int partitionCount) => Math.Max(ShareMin, RecordsMax / Math.Max(1, partitionCount));
+    public static int ShareOf(int partitionCount) => Math.Max(ShareMin, UsualRecords / Math.Max(1, partitionCount));
 
     /// <summary>Also reads open and aborted transactions. An offset outside its log stands for the nearer end.</summary>
     /// <param name="staysAtEnd">Skips records that do not fit, to follow a fast topic.</param>
@@ -34,6 +36,7 @@ public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<T
         var share = ShareOf(from.Count(start => start.Value < ends[start.Key]));
         foreach (var (id, offset) in from)
             fetcher.Positions[id] = Math.Max(Math.Clamp(offset, staysAtEnd ? ends[id] - share : 0, ends[id]), fetcher.Positions[id]);
+        var counts = from.Keys.ToDictionary(id => id, _ => 0);
         var (records, readCount, bytes, startedAt) = (new List<ConsumedRecord>(), 0L, 0L, admin.Cluster.Time.GetTimestamp());
         await foreach (var record in fetcher.ReadAsync(cancellation).Where(record => record.Offset < fetcher.Ends[record.Partition]))
         {
@@ -41,12 +44,13 @@ public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<T
             if (filter.Matches(record))
             {
                 records.Add(record);
-                bytes += record.SizeBytes;
-                if (records.Count(other => other.Partition == record.Partition) == share)
+                bytes += record.SizeBytes + ReadThrottle.RecordOverheadBytes;
+                counts[record.Partition]++;
+                if (counts[record.Partition] == share)
                     fetcher.Ends[record.Partition] = record.Offset + 1;
             }
 
-            if (records.Count == RecordsMax || bytes > BytesMax || admin.Cluster.Time.GetElapsedTime(startedAt) > DurationMax)
+            if (bytes > BytesMax || admin.Cluster.Time.GetElapsedTime(startedAt) > DurationMax)
                 break;
         }
 

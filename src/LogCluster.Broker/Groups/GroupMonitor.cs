@@ -40,8 +40,8 @@ internal sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int v
         if (await groups.ChangesOfAsync(groupId) is not { } changes)
             return null;
         var notes = MemoryOf(groupId).ToNotes();
-        var hiddenCount = notes.Tracks.RemoveAll(track => !isVisible(track.Topic));
-        notes.Lags = hiddenCount == 0 ? _lags.Of(groupId) : [];
+        notes.Tracks.RemoveAll(track => !isVisible(track.Topic));
+        notes.Lags = _lags.Of(groupId, isVisible);
         (notes.NowMs, notes.IsHeld, notes.IsPaused, notes.ExpectedDelayMs) = (
             NowMs,
             summary is { IsHeld: true },

@@ -13,7 +13,7 @@ internal sealed class LagHistory
     private const int SamplesMax = 100;
     private const long KeptMs = 3 * 3_600_000;
 
-    private readonly Dictionary<string, List<GroupNotes.Lag>> _byGroup = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (HashSet<string> Topics, List<GroupNotes.Lag> Samples)> _byGroup = new(StringComparer.Ordinal);
 
     public void Add(GroupSample sample)
     {
@@ -22,12 +22,12 @@ internal sealed class LagHistory
             return;
         lock (_byGroup)
         {
-            if (!_byGroup.TryGetValue(sample.Group, out var samples))
-            {
-                if (_byGroup.Count == GroupsMax)
-                    return;
-                _byGroup[sample.Group] = samples = [];
-            }
+            if (!_byGroup.TryGetValue(sample.Group, out var known) && _byGroup.Count == GroupsMax)
+                return;
+            var topics = lags.Select(lag => lag.Partition.Topic).ToHashSet(StringComparer.Ordinal);
+            // The history starts again when a topic leaves, because the old totals contain it.
+            var samples = known.Topics?.IsSubsetOf(topics) == true ? known.Samples : [];
+            _byGroup[sample.Group] = (topics, samples);
 
             samples.RemoveAll(old => old.AtMs < sample.AtMs - KeptMs || old.AtMs >= sample.AtMs);
             samples.Add(
@@ -44,10 +44,11 @@ internal sealed class LagHistory
         }
     }
 
-    public List<GroupNotes.Lag> Of(string group)
+    /// <summary>Empty unless the caller may see every topic in the totals.</summary>
+    public List<GroupNotes.Lag> Of(string group, Func<string, bool> isVisible)
     {
         lock (_byGroup)
-            return [.. _byGroup.GetValueOrDefault(group, [])];
+            return _byGroup.TryGetValue(group, out var known) && known.Topics.All(isVisible) ? [.. known.Samples] : [];
     }
 
     public void KeepOnly(IEnumerable<string> groups)

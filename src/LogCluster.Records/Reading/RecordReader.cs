@@ -67,6 +67,9 @@ public ref struct RecordReader
     }
 
     public void Dispose() => _window.Dispose();
+
+    /// <summary>The bytes that it has decompressed so far; all of a batch without compression.</summary>
+    public readonly long ProducedBytes => _window.ProducedBytes;
 }
 
 /// <summary>Reads the length before each record.</summary>
