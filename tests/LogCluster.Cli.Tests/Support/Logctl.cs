@@ -65,7 +65,9 @@ internal sealed class Logctl
         );
 
     public static bool RunsUntilInterrupted(string line) =>
-        line.Contains("--follow", StringComparison.Ordinal) || line.Contains("--watch", StringComparison.Ordinal);
+        line.EndsWith("logctl console", StringComparison.Ordinal)
+        || line.Contains("--follow", StringComparison.Ordinal)
+        || line.Contains("--watch", StringComparison.Ordinal);
 
     private static async Task<CommandResult> RunAsync(string typed, Process started, byte[]? input)
     {
