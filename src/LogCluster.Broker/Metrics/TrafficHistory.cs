@@ -63,7 +63,7 @@ internal sealed class TrafficHistory(TimeProvider time)
         var startMs = StartOf(time);
         if (startMs == _current.StartMs)
             return _current;
-        if (_periods.Count > PeriodsMax)
+        while (_periods.Count > PeriodsMax || (_periods.Count > 0 && _periods.Peek().StartMs < startMs - (PeriodMs * PeriodsMax)))
             _periods.Dequeue();
         _current = new() { StartMs = startMs };
         _periods.Enqueue(_current);
