@@ -15,7 +15,7 @@ internal static class ConsoleApi
         api.MapGet("/session", async (HttpRequest request) =>
                 new LoginState(sessions.Login.Kind, (await sessions.FindAsync(request.HttpContext))?.User)
             )
-            .WithSummary("Who is logged in?");
+            .WithSummary("Returns the user of this session.");
         api.MapPost("/session", (HttpRequest request, Credentials body) =>
                 sessions.LogInAsync(request.HttpContext, body.User, body.Password)
             )
