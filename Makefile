@@ -85,7 +85,7 @@ cluster: server ## runs a cluster of N=3 nodes on this machine, with ports from 
 	@exec $(SERVER) dev --nodes $(N) --port $(PORT) --dir $(DIR) $(ARGS)
 
 quickstart: setup-run ## starts a node for this machine only, on PORT=9092 with data in ./data, and shows how to send a first record
-	@[ -x $(SERVER) ] || echo "Building the node. The first build takes about two minutes."
+	@[ -x $(SERVER) ] || echo "Building the node. The first build takes about four minutes."
 	@$(MAKE) --no-print-directory server
 	@exec $(SERVER) dev --port $(PORT) $(ARGS)
 
