@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
-using LogCluster.Broker.Quorum;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Quorum;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Replication.Snapshots;
 using LogCluster.Replication.Voters;

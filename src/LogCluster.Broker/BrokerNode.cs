@@ -1,20 +1,22 @@
 using System.Diagnostics.Metrics;
-using LogCluster.Broker.Authentication;
-using LogCluster.Broker.Authorization;
-using LogCluster.Broker.Controllers;
-using LogCluster.Broker.Fetching;
-using LogCluster.Broker.Groups;
-using LogCluster.Broker.Handlers;
-using LogCluster.Broker.Logging;
 using LogCluster.Broker.Metrics;
-using LogCluster.Broker.Partitions;
-using LogCluster.Broker.Requests;
-using LogCluster.Broker.Runtime;
-using LogCluster.Broker.Settings;
+using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.KafkaApi;
+using LogCluster.KafkaApi.Fetching;
+using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
+using LogCluster.Node.Authentication;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Groups;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Rules;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
@@ -260,7 +262,7 @@ public sealed class BrokerNode(
 
         if (settings.IsBroker)
         {
-            _service = new BrokerService(runtime, identity, environment, replicas, quorum);
+            _service = new BrokerService(runtime, identity, environment, replicas, quorum, _metrics);
             await _service.StartAsync(settings, Limits, stop);
         }
 
@@ -354,7 +356,7 @@ public sealed class BrokerNode(
             ProducerIds = replicas.Transactions.ProducerIds,
             Advertised = new AdvertisedListeners(settings),
             SelectsReplicasByRack = RackAwareReplicas.IsConfigured(config),
-            Metrics = _metrics,
+            Metrics = _metrics?.Records,
         };
     }
 

@@ -1,15 +1,16 @@
-using LogCluster.Broker.Controllers;
-using LogCluster.Broker.Coordination;
-using LogCluster.Broker.Groups;
-using LogCluster.Broker.Handlers;
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Quotas;
-using LogCluster.Broker.Requests;
-using LogCluster.Broker.Runtime;
-using LogCluster.Broker.Settings;
+using LogCluster.Broker.Metrics;
 using LogCluster.Core;
+using LogCluster.KafkaApi;
+using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Groups;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Quotas;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Broker;
 
@@ -30,15 +31,18 @@ internal sealed class BrokerService : IDisposable
     private readonly ConnectionServer _server;
     private readonly LeaderRouter _lagRouter;
     private readonly GroupSampler _sampler;
+    private readonly BrokerMetrics? _metrics;
 
     public BrokerService(
         NodeRuntime runtime,
         BrokerIdentity identity,
         BrokerEnvironment environment,
         NodeReplicas replicas,
-        MetadataQuorum quorum
+        MetadataQuorum quorum,
+        BrokerMetrics? metrics
     )
     {
+        _metrics = metrics;
         (_runtime, _environment, _replicas, _quorum) = (runtime, environment, replicas, quorum);
         var client = quorum.OpenClient("lifecycle", identity.HeartbeatInterval, identity.HeartbeatInterval, waitsUntilApplied: true);
         _lifecycle = new BrokerLifecycle(
@@ -51,10 +55,10 @@ internal sealed class BrokerService : IDisposable
             runtime.Time,
             runtime.Logging.Of(LogArea.Node)
         );
-        var table = new ApiTable(HandlerSet.ForBroker(environment, runtime.Random), environment.Authorizer, environment.Metrics?.Requests)
+        var table = new ApiTable(HandlerSet.ForBroker(environment, runtime.Random), environment.Authorizer, metrics?.Requests)
         {
             Gate = _lifecycle.Gate,
-            Quotas = new ClientQuotas(environment.Metadata, environment.Live, runtime.Time, environment.Metrics?.Quotas),
+            Quotas = new ClientQuotas(environment.Metadata, environment.Live, runtime.Time, metrics?.Quotas),
         };
         _server = runtime.Serve(table, runtime.Budgets.ClientLimits(environment.Config) with { Rates = table.Quotas });
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
@@ -99,10 +103,10 @@ internal sealed class BrokerService : IDisposable
         SetConnectionsMax(_replicas.Live.Current, limits);
         // A heartbeat says which log directories are cordoned.
         _replicas.Live.Changed += _ => _lifecycle.SendSoon();
-        _environment.Metrics?.ObserveThrottling(() => _environment.Quotas.Leader.IsExceeded, () => _environment.Quotas.Follower.IsExceeded);
-        _environment.Metrics?.Observe(Groups, config.Int("logcluster.metrics.groups.max"));
-        _environment.Metrics?.Observe(_replicas.Transactions.Coordinator);
-        _environment.Metrics?.Observe(_replicas.Partitions, _server, _runtime.Budgets.All);
+        _metrics?.ObserveThrottling(() => _environment.Quotas.Leader.IsExceeded, () => _environment.Quotas.Follower.IsExceeded);
+        _metrics?.Observe(Groups, config.Int("logcluster.metrics.groups.max"));
+        _metrics?.Observe(_replicas.Transactions.Coordinator);
+        _metrics?.Observe(_replicas.Partitions, _server, _runtime.Budgets.All);
         // Before the listeners open: the first fetch of a follower may change an ISR.
         var timeout = config.Milliseconds("controller.socket.timeout.ms");
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));

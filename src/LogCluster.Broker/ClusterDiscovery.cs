@@ -1,10 +1,10 @@
-using LogCluster.Broker.Authorization;
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Requests;
-using LogCluster.Broker.Runtime;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
+using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using Microsoft.Extensions.Logging;
 

@@ -1,9 +1,9 @@
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Quorum;
-using LogCluster.Broker.Runtime;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Quorum;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Snapshots;
 using LogCluster.Replication.Voters;

@@ -1,10 +1,10 @@
 using System.Globalization;
-using LogCluster.Broker.Authentication;
-using LogCluster.Broker.Quorum;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authentication;
+using LogCluster.Node.Quorum;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Snapshots;

@@ -1,14 +1,15 @@
-using LogCluster.Broker.Controllers;
-using LogCluster.Broker.Logging;
 using LogCluster.Broker.Metrics;
-using LogCluster.Broker.Partitions;
 using LogCluster.Broker.Parts;
-using LogCluster.Broker.Replication;
-using LogCluster.Broker.Runtime;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
+using LogCluster.Messaging.Routing;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker;
@@ -38,7 +39,12 @@ internal sealed partial class NodeReplicas : IDisposable
         Live.Changed += storage.Cordon;
         Replication = new NodeReplication(self, config, runtime, storage.Directories);
         Live.Changed += Replication.Reconfigure;
-        Partitions = new PartitionTable(Live, storage.Directories, probe.Replication(Replication.ContextFor(changed.Note)))
+        Partitions = new PartitionTable(
+            Live,
+            storage.Directories,
+            probe.Replication(Replication.ContextFor(changed.Note)),
+            InstructionReader.For
+        )
         {
             RoleChanged = Replication.OnRoleChanged,
             IsrChanged = Replication.OnIsrChanged,

@@ -1,10 +1,10 @@
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Partitions;
-using LogCluster.Broker.Runtime;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
 using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;

@@ -1,8 +1,8 @@
-using LogCluster.Broker.Quorum;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Quorum;
+using LogCluster.Node.Settings;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Snapshots;
 using LogCluster.Replication.Voters;

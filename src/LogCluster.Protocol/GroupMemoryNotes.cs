@@ -1,5 +1,5 @@
 using LogCluster.Core;
-using LogCluster.Core.Diagnosis;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Protocol;
 

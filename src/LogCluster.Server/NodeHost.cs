@@ -1,7 +1,7 @@
 using LogCluster.Broker;
-using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
+using LogCluster.Node.Settings;
 using LogCluster.Server.Containers;
 using LogCluster.Server.Http;
 using LogCluster.Server.Logging;

@@ -1,4 +1,4 @@
-using LogCluster.Broker.Settings;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Server;
 

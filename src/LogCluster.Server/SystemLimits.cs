@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using LogCluster.Broker.Runtime;
+using LogCluster.Node.Runtime;
 
 namespace LogCluster.Server;
 

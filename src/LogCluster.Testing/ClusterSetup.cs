@@ -1,6 +1,6 @@
-using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
+using LogCluster.Rules;
 using LogCluster.Security.Sasl;
 using LogCluster.Security.Tls;
 using LogCluster.Testing.Machines;

@@ -1,7 +1,7 @@
 using System.Text;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Search;
-using LogCluster.Core.Diagnosis;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Wording;
 

@@ -1,6 +1,6 @@
-using LogCluster.Broker.Groups;
-using LogCluster.Broker.Metrics;
-using LogCluster.Core;
+using LogCluster.Node.Groups;
+using LogCluster.Node.Traffic;
+using LogCluster.Rules;
 using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Broker.Tests;

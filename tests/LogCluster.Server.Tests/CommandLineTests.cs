@@ -1,7 +1,7 @@
 using LogCluster.Broker;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Settings;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Server.Tests;

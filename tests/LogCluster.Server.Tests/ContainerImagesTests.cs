@@ -1,6 +1,6 @@
 using LogCluster.Broker;
-using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Settings;
 using LogCluster.Server.Configuration;
 
 namespace LogCluster.Server.Tests;

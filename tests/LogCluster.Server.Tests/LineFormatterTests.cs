@@ -1,6 +1,6 @@
 using System.Text.Json;
-using LogCluster.Broker.Logging;
 using LogCluster.Core;
+using LogCluster.Node.Logging;
 using LogCluster.Server.Logging;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;

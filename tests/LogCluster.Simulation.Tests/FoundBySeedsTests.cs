@@ -1,6 +1,6 @@
-using LogCluster.Broker.Controllers;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Records;
 using LogCluster.Simulation.Disk;

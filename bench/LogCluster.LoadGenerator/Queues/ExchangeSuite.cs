@@ -126,7 +126,7 @@ internal static class ExchangeSuite
 
     private static void Fill(MeasuredCluster cluster, string exchange, int count, int recordBytes, Func<long> dueMs) =>
         StockClient.Produce(cluster.Bootstrap, exchange, Payload.Of(recordBytes), count, "none", headers: () =>
-            [new Header(Core.QueueHeaders.DeliverAt, Encoding.ASCII.GetBytes($"{dueMs()}"))]
+            [new Header(Rules.QueueHeaders.DeliverAt, Encoding.ASCII.GetBytes($"{dueMs()}"))]
         );
 
     /// <summary>Sends one message without a delay. When it arrives, the exchange has read all before it.</summary>

@@ -1,8 +1,8 @@
 using System.Text;
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
-using LogCluster.Core;
 using LogCluster.Interop.Drivers;
+using LogCluster.Rules;
 
 namespace LogCluster.Chaos.Clients;
 

@@ -3,8 +3,8 @@ using LogCluster.Admin.Groups;
 using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
 using LogCluster.Admin.Transactions;
-using LogCluster.Core.Diagnosis;
 using LogCluster.Protocol;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Diagnosis;
 

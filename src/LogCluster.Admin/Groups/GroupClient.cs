@@ -1,6 +1,6 @@
 using LogCluster.Admin.Connections;
-using LogCluster.Core.Diagnosis;
 using LogCluster.Protocol;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Groups;
 

@@ -1,7 +1,7 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
-using LogCluster.Core.Diagnosis;
 using LogCluster.Protocol;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Groups;
 

@@ -1,6 +1,6 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
-using LogCluster.Core.Diagnosis;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Health;
 

@@ -1,7 +1,7 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Exchanges;
-using LogCluster.Core.Diagnosis;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Health;
 

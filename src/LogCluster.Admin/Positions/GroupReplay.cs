@@ -1,7 +1,7 @@
 using LogCluster.Admin.Logs;
-using LogCluster.Core.Diagnosis;
 using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Positions;
 

@@ -4,8 +4,8 @@ using LogCluster.Admin.Exchanges;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
-using LogCluster.Core.Diagnosis;
 using LogCluster.Protocol;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Search;
 

@@ -1,15 +1,17 @@
-using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
-using LogCluster.Broker.Exchanges;
-using LogCluster.Broker.Groups;
-using LogCluster.Broker.Partitions;
-using LogCluster.Broker.Queues;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
-using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.Core.Diagnosis;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Messaging.Exchanges;
+using LogCluster.Messaging.Queues;
 using LogCluster.Networking;
+using LogCluster.Node.Groups;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Quotas;
+using LogCluster.Node.Traffic;
+using LogCluster.Rules;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Broker.Metrics;
 
@@ -298,29 +300,4 @@ internal sealed class GroupMetrics
         let value = measure(sample)
         where value is not null
         select new Measurement<long>(value.Value, new KeyValuePair<string, object?>("group", sample.Group));
-}
-
-/// <summary>
-/// Limits the number of series by topic to <c>logcluster.metrics.topics.max</c>. The first topics get their own labels, all others share
-/// one. A label stays for the life of the node, as its counters do. Thread-safe.
-/// </summary>
-internal sealed class TopicLabels(int topicsMax)
-{
-    /// <summary>No topic has this name: Kafka allows letters, digits, '.', '_' and '-'.</summary>
-    public const string Others = "(others)";
-
-    private readonly ConcurrentDictionary<string, string> _known = new(StringComparer.Ordinal);
-    private int _count;
-
-    public string Of(string topic)
-    {
-        if (_known.TryGetValue(topic, out var label))
-            return label;
-        if (Volatile.Read(ref _count) >= topicsMax)
-            return Others;
-        var count = Interlocked.Increment(ref _count);
-        if (count > topicsMax)
-            return Others;
-        return _known.GetOrAdd(topic, topic);
-    }
 }

@@ -1,8 +1,8 @@
 using System.Diagnostics.Metrics;
-using LogCluster.Broker.Controllers;
-using LogCluster.Broker.Partitions;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Partitions;
 using LogCluster.Replication.Quorum;
 using LogCluster.Storage.Directories;
 

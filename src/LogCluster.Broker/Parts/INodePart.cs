@@ -1,12 +1,12 @@
-using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Metrics;
-using LogCluster.Broker.Partitions;
-using LogCluster.Broker.Replication;
-using LogCluster.Broker.Runtime;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Broker.Parts;
 

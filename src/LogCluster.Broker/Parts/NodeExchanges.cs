@@ -1,7 +1,8 @@
-using LogCluster.Broker.Coordination;
-using LogCluster.Broker.Exchanges;
 using LogCluster.Core;
+using LogCluster.Messaging.Exchanges;
+using LogCluster.Messaging.Shipping;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Coordination;
 
 namespace LogCluster.Broker.Parts;
 

@@ -1,12 +1,12 @@
-using LogCluster.Broker.Coordination;
-using LogCluster.Broker.Groups;
-using LogCluster.Broker.Logging;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Groups;
+using LogCluster.Node.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Parts;

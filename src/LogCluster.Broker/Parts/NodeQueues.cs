@@ -1,13 +1,14 @@
-using LogCluster.Broker.Coordination;
-using LogCluster.Broker.Groups;
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Queues;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
+using LogCluster.Messaging.Queues;
+using LogCluster.Messaging.Shipping;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Groups;
+using LogCluster.Node.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Parts;

@@ -1,12 +1,12 @@
-using LogCluster.Broker.Controllers;
-using LogCluster.Broker.Coordination;
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Transactions;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Transactions;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Parts;

@@ -1,7 +1,7 @@
-using LogCluster.Broker.Controllers;
-using LogCluster.Broker.Partitions;
-using LogCluster.Broker.Runtime;
-using LogCluster.Broker.Settings;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Broker.Parts;
 

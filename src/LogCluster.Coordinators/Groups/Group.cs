@@ -1,7 +1,7 @@
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
-using LogCluster.Core.Diagnosis;
 using LogCluster.Metadata.Images;
+using LogCluster.Rules.Diagnosis;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups;

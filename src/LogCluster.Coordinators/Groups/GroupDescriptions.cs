@@ -1,7 +1,7 @@
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Core;
-using LogCluster.Core.Diagnosis;
 using LogCluster.Protocol;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Coordinators.Groups;
 

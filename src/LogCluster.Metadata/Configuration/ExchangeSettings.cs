@@ -1,4 +1,4 @@
-using LogCluster.Core;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Configuration;
 

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 

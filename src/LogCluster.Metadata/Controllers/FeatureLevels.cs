@@ -1,7 +1,7 @@
-using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Images;
 

@@ -1,7 +1,7 @@
 using System.Collections;
-using LogCluster.Broker.Logging;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Server.Configuration;

@@ -1,9 +1,9 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
-using LogCluster.Broker.Logging;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Server.Containers;

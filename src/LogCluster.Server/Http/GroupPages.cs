@@ -1,10 +1,11 @@
 using System.Text;
 using System.Text.Json;
 using LogCluster.Broker;
-using LogCluster.Broker.Authorization;
-using LogCluster.Broker.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Groups;
+using LogCluster.Rules;
 
 namespace LogCluster.Server.Http;
 

@@ -1,9 +1,9 @@
 using System.Buffers.Text;
 using System.Net;
 using System.Text;
-using LogCluster.Broker.Authentication;
 using LogCluster.Core.Security;
 using LogCluster.Networking;
+using LogCluster.Node.Authentication;
 using Microsoft.AspNetCore.Http;
 
 namespace LogCluster.Server.Http;

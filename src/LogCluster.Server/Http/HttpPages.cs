@@ -3,9 +3,10 @@ using System.Net;
 using System.Text;
 using System.Text.Json;
 using LogCluster.Broker;
-using LogCluster.Broker.Authorization;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Node.Authorization;
+using LogCluster.Rules;
 using LogCluster.Server.Logging;
 using LogCluster.Server.Metrics;
 

@@ -1,8 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
-using LogCluster.Broker.Authentication;
-using LogCluster.Broker.Settings;
 using LogCluster.Networking;
+using LogCluster.Node.Authentication;
+using LogCluster.Node.Settings;
 using LogCluster.WebConsole;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Http;

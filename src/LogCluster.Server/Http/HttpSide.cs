@@ -1,7 +1,7 @@
 using LogCluster.Broker;
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Settings;
 using LogCluster.Server.Logging;
 using LogCluster.Server.Metrics;
 

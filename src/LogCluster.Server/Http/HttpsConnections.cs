@@ -1,9 +1,9 @@
 using System.IO.Pipelines;
 using System.Net;
 using System.Net.Security;
-using LogCluster.Broker.Authentication;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
+using LogCluster.Node.Authentication;
 using LogCluster.Security.Tls;
 using Microsoft.AspNetCore.Connections;
 

@@ -1,9 +1,9 @@
 using LogCluster.Broker;
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Settings;
 using LogCluster.WebConsole;
 using LogCluster.WebConsole.Sessions;
 using Microsoft.Extensions.Logging;

@@ -1,12 +1,12 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Broker;
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Settings;
 using LogCluster.Security.Sasl;
 using LogCluster.WebConsole.Sessions;
 using Microsoft.Extensions.Logging;

@@ -1,6 +1,6 @@
 using System.Text;
-using LogCluster.Broker.Authorization;
 using LogCluster.Core.Security;
+using LogCluster.Node.Authorization;
 
 namespace LogCluster.Server.Http;
 

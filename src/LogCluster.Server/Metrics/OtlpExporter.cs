@@ -1,8 +1,8 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Broker.Metrics;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Settings;
 using Microsoft.Extensions.Logging;
 using OpenTelemetry;
 using OpenTelemetry.Exporter;

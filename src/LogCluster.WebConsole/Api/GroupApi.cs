@@ -3,7 +3,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Positions;
-using LogCluster.Core.Diagnosis;
+using LogCluster.Rules.Diagnosis;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;

@@ -1,8 +1,8 @@
-using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 using static LogCluster.Broker.Tests.Support.Requests;

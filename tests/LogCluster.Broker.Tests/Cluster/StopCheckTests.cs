@@ -1,5 +1,5 @@
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Core;
+using LogCluster.Rules;
 
 namespace LogCluster.Broker.Tests.Cluster;
 

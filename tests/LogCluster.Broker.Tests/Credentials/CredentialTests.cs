@@ -1,9 +1,9 @@
 using System.Text;
-using LogCluster.Broker.Controllers;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 

@@ -1,7 +1,7 @@
-using LogCluster.Broker.Authentication;
-using LogCluster.Broker.Settings;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Authentication;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Broker.Tests.Credentials;
 

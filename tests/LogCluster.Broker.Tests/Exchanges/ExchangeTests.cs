@@ -3,6 +3,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
+using LogCluster.Rules;
 using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Broker.Tests.Exchanges;

@@ -1,6 +1,6 @@
 using LogCluster.Broker.Metrics;
-using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Node.Runtime;
 using LogCluster.Simulation;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -1,9 +1,9 @@
-using LogCluster.Broker.Partitions;
-using LogCluster.Broker.Replication;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation.Disk;
@@ -30,7 +30,8 @@ public sealed class PartitionTableTests : IDisposable
         _table = new PartitionTable(
             new LiveConfig(Self, NodeConfig.Of([])),
             _directories,
-            new ReplicationContext(Self, TimeProvider.System, new ImageBrokers(Self)) { Changed = _ => _creating() }
+            new ReplicationContext(Self, TimeProvider.System, new ImageBrokers(Self)) { Changed = _ => _creating() },
+            ruleOf: (_, _) => null
         )
         {
             Failed = (partition, reason) => _failures.Add($"{partition}: {reason.Message}"),

@@ -1,9 +1,9 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
-using LogCluster.Broker.Runtime;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using static LogCluster.Broker.Tests.Support.Requests;
 

@@ -1,6 +1,6 @@
-using LogCluster.Broker.Quorum;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Node.Quorum;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Storage.Directories;

@@ -1,7 +1,7 @@
-using LogCluster.Broker.Quorum;
 using LogCluster.Golden;
 using LogCluster.Golden.DataDirectories;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Quorum;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Disk;

@@ -1,7 +1,7 @@
-using LogCluster.Broker.Quorum;
-using LogCluster.Broker.Settings;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Quorum;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Replication.Snapshots;
 using LogCluster.Simulation.Disk;

@@ -1,6 +1,6 @@
-using LogCluster.Broker.Settings;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Clusters;
 

@@ -1,8 +1,8 @@
-using LogCluster.Broker.Quorum;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Quorum;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Records;
 using LogCluster.Simulation;

@@ -1,8 +1,8 @@
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Settings;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Settings;
 using LogCluster.Simulation;
 using Microsoft.Extensions.Logging;
 

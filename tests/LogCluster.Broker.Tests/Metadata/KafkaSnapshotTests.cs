@@ -1,7 +1,7 @@
-using LogCluster.Broker.Quorum;
 using LogCluster.Golden;
 using LogCluster.Golden.DataDirectories;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Quorum;
 using LogCluster.Records;
 using LogCluster.Replication.Snapshots;
 using LogCluster.Storage;

@@ -1,6 +1,6 @@
-using LogCluster.Broker.Settings;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using static LogCluster.Broker.Tests.Support.Requests;
 

@@ -1,10 +1,10 @@
-using LogCluster.Broker.Partitions;
-using LogCluster.Broker.Replication;
-using LogCluster.Broker.Settings;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
@@ -86,7 +86,7 @@ public sealed class ReplacedDiskTests
     {
         using var directories = LogDirectorySet.Open(_disk, ["/a"], new LogDirectoryOptions());
         var context = new ReplicationContext(Self, TimeProvider.System, new ImageBrokers(Self));
-        var table = new PartitionTable(new LiveConfig(Self, NodeConfig.Of([])), directories, context)
+        var table = new PartitionTable(new LiveConfig(Self, NodeConfig.Of([])), directories, context, ruleOf: (_, _) => null)
         {
             Misplaced = (_, _) => _isOffered = true,
             Failed = (_, reason) => Assert.Fail(reason.ToString()),

@@ -1,7 +1,7 @@
-using LogCluster.Broker.Replication;
-using LogCluster.Broker.Runtime;
 using LogCluster.Core;
 using LogCluster.Networking;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation;
 using LogCluster.Simulation.Disk;

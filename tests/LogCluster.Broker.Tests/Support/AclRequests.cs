@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.Broker.Tests.Support;
 

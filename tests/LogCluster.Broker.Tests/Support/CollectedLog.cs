@@ -1,4 +1,4 @@
-using LogCluster.Broker.Logging;
+using LogCluster.Node.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Tests.Support;

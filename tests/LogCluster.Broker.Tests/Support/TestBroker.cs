@@ -1,6 +1,7 @@
-using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Parts;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
+using LogCluster.Node.Runtime;
 using LogCluster.Simulation;
 
 namespace LogCluster.Broker.Tests.Support;

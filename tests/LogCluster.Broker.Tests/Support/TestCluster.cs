@@ -1,4 +1,4 @@
-using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Parts;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;

@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Parts;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Simulation.Clusters;

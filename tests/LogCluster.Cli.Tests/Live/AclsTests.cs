@@ -1,7 +1,7 @@
 using System.Net;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Core.Security;
 using LogCluster.Interop.Brokers;
+using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
 

@@ -5,6 +5,7 @@ using LogCluster.Admin.Logs;
 using LogCluster.Cli.Tests.Support;
 using LogCluster.Interop.Brokers;
 using LogCluster.Networking;
+using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
 

@@ -1,8 +1,8 @@
 using System.Text;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Core.Security;
 using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Processes;
+using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
 

@@ -4,6 +4,7 @@ using LogCluster.Comparison.Responses;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 using static LogCluster.Comparison.Scenarios.Requests;
 
 namespace LogCluster.Comparison.Scenarios;

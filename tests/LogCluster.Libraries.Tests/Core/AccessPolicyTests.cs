@@ -1,4 +1,5 @@
 using LogCluster.Core.Security;
+using LogCluster.Rules;
 
 namespace LogCluster.Core.Tests;
 

@@ -1,5 +1,6 @@
 using LogCluster.Core;
-using LogCluster.Core.Diagnosis;
+using LogCluster.Rules;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Libraries.Tests.Core;
 

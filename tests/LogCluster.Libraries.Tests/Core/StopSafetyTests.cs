@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Rules;
 
 namespace LogCluster.Libraries.Tests.Core;
 

@@ -17,7 +17,7 @@ public sealed class SnapshotTakerTests
     public SnapshotTakerTests()
     {
         _disk.CreateDirectory("/d");
-        _store = SnapshotStore.Open(_disk, "/d", new Broker.Quorum.QuorumRecords());
+        _store = SnapshotStore.Open(_disk, "/d", new Node.Quorum.QuorumRecords());
         _fixture = Create(Hourly);
     }
 

@@ -4,6 +4,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 using LogCluster.StateMachines;
 using Microsoft.Extensions.Time.Testing;
 

@@ -1,5 +1,5 @@
-using LogCluster.Broker.Quorum;
 using LogCluster.Core;
+using LogCluster.Node.Quorum;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Snapshots;
 using LogCluster.Replication.Tests.Quorum.Snapshots;

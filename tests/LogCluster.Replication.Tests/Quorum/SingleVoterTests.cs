@@ -1,6 +1,6 @@
 using System.Text;
-using LogCluster.Broker.Quorum;
 using LogCluster.Core;
+using LogCluster.Node.Quorum;
 using LogCluster.Records;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Snapshots;

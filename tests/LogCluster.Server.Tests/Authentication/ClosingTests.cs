@@ -5,6 +5,7 @@ using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Processes;
 using LogCluster.Networking;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 using LogCluster.Server.Http;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -1,6 +1,6 @@
 using LogCluster.Broker;
-using LogCluster.Broker.Settings;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Server.Tests.Authentication;
 

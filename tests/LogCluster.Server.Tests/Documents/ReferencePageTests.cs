@@ -1,10 +1,10 @@
 using System.Reflection;
 using LogCluster.Broker;
-using LogCluster.Broker.Logging;
 using LogCluster.Core;
 using LogCluster.Interop.Brokers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
+using LogCluster.Node.Logging;
 using LogCluster.Server.Configuration;
 using LogCluster.Server.Metrics;
 using LogCluster.Storage.Disk;

@@ -1,7 +1,7 @@
 using System.Collections;
 using LogCluster.Broker;
-using LogCluster.Broker.Settings;
 using LogCluster.Interop.Processes;
+using LogCluster.Node.Settings;
 using LogCluster.Server.Configuration;
 
 namespace LogCluster.Server.Tests.Validation;

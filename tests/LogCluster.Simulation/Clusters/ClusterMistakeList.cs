@@ -1,4 +1,4 @@
-using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
+using LogCluster.Rules;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Scenarios;

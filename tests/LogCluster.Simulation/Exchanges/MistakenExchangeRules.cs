@@ -1,5 +1,5 @@
-using LogCluster.Broker.Delivery;
 using LogCluster.Core;
+using LogCluster.Messaging.Exchanges;
 
 namespace LogCluster.Simulation.Exchanges;
 

@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Parts;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Simulation.Mistakes;
 using LogCluster.StateMachines;

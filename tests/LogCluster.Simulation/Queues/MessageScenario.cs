@@ -1,4 +1,4 @@
-using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Parts;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Clients;
 using LogCluster.Simulation.Clusters;

@@ -1,6 +1,6 @@
-using LogCluster.Broker.Delivery;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
+using LogCluster.Messaging.Queues;
 
 namespace LogCluster.Simulation.Queues;
 

@@ -1,5 +1,4 @@
 using LogCluster.Broker;
-using LogCluster.Broker.Quorum;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Shards;
 using LogCluster.Coordinators.Transactions;
@@ -7,6 +6,7 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Quorum;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
 using LogCluster.Replication.Snapshots;

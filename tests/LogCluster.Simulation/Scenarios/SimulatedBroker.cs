@@ -1,7 +1,8 @@
 using LogCluster.Broker;
-using LogCluster.Broker.Logging;
-using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Parts;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Disk;

@@ -1,4 +1,4 @@
-using LogCluster.Broker.Runtime;
+using LogCluster.Broker.Parts;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Replication;

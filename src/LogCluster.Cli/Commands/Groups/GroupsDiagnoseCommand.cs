@@ -2,7 +2,7 @@ using System.CommandLine;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Core.Diagnosis;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Cli.Commands.Groups;
 

@@ -1,4 +1,3 @@
-using LogCluster.Core.Security;
 using LogCluster.Security.Sasl;
 using LogCluster.Security.Tls;
 

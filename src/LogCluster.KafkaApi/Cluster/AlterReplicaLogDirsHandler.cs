@@ -1,0 +1,101 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Protocol;
+using LogCluster.Storage.Directories;
+
+namespace LogCluster.KafkaApi.Cluster;
+
+/// <summary>
+/// AlterReplicaLogDirs 1-2 (KIP-113): moves replicas of this node between its log directories. The response says that a move has begun, and
+/// DescribeLogDirs how far it is. For a replica that is not here yet, this node notes the directory and answers REPLICA_NOT_AVAILABLE.
+/// </summary>
+internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker)
+    : ApiHandler<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>
+{
+    protected override Verdict Authorize(AlterReplicaLogDirsRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault => Respond(request, (_, _) => fault.Code));
+
+    protected override IEnumerable<string> ChangesOf(AlterReplicaLogDirsRequest request, AlterReplicaLogDirsResponse response) =>
+        from topic in response.Results
+        where topic.Partitions.Exists(partition => partition.ErrorCode is ErrorCode.None or ErrorCode.ReplicaNotAvailable)
+        select $"chose log directories for topic/{topic.TopicName}";
+
+    protected override ValueTask<AlterReplicaLogDirsResponse?> HandleAsync(AlterReplicaLogDirsRequest request, RequestContext context) =>
+        new(Respond(request, Move));
+
+    private static AlterReplicaLogDirsResponse Respond(AlterReplicaLogDirsRequest request, Func<TopicPartition, string, ErrorCode> move)
+    {
+        var results = request
+            .Dirs.SelectMany(directory =>
+                directory.Topics.SelectMany(topic =>
+                    topic
+                        .Partitions.Distinct()
+                        .Select(index =>
+                            (
+                                Topic: topic.Name,
+                                Index: index,
+                                Error: move(new TopicPartition(topic.Name, index), Path.TrimEndingDirectorySeparator(directory.Path))
+                            )
+                        )
+                )
+            )
+            .ToList();
+        return new AlterReplicaLogDirsResponse
+        {
+            Results =
+            [
+                .. results
+                    .GroupBy(result => result.Topic, StringComparer.Ordinal)
+                    .Select(topic => new AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult
+                    {
+                        TopicName = topic.Key,
+                        Partitions =
+                        [
+                            .. topic.Select(result => new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult
+                            {
+                                PartitionIndex = result.Index,
+                                ErrorCode = result.Error,
+                            }),
+                        ],
+                    }),
+            ],
+        };
+    }
+
+    private ErrorCode Move(TopicPartition name, string path)
+    {
+        if (!PartitionDirectoryName.FitsFutureName(name))
+            return ErrorCode.InvalidTopicException;
+        var directories = broker.Partitions.Directories;
+        if (directories.ForPartitions.FirstOrDefault(directory => directory.Path == path) is not { } target)
+            return directories.Unopened.Any(offline => offline.Path == path) ? ErrorCode.KafkaStorageError : ErrorCode.LogDirNotFound;
+        if (target.IsOffline)
+            return ErrorCode.KafkaStorageError;
+        if (target.IsCordoned)
+            return ErrorCode.InvalidReplicaAssignment;
+        if (broker.Partitions.Find(name.Topic, name.Partition) is not { } partition)
+            return PreferDirectory(name, target);
+        if (partition.IsOffline)
+            return ErrorCode.KafkaStorageError;
+        try
+        {
+            broker.Moves.Begin(partition, target);
+            return ErrorCode.None;
+        }
+        catch (IOException)
+        {
+            return ErrorCode.KafkaStorageError;
+        }
+    }
+
+    private ErrorCode PreferDirectory(TopicPartition name, LogDirectory target)
+    {
+        var error = broker.MissingPartition(byId: false, Uuid.Zero, name.Topic, name.Partition);
+        // NOT_LEADER_OR_FOLLOWER: the partition exists, but has no replica here yet.
+        if (error != ErrorCode.NotLeaderOrFollower)
+            return error;
+        broker.Partitions.PreferDirectory(name, target.Id);
+        return ErrorCode.ReplicaNotAvailable;
+    }
+}

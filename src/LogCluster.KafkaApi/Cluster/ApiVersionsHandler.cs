@@ -1,0 +1,83 @@
+using System.Collections.Immutable;
+using LogCluster.Core;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+
+namespace LogCluster.KafkaApi.Cluster;
+
+/// <summary>
+/// ApiVersions 0-5: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on
+/// the client must name its software in a form that suits metrics (KIP-511). From 5 on it may name the node that it expects (KIP-1242).
+/// </summary>
+internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<ApiVersionsRequest, ApiVersionsResponse>
+{
+    protected override Verdict Authorize(ApiVersionsRequest request, RequestContext context) => Allowed;
+
+    protected override ValueTask<ApiVersionsResponse?> HandleAsync(ApiVersionsRequest request, RequestContext context)
+    {
+        if (context.Version >= 3 && !(IsSoftwareName(request.ClientSoftwareName) && IsSoftwareName(request.ClientSoftwareVersion)))
+            return new(new ApiVersionsResponse { ErrorCode = ErrorCode.InvalidRequest });
+        if (request.ClusterId is null != (request.NodeId == NodeId.None.Value))
+            return new(new ApiVersionsResponse { ErrorCode = ErrorCode.InvalidRequest });
+        if (
+            request.ClusterId is not null
+            && !node.AnswersAsController
+            && (request.ClusterId, request.NodeId) != (node.ClusterId, node.Self.Value)
+        )
+            return new(new ApiVersionsResponse { ErrorCode = ErrorCode.RebootstrapRequired });
+        var image = node.Metadata.Current;
+        return new(
+            new ApiVersionsResponse
+            {
+                ApiKeys = [.. context.Table.Offered.Select(Describe)],
+                SupportedFeatures =
+                [
+                    .. SupportedFeatures
+                        .All.Where(feature => feature.Max > 0 && (feature.Min > 0 || context.Version >= 4))
+                        .Select(Describe),
+                ],
+                FinalizedFeaturesEpoch = image.NextOffset - 1,
+                FinalizedFeatures =
+                [
+                    .. Finalized(image)
+                        .Select(feature => new ApiVersionsResponse.FinalizedFeatureKey
+                        {
+                            Name = feature.Key,
+                            MinVersionLevel = feature.Value,
+                            MaxVersionLevel = feature.Value,
+                        }),
+                ],
+            }
+        );
+    }
+
+    /// <summary>The levels in the metadata, and kraft.version, which the voters of the metadata log have.</summary>
+    private ImmutableSortedDictionary<string, short> Finalized(MetadataImage image) =>
+        node.Raft.Voters.KRaftVersion is var level and > 0 ? image.Features.SetItem(FeatureLevels.KRaftVersionName, level) : image.Features;
+
+    private static ApiVersionsResponse.ApiVersion Describe(ApiInfo api) =>
+        new()
+        {
+            ApiKey = (short)api.Key,
+            MinVersion = api.AdvertisedLowestVersion,
+            MaxVersion = api.HighestStableVersion,
+        };
+
+    private static ApiVersionsResponse.SupportedFeatureKey Describe((string Name, short Min, short Max) feature) =>
+        new()
+        {
+            Name = feature.Name,
+            MinVersion = feature.Min,
+            MaxVersion = feature.Max,
+        };
+
+    /// <summary>Letters, digits, '-' and '.', beginning and ending with a letter or digit.</summary>
+    private static bool IsSoftwareName(string name) =>
+        name.Length > 0
+        && char.IsAsciiLetterOrDigit(name[0])
+        && char.IsAsciiLetterOrDigit(name[^1])
+        && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.');
+}

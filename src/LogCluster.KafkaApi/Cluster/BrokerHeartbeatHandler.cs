@@ -1,0 +1,60 @@
+using System.Collections.Concurrent;
+using LogCluster.Core;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Networking;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Cluster;
+
+/// <summary>
+/// BrokerHeartbeat 0-2 (KIP-631): keeps a broker's session, and unfences it or lets it shut down. The controller learns at once when the
+/// connection that brings the heartbeats breaks: a process that died closes its connections, one that is only slow does not.
+/// </summary>
+internal sealed class BrokerHeartbeatHandler(ControllerClient controller) : ApiHandler<BrokerHeartbeatRequest, BrokerHeartbeatResponse>
+{
+    /// <summary>The broker whose heartbeats a connection brings, and its epoch.</summary>
+    private readonly ConcurrentDictionary<Connection, (NodeId Broker, long Epoch)> _brokers = new();
+
+    protected override Verdict Authorize(BrokerHeartbeatRequest request, RequestContext context) =>
+        RequireNode(context, fault => new() { ErrorCode = fault.Code });
+
+    protected override async ValueTask<BrokerHeartbeatResponse?> HandleAsync(BrokerHeartbeatRequest request, RequestContext context)
+    {
+        try
+        {
+            var response = await controller.HeartbeatAsync(request);
+            if (response.ErrorCode == ErrorCode.None)
+                Remember(context.Connection, (new NodeId(request.BrokerId), request.BrokerEpoch));
+            return response;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return new BrokerHeartbeatResponse { ErrorCode = ControllerFaults.Of(e).Code };
+        }
+    }
+
+    private void Remember(Connection connection, (NodeId Broker, long Epoch) broker)
+    {
+        if (!_brokers.TryAdd(connection, broker))
+            _brokers[connection] = broker;
+        else
+            ReportWhenClosed(connection);
+    }
+
+    private async void ReportWhenClosed(Connection connection)
+    {
+        await connection.Closed;
+        // The broker may have opened another connection, because this one did not answer in time.
+        if (!_brokers.TryRemove(connection, out var broker) || _brokers.Values.Any(other => other.Broker == broker.Broker))
+            return;
+        try
+        {
+            await controller.BrokerDisconnectedAsync(broker.Broker, broker.Epoch);
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            // Another controller leads now, and will notice by itself.
+        }
+    }
+}

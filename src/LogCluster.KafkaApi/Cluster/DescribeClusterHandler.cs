@@ -1,0 +1,106 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Cluster;
+
+/// <summary>
+/// DescribeCluster 0-2 (KIP-700). A broker lists the brokers, from version 2 on also fenced ones if asked. A controller lists the
+/// registered voters and names the active one, for clients of <c>bootstrap.controllers</c> (KIP-919).
+/// </summary>
+internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
+{
+    private const sbyte BrokersEndpointType = 1;
+    private const sbyte ControllersEndpointType = 2;
+
+    private sbyte OwnEndpointType => node.AnswersAsController ? ControllersEndpointType : BrokersEndpointType;
+
+    /// <summary>Every client needs the brokers, but only administrators need the controllers.</summary>
+    protected override Verdict Authorize(DescribeClusterRequest request, RequestContext context) =>
+        node.AnswersAsController
+            ? Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault =>
+                new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }
+            )
+            : Allowed;
+
+    protected override ValueTask<DescribeClusterResponse?> HandleAsync(DescribeClusterRequest request, RequestContext context)
+    {
+        if (request.EndpointType != OwnEndpointType)
+            return new(Reject(request.EndpointType, context.Version));
+        var response = new DescribeClusterResponse { EndpointType = EndpointTypeIn(context.Version), ClusterId = node.ClusterId };
+        if (request.IncludeClusterAuthorizedOperations)
+            response.ClusterAuthorizedOperations = context.Access.OperationsOn(Resource.Cluster);
+        if (request.TrafficSinceMs >= 0 && context.Access.Allows(AclOperation.Describe, Resource.Cluster))
+            response.Traffic = VersionPrefix.Encode(node.Traffic.Since(request.TrafficSinceMs));
+        if (node.AnswersAsController)
+            AddControllers(response, context);
+        else
+            AddBrokers(response, request.IncludeFencedBrokers, context);
+        return new(response);
+    }
+
+    private void AddBrokers(DescribeClusterResponse response, bool withFenced, RequestContext context)
+    {
+        foreach (var broker in node.Metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced || withFenced))
+        {
+            if (node.Advertised.AddressOf(broker, context.Connection) is { } address)
+            {
+                response.Brokers.Add(
+                    new()
+                    {
+                        BrokerId = broker.Id.Value,
+                        Host = address.Host,
+                        Port = address.Port,
+                        Rack = broker.Rack,
+                        IsFenced = broker.IsFenced,
+                    }
+                );
+            }
+        }
+
+        response.ControllerId = node.ControllerAmong([
+            .. response.Brokers.Where(listed => !listed.IsFenced).Select(listed => listed.BrokerId),
+        ]);
+    }
+
+    private void AddControllers(DescribeClusterResponse response, RequestContext context)
+    {
+        response.ControllerId = node.Raft.Leader.Value;
+        // A controller stays registered after it has left the quorum.
+        var voters = node.Raft.Voters;
+        foreach (var controller in node.Metadata.Current.Controllers.Values.Where(controller => voters.Find(controller.Id) is not null))
+        {
+            foreach (var endpoint in controller.Endpoints.Where(endpoint => endpoint.Listener == context.Connection.Listener))
+                response.Brokers.Add(
+                    new()
+                    {
+                        BrokerId = controller.Id.Value,
+                        Host = endpoint.Host,
+                        Port = endpoint.Port,
+                    }
+                );
+        }
+    }
+
+    /// <summary>Version 0 knows only brokers.</summary>
+    private sbyte EndpointTypeIn(short version) => version == 0 ? BrokersEndpointType : OwnEndpointType;
+
+    private DescribeClusterResponse Reject(sbyte endpointType, short version)
+    {
+        var isKnown = endpointType is BrokersEndpointType or ControllersEndpointType;
+        return new()
+        {
+            EndpointType = EndpointTypeIn(version),
+            ClusterId = node.ClusterId,
+            ControllerId = NodeId.None.Value,
+            ErrorCode = isKnown ? ErrorCode.MismatchedEndpointType : ErrorCode.UnsupportedEndpointType,
+            ErrorMessage = isKnown
+                ? $"The request was sent to an endpoint of type {NameOf(OwnEndpointType)}, "
+                    + $"but we wanted an endpoint of type {NameOf(endpointType)}"
+                : $"Unsupported endpoint type {endpointType}",
+        };
+    }
+
+    private static string NameOf(sbyte endpointType) => endpointType == ControllersEndpointType ? "CONTROLLER" : "BROKER";
+}

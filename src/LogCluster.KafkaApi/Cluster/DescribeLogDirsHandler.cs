@@ -1,0 +1,108 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage.Directories;
+
+namespace LogCluster.KafkaApi.Cluster;
+
+/// <summary>
+/// DescribeLogDirs 1-5 (KIP-113, KIP-827): the log directories of this node with the sizes of the requested logs, or of all. It omits
+/// partitions that are not here. An offline directory has only an error. A log that moves to another directory is in both, there as a
+/// future log.
+/// </summary>
+internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHandler<DescribeLogDirsRequest, DescribeLogDirsResponse>
+{
+    /// <summary>The first version with the size of the disk.</summary>
+    private const short CapacityVersion = 4;
+
+    protected override Verdict Authorize(DescribeLogDirsRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Describe, Resource.Cluster), fault => new() { ErrorCode = fault.Code });
+
+    protected override ValueTask<DescribeLogDirsResponse?> HandleAsync(DescribeLogDirsRequest request, RequestContext context)
+    {
+        var directories = broker.Partitions.Directories;
+        var moves = directories.Moves.ToLookup(move => move.Log);
+        var places = Wanted(request).SelectMany(partition => LogsOf(partition, moves[partition.Log])).ToLookup(log => log.Directory);
+        return new(
+            new DescribeLogDirsResponse
+            {
+                Results =
+                [
+                    .. directories.ForPartitions.Select(directory => Describe(directory, places[directory], context.Version)),
+                    .. directories.Unopened.Select(directory => Offline(directory.Path)),
+                ],
+            }
+        );
+    }
+
+    private static DescribeLogDirsResponse.DescribeLogDirsResult Describe(
+        LogDirectory directory,
+        IEnumerable<DescribedLog> logs,
+        short version
+    )
+    {
+        if (directory.IsOffline)
+            return Offline(directory.Path);
+        var result = new DescribeLogDirsResponse.DescribeLogDirsResult { LogDir = directory.Path, IsCordoned = directory.IsCordoned };
+        try
+        {
+            if (version >= CapacityVersion)
+                (result.TotalBytes, result.UsableBytes) = directory.Capacity;
+        }
+        catch (IOException)
+        {
+            return Offline(directory.Path);
+        }
+
+        foreach (var topic in logs.GroupBy(log => log.Topic, StringComparer.Ordinal))
+            result.Topics.Add(new() { Name = topic.Key, Partitions = [.. topic.Select(log => log.Partition)] });
+        return result;
+    }
+
+    private static DescribeLogDirsResponse.DescribeLogDirsResult Offline(string path) =>
+        new() { LogDir = path, ErrorCode = ErrorCode.KafkaStorageError };
+
+    private IEnumerable<Partition> Wanted(DescribeLogDirsRequest request) =>
+        request.Topics is null
+            ? broker.Partitions.All
+            : request
+                .Topics.SelectMany(topic => topic.Partitions.Distinct().Select(index => broker.Partitions.Find(topic.Topic, index)))
+                .OfType<Partition>();
+
+    private IEnumerable<DescribedLog> LogsOf(Partition partition, IEnumerable<LogMove> moves)
+    {
+        var directory = broker.Partitions.Directories.Of(partition.Log);
+        yield return new DescribedLog(directory, partition.TopicPartition.Topic, Describe(partition));
+        // A move may have ended at this moment.
+        foreach (var move in moves.Where(move => move.Target != directory))
+            yield return new DescribedLog(move.Target, partition.TopicPartition.Topic, Describe(partition, move));
+    }
+
+    private static DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition) =>
+        new()
+        {
+            PartitionIndex = partition.TopicPartition.Partition,
+            PartitionSize = partition.Log.SizeBytes,
+            OffsetLag = Math.Max(partition.HighWatermark.Current - partition.Log.LogEndOffset, 0),
+            DamagedOffset = partition.Faults.Damage?.Offset ?? -1,
+            DamagedFile = partition.Faults.Damage?.File ?? "",
+            WasTruncated = partition.Log.RecoveryReport.DamagedFiles.Count > 0,
+            EndOffset = IsInDoubt(partition) ? partition.Log.LogEndOffset : -1,
+            LatestEpoch = IsInDoubt(partition) ? partition.Log.LeaderEpochs.Latest.Value : -1,
+        };
+
+    private static bool IsInDoubt(Partition partition) => partition.Leadership is { IsRecovering: true, InSyncReplicas.IsEmpty: true };
+
+    private static DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition, LogMove move) =>
+        new()
+        {
+            PartitionIndex = partition.TopicPartition.Partition,
+            PartitionSize = move.SizeBytes,
+            OffsetLag = Math.Max(partition.Log.LogEndOffset - move.NextOffset, 0),
+            IsFutureKey = true,
+        };
+
+    private sealed record DescribedLog(LogDirectory Directory, string Topic, DescribeLogDirsResponse.DescribeLogDirsPartition Partition);
+}

@@ -1,0 +1,54 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Cluster;
+
+/// <summary>DescribeQuorum 0-2 (KIP-595, KIP-853): answered by the leader of the metadata quorum.</summary>
+internal sealed class DescribeQuorumHandler(BrokerEnvironment broker) : ApiHandler<DescribeQuorumRequest, DescribeQuorumResponse>
+{
+    /// <summary>The first version with directories and nodes.</summary>
+    private const short NodesVersion = 2;
+
+    /// <summary>Only a node may announce a stop, because that delays the stops of others.</summary>
+    protected override Verdict Authorize(DescribeQuorumRequest request, RequestContext context)
+    {
+        var announcesStop = request.Topics.Exists(topic =>
+            topic.Partitions.Exists(partition => partition.StoppingNode != NodeId.None.Value)
+        );
+        return Require(
+            context.Access.Check(AclOperation.Describe, Resource.Cluster)
+                ?? (announcesStop ? context.Access.Check(AclOperation.ClusterAction, Resource.Cluster) : null),
+            fault => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }
+        );
+    }
+
+    protected override async ValueTask<DescribeQuorumResponse?> HandleAsync(DescribeQuorumRequest request, RequestContext context)
+    {
+        try
+        {
+            return InVersion(await broker.ControllerClient.DescribeQuorumAsync(request, context.Call), context.Version);
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            var fault = ControllerFaults.Of(e);
+            return new DescribeQuorumResponse { ErrorCode = fault.Code, ErrorMessage = fault.Message };
+        }
+    }
+
+    private static DescribeQuorumResponse InVersion(DescribeQuorumResponse response, short version)
+    {
+        if (version >= NodesVersion)
+            return response;
+        response.Nodes.Clear();
+        foreach (
+            var replica in response
+                .Topics.SelectMany(topic => topic.Partitions)
+                .SelectMany(partition => partition.CurrentVoters.Concat(partition.Observers))
+        )
+            replica.ReplicaDirectoryId = Uuid.Zero;
+        return response;
+    }
+}

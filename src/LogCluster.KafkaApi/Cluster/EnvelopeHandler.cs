@@ -1,0 +1,49 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Wire;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Networking;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Cluster;
+
+/// <summary>
+/// Envelope 0 (KIP-590): a broker forwards the request of a client to the active controller, which handles it as if that client had come to
+/// this listener. Only the APIs that Kafka's brokers forward are allowed.
+/// </summary>
+internal sealed class EnvelopeHandler(LocalController controller) : ApiHandler<EnvelopeRequest, EnvelopeResponse>
+{
+    protected override Verdict Authorize(EnvelopeRequest request, RequestContext context) =>
+        RequireNode(context, fault => new() { ErrorCode = fault.Code });
+
+    protected override async ValueTask<EnvelopeResponse?> HandleAsync(EnvelopeRequest request, RequestContext context)
+    {
+        if (!controller.IsActive || !context.Table.Authorizer.IsReady)
+            return new EnvelopeResponse { ErrorCode = ErrorCode.NotController };
+        if (ClientCall.HostOf(request) is not { } host)
+            return new EnvelopeResponse { ErrorCode = ErrorCode.InvalidRequest };
+        if (ClientCall.CallerOf(request, host) is not { } caller)
+            return new EnvelopeResponse { ErrorCode = ErrorCode.PrincipalDeserializationFailure };
+        if (!IsForwardable(request.RequestData))
+            return new EnvelopeResponse { ErrorCode = ErrorCode.InvalidRequest };
+        var frame = new PooledBuffer(request.RequestData.Length);
+        request.RequestData.CopyTo(frame.Memory);
+        try
+        {
+            using var answer = await context.Table.Start(frame, context.Connection, caller).Response;
+            return new EnvelopeResponse { ResponseData = answer?.WrittenMemory[Frame.SizeFieldBytes..].ToArray() };
+        }
+        catch (InvalidFrameException)
+        {
+            return new EnvelopeResponse { ErrorCode = ErrorCode.UnsupportedVersion };
+        }
+    }
+
+    private static bool IsForwardable(ReadOnlyMemory<byte> request)
+    {
+        var reader = new WireReader(request);
+        var api = ApiVersions.Find(reader.ReadInt16());
+        return !reader.Failed && api is { IsForwardable: true };
+    }
+}

@@ -1,0 +1,284 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Configs;
+
+/// <summary>
+/// AlterConfigs 0-2 (KIP-133): replaces all values of a resource, and removes those that the request does not name. It does not know
+/// loggers.
+/// </summary>
+internal sealed class AlterConfigsHandler(BrokerEnvironment node)
+    : ConfigHandler<
+        AlterConfigsRequest,
+        AlterConfigsResponse,
+        AlterConfigsRequest.AlterConfigsResource,
+        AlterConfigsResponse.AlterConfigsResourceResponse
+    >(node, knowsLoggers: false)
+{
+    protected override List<AlterConfigsRequest.AlterConfigsResource> ResourcesOf(AlterConfigsRequest request) => request.Resources;
+
+    protected override List<AlterConfigsResponse.AlterConfigsResourceResponse> ResultsOf(AlterConfigsResponse response) =>
+        response.Responses;
+
+    protected override RequestedChange Describe(AlterConfigsRequest.AlterConfigsResource resource) =>
+        new(
+            new ConfigResource(resource.ResourceType, resource.ResourceName),
+            resource.Configs.ConvertAll(config => config.Name),
+            [.. resource.Configs.Where(config => config.Value is null).Select(config => config.Name)],
+            resource.Configs.Find(config => config.Name == CordonedDirectories.Key)?.Value,
+            resource.Configs.Select(config => (config.Name, config.Value))
+        );
+
+    protected override IEnumerable<string> ChangesOf(AlterConfigsRequest request, AlterConfigsResponse response) =>
+        ChangesOf(
+            request,
+            from result in response.Responses
+            where result.ErrorCode == ErrorCode.None && !request.ValidateOnly
+            select new ConfigResource(result.ResourceType, result.ResourceName)
+        );
+
+    protected override Task<AlterConfigsResponse> SendAsync(ControllerClient controller, AlterConfigsRequest request, ClientCall call) =>
+        controller.AlterConfigsAsync(request, call);
+
+    protected override AlterConfigsResponse.AlterConfigsResourceResponse Answer(ConfigResource resource, Fault fault) =>
+        new()
+        {
+            ResourceType = resource.Type,
+            ResourceName = resource.Name,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
+}
+
+/// <summary>IncrementalAlterConfigs 0-1 (KIP-339): sets, removes, appends to and subtracts from single values of a resource.</summary>
+internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
+    : ConfigHandler<
+        IncrementalAlterConfigsRequest,
+        IncrementalAlterConfigsResponse,
+        IncrementalAlterConfigsRequest.AlterConfigsResource,
+        IncrementalAlterConfigsResponse.AlterConfigsResourceResponse
+    >(node, knowsLoggers: true)
+{
+    protected override List<IncrementalAlterConfigsRequest.AlterConfigsResource> ResourcesOf(IncrementalAlterConfigsRequest request) =>
+        request.Resources;
+
+    protected override List<IncrementalAlterConfigsResponse.AlterConfigsResourceResponse> ResultsOf(
+        IncrementalAlterConfigsResponse response
+    ) => response.Responses;
+
+    protected override RequestedChange Describe(IncrementalAlterConfigsRequest.AlterConfigsResource resource) =>
+        new(
+            new ConfigResource(resource.ResourceType, resource.ResourceName),
+            resource.Configs.ConvertAll(config => config.Name),
+            [
+                .. resource
+                    .Configs.Where(config => config.Value is null && config.ConfigOperation != (sbyte)ConfigOperation.Delete)
+                    .Select(config => config.Name),
+            ],
+            resource
+                .Configs.Find(config =>
+                    config.Name == CordonedDirectories.Key
+                    && config.ConfigOperation is (sbyte)ConfigOperation.Set or (sbyte)ConfigOperation.Append
+                )
+                ?.Value,
+            from config in resource.Configs
+            where config.ConfigOperation != (sbyte)ConfigOperation.Delete
+            select (config.Name, config.ConfigOperation == (sbyte)ConfigOperation.Set ? config.Value : null)
+        )
+        {
+            Added =
+                from config in resource.Configs
+                where config.ConfigOperation is (sbyte)ConfigOperation.Set or (sbyte)ConfigOperation.Append
+                select (config.Name, config.Value),
+        };
+
+    protected override Fault? ChangeLoggers(
+        IncrementalAlterConfigsRequest request,
+        IncrementalAlterConfigsRequest.AlterConfigsResource resource
+    ) => BrokerLoggers.Change(Node.Logging, resource.Configs, request.ValidateOnly);
+
+    protected override IEnumerable<string> ChangesOf(IncrementalAlterConfigsRequest request, IncrementalAlterConfigsResponse response) =>
+        ChangesOf(
+            request,
+            from result in response.Responses
+            where result.ErrorCode == ErrorCode.None && !request.ValidateOnly
+            select new ConfigResource(result.ResourceType, result.ResourceName)
+        );
+
+    protected override Task<IncrementalAlterConfigsResponse> SendAsync(
+        ControllerClient controller,
+        IncrementalAlterConfigsRequest request,
+        ClientCall call
+    ) => controller.AlterConfigsAsync(request, call);
+
+    protected override IncrementalAlterConfigsResponse.AlterConfigsResourceResponse Answer(ConfigResource resource, Fault fault) =>
+        new()
+        {
+            ResourceType = resource.Type,
+            ResourceName = resource.Name,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
+}
+
+/// <summary>The keys that a request changes of one resource.</summary>
+/// <param name="Cordoned">The new <c>cordoned.log.dirs</c>, or what is added to them. Only the broker itself can check them.</param>
+/// <param name="Written">The keys that are not removed. The value is null if a list is only added to or subtracted from.</param>
+internal readonly record struct RequestedChange(
+    ConfigResource Resource,
+    List<string> Keys,
+    List<string> KeysWithoutValue,
+    string? Cordoned,
+    IEnumerable<(string Key, string? Value)> Written
+)
+{
+    /// <summary>The values that are set, or appended to a list.</summary>
+    public IEnumerable<(string Key, string? Value)> Added { get; init; } = Written;
+}
+
+/// <summary>
+/// Changes the configuration of topics, brokers, groups and client metrics. This node changes its own loggers, and refuses what a request
+/// names twice and changes of another broker; the controller decides the rest. A change is in force when the response is sent.
+/// </summary>
+/// <typeparam name="TResource">A resource in the request.</typeparam>
+/// <typeparam name="TResult">The result of a resource in the response.</typeparam>
+internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(BrokerEnvironment node, bool knowsLoggers)
+    : ApiHandler<TRequest, TResponse>
+    where TRequest : class, IRequest<TRequest, TResponse>
+    where TResponse : class, IMessage<TResponse>, new()
+{
+    private static readonly Fault RepeatedResource = new(ErrorCode.InvalidRequest, "Each resource must appear at most once.");
+
+    protected BrokerEnvironment Node => node;
+
+    protected abstract List<TResource> ResourcesOf(TRequest request);
+
+    protected abstract List<TResult> ResultsOf(TResponse response);
+
+    protected abstract RequestedChange Describe(TResource resource);
+
+    protected abstract Task<TResponse> SendAsync(ControllerClient controller, TRequest request, ClientCall call);
+
+    protected abstract TResult Answer(ConfigResource resource, Fault fault);
+
+    /// <summary>Changes loggers of this node, which no other node knows. Returns null when that is done.</summary>
+    protected virtual Fault? ChangeLoggers(TRequest request, TResource resource) => UnknownType(ConfigResource.BrokerLoggerType);
+
+    protected override Verdict Authorize(TRequest request, RequestContext context) =>
+        Split(
+            ResourcesOf(request),
+            resource => CheckAccess(Describe(resource), context.Access),
+            (response, resource, fault) => ResultsOf(response).Add(Answer(Describe(resource).Resource, fault))
+        );
+
+    private static Fault? CheckAccess(RequestedChange change, Access access) =>
+        access.Check(AclOperation.AlterConfigs, change.Resource.Protected)
+        ?? access.CheckTargets(change.Added)
+        ?? (
+            change.Added.Any(setting => ExchangeSettings.TargetsOf(setting.Key, setting.Value).Any())
+                ? access.CheckNewTarget(change.Resource.Protected.Name)
+                : null
+        );
+
+    protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context)
+    {
+        var response = new TResponse();
+        var results = ResultsOf(response);
+        var repeated = ResourcesOf(request)
+            .GroupBy(resource => Describe(resource).Resource)
+            .Where(group => group.Skip(1).Any())
+            .Select(group => group.Key)
+            .ToHashSet();
+        ResourcesOf(request)
+            .RemoveAll(resource =>
+            {
+                var change = Describe(resource);
+                var fault = repeated.Contains(change.Resource) ? RepeatedResource : FaultOf(change);
+                if (fault is null && change.Resource.Type != ConfigResource.BrokerLoggerType)
+                    return false;
+                results.Add(Answer(change.Resource, fault ?? ChangeLoggers(request, resource) ?? new Fault(ErrorCode.None, null)));
+                return true;
+            });
+        if (ResourcesOf(request).Count == 0)
+            return response;
+        try
+        {
+            results.AddRange(ResultsOf(await SendAsync(node.ControllerClient, request, context.Call)));
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            results.AddRange(ResourcesOf(request).Select(resource => Answer(Describe(resource).Resource, ControllerFaults.Of(e))));
+        }
+
+        return response;
+    }
+
+    /// <summary>Names only the keys: a value may be a secret.</summary>
+    protected IEnumerable<string> ChangesOf(TRequest request, IEnumerable<ConfigResource> changed)
+    {
+        var asked = ResourcesOf(request)
+            .Select(Describe)
+            .ToLookup(change => change.Resource, change => $": {string.Join(", ", change.Keys)}");
+        return changed.Select(resource => $"configured {KindOf(resource.Type)}/{resource.Name}{string.Concat(asked[resource])}");
+    }
+
+    private static string KindOf(sbyte type) =>
+        type switch
+        {
+            ConfigResource.TopicType => "topic",
+            ConfigResource.GroupType => "group",
+            ConfigResource.BrokerType => "broker",
+            ConfigResource.BrokerLoggerType => "loggers",
+            _ => "client-metrics",
+        };
+
+    private Fault? FaultOf(in RequestedChange change)
+    {
+        var (type, name) = (change.Resource.Type, change.Resource.Name);
+        if (type == ConfigResource.BrokerLoggerType && !knowsLoggers)
+            return UnknownType(type);
+        if (change.Keys.Distinct(StringComparer.Ordinal).Count() < change.Keys.Count)
+            return new Fault(ErrorCode.InvalidRequest, "Error due to duplicate config keys");
+        if (change.KeysWithoutValue.Count > 0)
+            return new Fault(
+                ErrorCode.InvalidRequest,
+                $"Null value not supported for : {Excerpt.Of(string.Join(',', change.KeysWithoutValue))}"
+            );
+        if (
+            type == ConfigResource.BrokerType
+            && name == node.Self.ToString()
+            && CordonedDirectories.FaultOf(change.Cordoned, node.Config) is { } fault
+        )
+            return new Fault(ErrorCode.InvalidRequest, fault);
+        if (type == ConfigResource.BrokerType && (name.Length == 0 || name == node.Self.ToString()))
+        {
+            foreach (var (key, value) in change.Written)
+            {
+                if (DynamicBrokerConfigs.ValidateOfListener(key, value, name.Length == 0 ? null : node.Config) is { } refusal)
+                    return new Fault(ErrorCode.InvalidConfig, refusal);
+            }
+        }
+
+        return type switch
+        {
+            ConfigResource.BrokerLoggerType => NodeResources.FaultOf(name, node.Self, "Unexpected node id. Expected {0}, but received {1}"),
+            ConfigResource.BrokerType when name.Length > 0 && !node.AnswersAsController => NodeResources.FaultOf(
+                name,
+                node.Self,
+                "Unexpected broker id, expected {0}, but received {1}"
+            ),
+            ConfigResource.BrokerType or ConfigResource.TopicType or ConfigResource.ClientMetricsType or ConfigResource.GroupType => null,
+            _ => UnknownType(type),
+        };
+    }
+
+    private static Fault UnknownType(sbyte type) => new(ErrorCode.InvalidRequest, $"Unknown resource type {type}");
+}

@@ -1,0 +1,179 @@
+using System.Collections.Immutable;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Configs;
+
+/// <summary>
+/// Lists the configuration of one resource for DescribeConfigs: its own values, over those that they shadow, over the defaults.
+/// </summary>
+internal static class ConfigDescriptions
+{
+    /// <summary>
+    /// Keys of one setting in different units. While a key has no value its siblings are read instead, so each shows the siblings' values.
+    /// </summary>
+    private static readonly string[][] Families =
+    [
+        ["log.roll.ms", "log.roll.hours"],
+        ["log.roll.jitter.ms", "log.roll.jitter.hours"],
+        ["log.flush.interval.ms", "log.flush.scheduler.interval.ms"],
+        ["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
+    ];
+
+    public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> OfTopic(ConfigEntries entries, TopicConfigs topic) =>
+        [
+            .. entries
+                .Wanted(topic.Described)
+                .Select(definition =>
+                    entries.Entry(
+                        definition,
+                        topic.Text(definition.Name),
+                        topic.Chain(definition.Name),
+                        PortableTopicKeys.IsReadOnly(definition.Name)
+                    )
+                ),
+        ];
+
+    public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> OfBroker(
+        ConfigEntries entries,
+        NodeConfig node,
+        ImmutableSortedDictionary<string, string> own
+    )
+    {
+        var known = entries
+            .Wanted(ConfigTable.Of(ConfigScope.Broker))
+            .Select(definition =>
+                entries.Entry(
+                    definition,
+                    node.Text(definition.Name),
+                    ChainOf(node, definition.Name),
+                    DynamicBrokerConfigs.IsReadOnly(definition)
+                )
+            );
+        var unknown = own
+            .Keys.Where(key => entries.IsWanted(key) && ConfigTable.Find(ConfigScope.Broker, key) is null)
+            .Select(key => entries.Entry(Unknown(key), null, node.Chain([key]), isReadOnly: true));
+        return [.. known, .. unknown];
+    }
+
+    /// <summary>The dynamic values that all brokers share.</summary>
+    public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> OfAllBrokers(
+        ConfigEntries entries,
+        ImmutableSortedDictionary<string, string> values
+    ) =>
+        [
+            .. values
+                .Where(pair => entries.IsWanted(pair.Key))
+                .Select(pair =>
+                    entries.Entry(
+                        ConfigTable.Find(ConfigScope.Broker, pair.Key) ?? Unknown(pair.Key),
+                        pair.Value,
+                        [new ConfigValue(pair.Key, pair.Value, ConfigSource.DynamicDefaultBroker, "dynamic")],
+                        isReadOnly: ConfigTable.Find(ConfigScope.Broker, pair.Key) is not { } definition
+                            || DynamicBrokerConfigs.IsReadOnly(definition)
+                    )
+                ),
+        ];
+
+    public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> OfGroup(
+        ConfigEntries entries,
+        NodeConfig node,
+        ImmutableSortedDictionary<string, string> values
+    ) =>
+        [
+            .. entries
+                .Wanted(ConfigTable.Of(ConfigScope.Group))
+                .Select(definition =>
+                {
+                    var chain = ChainOf(definition, node, values);
+                    return entries.Entry(definition, chain[0].Value, chain);
+                }),
+        ];
+
+    /// <summary>A subscription to client metrics has its own values and the defaults, nothing between them.</summary>
+    public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> OfClientMetrics(
+        ConfigEntries entries,
+        ImmutableSortedDictionary<string, string> values
+    ) =>
+        [
+            .. entries
+                .Wanted(ClientMetricsConfigs.All)
+                .Select(definition =>
+                    values.TryGetValue(definition.Name, out var own)
+                        ? entries.Entry(
+                            definition,
+                            own,
+                            [new ConfigValue(definition.Name, own, ConfigSource.DynamicClientMetrics, "client metrics")]
+                        )
+                        : entries.Entry(definition, definition.Default, [])
+                ),
+        ];
+
+    private static List<ConfigValue> ChainOf(NodeConfig node, string key) =>
+        [
+            .. node.Chain(Array.Find(Families, family => family.Contains(key, StringComparer.Ordinal)) ?? [key])
+                .SkipWhile(value => value.Key != key),
+        ];
+
+    private static List<ConfigValue> ChainOf(ConfigDefinition definition, NodeConfig node, ImmutableSortedDictionary<string, string> values)
+    {
+        var chain = new List<ConfigValue>();
+        if (values.TryGetValue(definition.Name, out var own))
+            chain.Add(new ConfigValue(definition.Name, own, ConfigSource.DynamicGroup, "group"));
+        if (GroupConfigs.SynonymOf(definition.Name) is { } synonym)
+            chain.AddRange(node.Chain([synonym]));
+        else
+            chain.Add(new ConfigValue(definition.Name, definition.Default, ConfigSource.Default, "default"));
+        return chain;
+    }
+
+    /// <summary>Hides its value: a key that this version does not know may hold a secret.</summary>
+    private static ConfigDefinition Unknown(string key) =>
+        new(ConfigScope.Broker, key, ConfigType.Unknown, null, "", "", "", IsInternal: false, [], "") { IsOfUnknownMeaning = true };
+}
+
+/// <summary>
+/// Writes the entries of a DescribeConfigs response as the request wants them. The value of a sensitive key never leaves the node.
+/// </summary>
+internal sealed class ConfigEntries(DescribeConfigsRequest request, DescribeConfigsRequest.DescribeConfigsResource resource)
+{
+    /// <summary>A request without keys, or with an empty list, asks for all of them.</summary>
+    public bool IsWanted(string key) =>
+        resource.ConfigurationKeys is null or [] || resource.ConfigurationKeys.Contains(key, StringComparer.Ordinal);
+
+    public IEnumerable<ConfigDefinition> Wanted(IEnumerable<ConfigDefinition> definitions) =>
+        definitions.Where(definition => !definition.IsInternal && IsWanted(definition.Name));
+
+    /// <param name="value">In force.</param>
+    /// <param name="chain">The value in force, then the values that it shadows. Empty for a default that was never changed.</param>
+    public DescribeConfigsResponse.DescribeConfigsResourceResult Entry(
+        ConfigDefinition definition,
+        string? value,
+        IReadOnlyList<ConfigValue> chain,
+        bool isReadOnly = false
+    ) =>
+        new()
+        {
+            Name = definition.Name,
+            Value = Shown(definition, value),
+            ReadOnly = isReadOnly,
+            ConfigSource = (sbyte)(chain.Count > 0 ? chain[0].Source : ConfigSource.Default),
+            IsSensitive = definition.IsSensitive,
+            Synonyms = request.IncludeSynonyms ? [.. chain.Select(value => Synonym(definition, value))] : [],
+            ConfigType = (sbyte)definition.Type,
+            Documentation = request.IncludeDocumentation ? DocumentationOf(definition) : null,
+        };
+
+    private static DescribeConfigsResponse.DescribeConfigsSynonym Synonym(ConfigDefinition definition, ConfigValue value) =>
+        new()
+        {
+            Name = value.Key,
+            Value = Shown(definition, value.Value),
+            Source = (sbyte)value.Source,
+        };
+
+    private static string? Shown(ConfigDefinition definition, string? value) => definition.IsSensitive ? null : value;
+
+    private static string DocumentationOf(ConfigDefinition definition) =>
+        definition.HasEffect ? definition.Documentation : "Accepted for compatibility; has no effect here.";
+}

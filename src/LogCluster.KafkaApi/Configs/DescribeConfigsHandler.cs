@@ -1,0 +1,125 @@
+using System.Globalization;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Configs;
+
+/// <summary>
+/// DescribeConfigs 1-4 for topics, this broker and its loggers, all brokers, groups and client metrics: each value with its source. On
+/// request also the values that it shadows (KIP-226) and its documentation (KIP-569).
+/// </summary>
+internal sealed class DescribeConfigsHandler(BrokerEnvironment broker) : ApiHandler<DescribeConfigsRequest, DescribeConfigsResponse>
+{
+    private static readonly Fault UnknownType = new(
+        ErrorCode.InvalidRequest,
+        "This most likely occurs because of a request being malformed by the client library or the message was sent to an "
+            + "incompatible broker. See the broker logs for more details."
+    );
+
+    protected override Verdict Authorize(DescribeConfigsRequest request, RequestContext context) =>
+        Split(
+            request.Resources,
+            resource =>
+                context.Access.Check(
+                    AclOperation.DescribeConfigs,
+                    new ConfigResource(resource.ResourceType, resource.ResourceName).Protected
+                ),
+            (response, resource, fault) =>
+                response.Results.Add(
+                    new()
+                    {
+                        ResourceType = resource.ResourceType,
+                        ResourceName = resource.ResourceName,
+                        ErrorCode = fault.Code,
+                        ErrorMessage = fault.Message,
+                    }
+                )
+        );
+
+    protected override ValueTask<DescribeConfigsResponse?> HandleAsync(DescribeConfigsRequest request, RequestContext context) =>
+        new(new DescribeConfigsResponse { Results = [.. request.Resources.Select(resource => Describe(resource, request))] });
+
+    private DescribeConfigsResponse.DescribeConfigsResult Describe(
+        DescribeConfigsRequest.DescribeConfigsResource resource,
+        DescribeConfigsRequest request
+    )
+    {
+        var fault = FaultOf(resource.ResourceType, resource.ResourceName);
+        return new()
+        {
+            ResourceType = resource.ResourceType,
+            ResourceName = resource.ResourceName,
+            ErrorCode = fault?.Code ?? ErrorCode.None,
+            ErrorMessage = fault?.Message ?? "",
+            Configs = fault is null
+                ? EntriesOf(new ConfigResource(resource.ResourceType, resource.ResourceName), new ConfigEntries(request, resource))
+                : [],
+        };
+    }
+
+    private Fault? FaultOf(sbyte type, string name) =>
+        type switch
+        {
+            ConfigResource.TopicType when TopicNames.FaultOf(name) is { } badName => new Fault(ErrorCode.InvalidTopicException, badName),
+            ConfigResource.TopicType => broker.Metadata.Current.FindTopic(name) is null
+                ? new Fault(ErrorCode.UnknownTopicOrPartition, null)
+                : null,
+            ConfigResource.BrokerType => name.Length == 0
+                ? null
+                : NodeResources.FaultOf(
+                    name,
+                    broker.Self,
+                    "Unexpected broker id, expected {0} or empty string, but received {1}",
+                    "Broker"
+                ),
+            ConfigResource.BrokerLoggerType when name.Length == 0 => new Fault(ErrorCode.InvalidRequest, "Broker id must not be empty"),
+            ConfigResource.BrokerLoggerType => NodeResources.FaultOf(
+                name,
+                broker.Self,
+                "Unexpected broker id, expected {0} but received {1}",
+                "Broker"
+            ),
+            ConfigResource.ClientMetricsType => name.Length == 0
+                ? new Fault(ErrorCode.InvalidRequest, "Client metrics subscription name must not be empty")
+                : null,
+            ConfigResource.GroupType => name.Length == 0 ? new Fault(ErrorCode.InvalidRequest, "Group name must not be empty") : null,
+            _ => UnknownType,
+        };
+
+    private List<DescribeConfigsResponse.DescribeConfigsResourceResult> EntriesOf(ConfigResource resource, ConfigEntries entries)
+    {
+        var values = broker.Metadata.Current.ConfigsOf(resource);
+        var node = broker.Live.Current;
+        return resource.Type switch
+        {
+            ConfigResource.TopicType => ConfigDescriptions.OfTopic(entries, new TopicConfigs(node, values)),
+            ConfigResource.BrokerType when resource.Name.Length == 0 => ConfigDescriptions.OfAllBrokers(entries, values),
+            ConfigResource.BrokerType => ConfigDescriptions.OfBroker(entries, node, values),
+            ConfigResource.BrokerLoggerType => BrokerLoggers.Describe(broker.Logging.Levels, entries),
+            ConfigResource.GroupType => ConfigDescriptions.OfGroup(entries, node, values),
+            _ => ConfigDescriptions.OfClientMetrics(entries, values),
+        };
+    }
+}
+
+/// <summary>
+/// Checks of the configuration resources that are named after a node: its broker and its loggers. A node knows only its own.
+/// </summary>
+internal static class NodeResources
+{
+    /// <param name="name">The resource's name.</param>
+    /// <param name="unexpected">The message for another node's id: {0} is the id of this node, {1} the other.</param>
+    public static Fault? FaultOf(string name, NodeId self, string unexpected, string kind = "Node")
+    {
+        if (!int.TryParse(name, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var id))
+            return new Fault(ErrorCode.InvalidRequest, $"{kind} id must be an integer, but it is: {Excerpt.Of(name)}");
+        return id == self.Value
+            ? null
+            : new Fault(ErrorCode.InvalidRequest, string.Format(CultureInfo.InvariantCulture, unexpected, self.Value, id));
+    }
+}

@@ -1,0 +1,54 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Configs;
+
+/// <summary>
+/// ListConfigResources 0-1 (KIP-1142): all topics and brokers, and the groups and client metrics with their own configuration. Version 0
+/// has only client metrics.
+/// </summary>
+internal sealed class ListConfigResourcesHandler(BrokerEnvironment broker)
+    : ApiHandler<ListConfigResourcesRequest, ListConfigResourcesResponse>
+{
+    private static readonly sbyte[] Types =
+    [
+        ConfigResource.TopicType,
+        ConfigResource.BrokerType,
+        ConfigResource.BrokerLoggerType,
+        ConfigResource.ClientMetricsType,
+        ConfigResource.GroupType,
+    ];
+
+    protected override Verdict Authorize(ListConfigResourcesRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.DescribeConfigs, Resource.Cluster), fault => new() { ErrorCode = fault.Code });
+
+    protected override ValueTask<ListConfigResourcesResponse?> HandleAsync(ListConfigResourcesRequest request, RequestContext context)
+    {
+        IEnumerable<sbyte> types =
+            context.Version == 0 ? [ConfigResource.ClientMetricsType]
+            : request.ResourceTypes.Count == 0 ? Types
+            : request.ResourceTypes.Distinct();
+        if (types.Any(type => !Types.Contains(type)))
+            return new(new ListConfigResourcesResponse { ErrorCode = ErrorCode.UnsupportedVersion });
+        var response = new ListConfigResourcesResponse();
+        foreach (var type in types)
+            response.ConfigResources.AddRange(
+                NamesOf(type).Select(name => new ListConfigResourcesResponse.ConfigResource { ResourceName = name, ResourceType = type })
+            );
+        return new(response);
+    }
+
+    private IEnumerable<string> NamesOf(sbyte type)
+    {
+        var image = broker.Metadata.Current;
+        return type switch
+        {
+            ConfigResource.TopicType => image.Topics.Keys,
+            ConfigResource.BrokerType or ConfigResource.BrokerLoggerType => image.Brokers.Keys.Select(id => id.ToString()),
+            _ => image.Configs.Keys.Where(resource => resource.Type == type).Select(resource => resource.Name),
+        };
+    }
+}

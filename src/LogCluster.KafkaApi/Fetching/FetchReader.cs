@@ -1,0 +1,227 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.KafkaApi.Fetching;
+
+/// <summary>
+/// Reads partitions for one fetch, as a consumer or as a replica, within its limits. A consumer may be sent to a replica in its rack
+/// (KIP-392). A replica outside the ISR gets no more than the throttle allows (KIP-73). Belongs to one request.
+/// </summary>
+/// <param name="replica"><see cref="NodeId.None"/> for a consumer.</param>
+/// <param name="replicaEpoch">The epoch of the replica's broker; -1 if the request has none.</param>
+internal sealed class FetchReader(
+    BrokerEnvironment broker,
+    Access access,
+    NodeId replica,
+    long replicaEpoch,
+    bool readCommitted,
+    bool alsoFromFollower,
+    bool usesTopicIds,
+    int bytesMax,
+    string rack
+)
+{
+    private const sbyte ReadCommitted = 1;
+
+    public bool IsReplica => replica != NodeId.None;
+
+    /// <summary>Where consumers read from followers, those learn a new high watermark at once.</summary>
+    private bool SendsHighWatermark => IsReplica && broker.SelectsReplicasByRack;
+
+    public static FetchReader Of(
+        BrokerEnvironment broker,
+        Access access,
+        FetchRequest request,
+        bool hasReplicaState,
+        bool mayReadFromFollower,
+        bool usesTopicIds,
+        int bytesMax
+    )
+    {
+        var id = hasReplicaState ? request.ReplicaState?.ReplicaId ?? NodeId.None.Value : request.ReplicaId;
+        var replica = id >= 0 ? new NodeId(id) : NodeId.None;
+        return new FetchReader(
+            broker,
+            access,
+            replica,
+            hasReplicaState ? request.ReplicaState?.ReplicaEpoch ?? InSyncMember.UnknownEpoch : InSyncMember.UnknownEpoch,
+            request.IsolationLevel == ReadCommitted,
+            mayReadFromFollower && replica == NodeId.None,
+            usesTopicIds,
+            Math.Min(request.MaxBytes, bytesMax),
+            request.RackId
+        );
+    }
+
+    /// <summary>Reads all targets once. The first pass of a replica's fetch reports its progress to the leader.</summary>
+    public FetchRound Read(List<FetchTarget> targets, bool isFirst, bool withRecords)
+    {
+        var round = new FetchRound(targets.Count);
+        var bytesLeft = withRecords ? bytesMax : 0;
+        FetchKey? checkedTopic = null;
+        Fault? denial = null;
+        foreach (var target in targets)
+        {
+            var key = target.Key;
+            // The partitions of a topic mostly follow each other.
+            if (!access.IsUnlimited && checkedTopic != key with { Partition = 0 })
+                (checkedTopic, denial) = (key with { Partition = 0 }, Check(key));
+            if (denial is not null)
+            {
+                round.Add(target, null, PartitionRead.Failed(denial.Code), isUrgent: true);
+                continue;
+            }
+
+            var partition = target.Partition;
+            if (partition is not { IsClosed: false })
+                target.Partition = partition = usesTopicIds
+                    ? broker.Partitions.Find(key.TopicId, key.Partition)
+                    : broker.Partitions.Find(key.TopicName, key.Partition);
+            var read = partition is null
+                ? PartitionRead.Failed(broker.MissingPartition(usesTopicIds, key.TopicId, key.TopicName, key.Partition))
+                : Read(
+                    partition,
+                    target,
+                    Math.Max(Math.Min(target.Wanted.PartitionMaxBytes, bytesLeft), 0),
+                    minOneBatch: withRecords && round.TotalBytes == 0,
+                    isFirst
+                );
+            round.Add(
+                target,
+                partition,
+                read,
+                isUrgent: SendsHighWatermark && target.SentHighWatermark >= 0 && read.HighWatermark > target.SentHighWatermark
+            );
+            bytesLeft -= read.LengthBytes;
+        }
+
+        return round;
+    }
+
+    /// <summary>A caller that only claims to be a replica gets the error of a topic, as in Kafka.</summary>
+    private Fault? Check(FetchKey key)
+    {
+        if (!IsReplica)
+            return access.CheckTopic(AclOperation.Read, usesTopicIds, key.TopicId, key.TopicName);
+        return access.Check(AclOperation.ClusterAction, Resource.Cluster) is null ? null : Resource.Topic(key.TopicName).Denial;
+    }
+
+    private PartitionRead Read(Partition partition, FetchTarget target, int limitBytes, bool minOneBatch, bool isFirst)
+    {
+        if (!IsReplica && PreferredOver(partition, target) is { } preferred)
+            return partition.Reading.Redirect(target.CurrentEpoch, preferred);
+        if (!IsReplica)
+            return partition.Reading.Read(
+                target.FetchOffset,
+                target.CurrentEpoch,
+                limitBytes,
+                minOneBatch,
+                readCommitted,
+                alsoFromFollower
+            );
+        var fetch = new ReplicaFetch(
+            replica,
+            replicaEpoch,
+            target.CurrentEpoch,
+            new(target.Wanted.LastFetchedEpoch),
+            target.FetchOffset,
+            target.Wanted.LogStartOffset,
+            LacksSpace: target.Wanted.PartitionMaxBytes == 0
+        );
+        var isThrottled = partition.Settings.ThrottledAsLeader.Contains(partition.TopicPartition.Partition);
+        if (isThrottled && broker.Quotas.Leader.IsExceeded && !partition.Reading.IsInSync(replica))
+            (limitBytes, minOneBatch) = (0, false);
+        var read = partition.Reading.ReadAsReplica(fetch, limitBytes, minOneBatch, noteProgress: isFirst);
+        if (isThrottled)
+            broker.Quotas.Leader.Record(read.LengthBytes);
+        return read;
+    }
+
+    private NodeId? PreferredOver(Partition partition, FetchTarget target) =>
+        alsoFromFollower && rack.Length > 0 && broker.SelectsReplicasByRack && partition.LeadsOthers
+            ? RackAwareReplicas.Choose(rack, partition.Reading.ReplicasWith(target.FetchOffset), broker.Self, broker.Metadata.Current)
+            : null;
+
+    /// <summary>Wakes the target when the partition has more than was read, or another leader.</summary>
+    public void WakeOnNews(FetchTarget target, Partition partition, in PartitionRead read)
+    {
+        var monitor = partition.Reading.MonitorFor(IsReplica);
+        if (monitor is not null)
+        {
+            target.WatchRecords(monitor, (IsReplica ? read.LogEndOffset : read.HighWatermark) + 1);
+            if (SendsHighWatermark)
+                target.WatchHighWatermark(partition.HighWatermark, read.HighWatermark + 1);
+        }
+
+        // A change of the leader between the read and the watch has woken nobody.
+        if (monitor is null || partition.Reading.Check(target.CurrentEpoch, alsoFromFollower) != ErrorCode.None)
+            target.Signal(WaitOutcome.Interrupted);
+    }
+
+    /// <summary>After the response in a session: lets the partitions rest whose next read would tell neither side anything new.</summary>
+    public void RestCaughtUpTargets(FetchRound round)
+    {
+        foreach (var (target, partition, read) in round.Reads)
+        {
+            target.IsResting =
+                read is { Error: ErrorCode.None, LengthBytes: 0, Diverging: null, PreferredReplica: null }
+                && target.FetchOffset == read.HighWatermark
+                && (!IsReplica || (read.LogEndOffset == read.HighWatermark && partition!.Reading.IsInSync(replica)));
+            if (target.IsResting)
+                WakeOnNews(target, partition!, read);
+        }
+    }
+
+    /// <summary>True if a replica's fetch that found nothing would find nothing again.</summary>
+    public bool IsUnchangedSince(FetchRound round) =>
+        IsReplica && round.TotalBytes == 0 && round.Reads.TrueForAll(one => one.Partition!.Reading.IsUnchangedSince(one.Read));
+}
+
+/// <summary>One pass over the partitions of a fetch. Disposing it releases the slices that no response took.</summary>
+internal sealed class FetchRound(int targets) : IDisposable
+{
+    private bool _taken;
+
+    public List<(FetchTarget Target, Partition? Partition, PartitionRead Read)> Reads { get; } = new(targets);
+
+    public long TotalBytes { get; private set; }
+
+    /// <summary>
+    /// What counts for fetch.min.bytes. A partition with more than was read counts with its whole limit, which whole batches rarely fill.
+    /// </summary>
+    public long AvailableBytes { get; private set; }
+
+    /// <summary>
+    /// The response must not wait: it has an error, a divergence, a preferred replica, a new high watermark, or a backlog in a sealed
+    /// segment.
+    /// </summary>
+    public bool IsUrgent { get; private set; }
+
+    /// <param name="isUrgent">The response must not wait, for a reason that is not in <paramref name="read"/>.</param>
+    public void Add(FetchTarget target, Partition? partition, PartitionRead read, bool isUrgent)
+    {
+        Reads.Add((target, partition, read));
+        TotalBytes += read.LengthBytes;
+        // Without any bytes, as under a throttle, an early response would only make the client spin.
+        var hasBacklog = read.HasMore && TotalBytes > 0;
+        AvailableBytes += hasBacklog ? Math.Max(read.LengthBytes, target.Wanted.PartitionMaxBytes) : read.LengthBytes;
+        IsUrgent |= hasBacklog && target.FetchOffset < partition!.Log.View.ActiveBaseOffset;
+        IsUrgent |= isUrgent || read.Error != ErrorCode.None || read.Diverging is not null || read.PreferredReplica is not null;
+    }
+
+    /// <summary>The slices now belong to the response.</summary>
+    public void TakeSlices() => _taken = true;
+
+    public void Dispose()
+    {
+        if (_taken)
+            return;
+        foreach (var (_, _, read) in Reads)
+            read.Slice?.Dispose();
+    }
+}

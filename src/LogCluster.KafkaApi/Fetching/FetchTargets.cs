@@ -1,0 +1,185 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.KafkaApi.Fetching;
+
+/// <summary>
+/// The partitions of a fetch, or of all fetches of a session. A partition that the client has read to its end rests until it has more, so a
+/// fetch costs little for idle partitions. Belongs to one fetch at a time, but any thread may call <see cref="Wake"/>. Disposing ends the
+/// watches of all targets.
+/// </summary>
+internal sealed class FetchTargets(TimeProvider time) : IDisposable
+{
+    /// <summary>
+    /// After this time a fetch reads the resting partitions, too. That shows the leader that a follower is alive, and finds what wakes no
+    /// target, such as a new log start offset.
+    /// </summary>
+    private static readonly TimeSpan FullReadInterval = TimeSpan.FromMilliseconds(100);
+
+    private readonly List<FetchTarget> _all = [];
+    private readonly List<FetchTarget> _due = [];
+    private long _lastReadOrder;
+    private long _allDueAt = time.GetTimestamp();
+    private bool _isSorted = true;
+
+    // The lock protects these three.
+    private readonly Lock _lock = new();
+    private readonly List<FetchTarget> _woken = [];
+    private TaskCompletionSource? _waiter;
+    private bool _hasNews;
+
+    public int Count => _all.Count;
+
+    public FetchTarget Add(FetchKey key, FetchRequest.FetchPartition wanted)
+    {
+        var target = new FetchTarget(this, key, wanted) { ReadOrder = ++_lastReadOrder };
+        _all.Add(target);
+        _due.Add(target);
+        return target;
+    }
+
+    public void Remove(HashSet<FetchTarget> targets)
+    {
+        foreach (var target in _all.Where(targets.Contains))
+        {
+            // Only resting targets become due, so a late signal does not bring it back.
+            target.IsResting = false;
+            target.EndWatch();
+        }
+
+        _all.RemoveAll(targets.Contains);
+        _due.RemoveAll(targets.Contains);
+    }
+
+    /// <summary>The others are read before this one from now on, so that each gets its turn within the limit of bytes.</summary>
+    public void MoveToEnd(FetchTarget target) => (target.ReadOrder, _isSorted) = (++_lastReadOrder, false);
+
+    public void MakeDue(FetchTarget target)
+    {
+        if (!target.IsResting)
+            return;
+        (target.IsResting, _isSorted) = (false, false);
+        _due.Add(target);
+    }
+
+    public void MakeAllDue() => _all.ForEach(MakeDue);
+
+    public void BeginFetch()
+    {
+        if (time.GetElapsedTime(_allDueAt) < FullReadInterval)
+            return;
+        _allDueAt = time.GetTimestamp();
+        MakeAllDue();
+    }
+
+    /// <summary>Takes the targets out that the fetch has set to rest.</summary>
+    public void EndFetch() => _due.RemoveAll(static target => target.IsResting);
+
+    /// <summary>The targets that may have news, in the order in which to read them. Valid until the next change.</summary>
+    public List<FetchTarget> CollectDue()
+    {
+        lock (_lock)
+        {
+            foreach (var target in _woken)
+            {
+                target.EndWatch();
+                MakeDue(target);
+            }
+
+            _woken.Clear();
+            _hasNews = false;
+        }
+
+        if (!_isSorted)
+            _due.Sort(static (one, other) => one.ReadOrder.CompareTo(other.ReadOrder));
+        _isSorted = true;
+        return _due;
+    }
+
+    /// <summary>Completes when <see cref="Wake"/> has been called since the last <see cref="CollectDue"/>.</summary>
+    public Task WaitAsync()
+    {
+        lock (_lock)
+            return _hasNews ? Task.CompletedTask : (_waiter = new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+    }
+
+    /// <param name="target">The target that may have news; null only ends the wait.</param>
+    public void Wake(FetchTarget? target = null)
+    {
+        TaskCompletionSource? waiter;
+        lock (_lock)
+        {
+            if (target is not null)
+                _woken.Add(target);
+            (waiter, _waiter, _hasNews) = (_waiter, null, true);
+        }
+
+        waiter?.SetResult();
+    }
+
+    public void Dispose() => _all.ForEach(static target => target.EndWatch());
+}
+
+/// <summary>What a client wants of one partition, and in a session what it was last sent. Belongs to one fetch at a time.</summary>
+internal sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchRequest.FetchPartition wanted) : IOffsetWaiter
+{
+    private Watch _records;
+    private Watch _highWatermark;
+
+    public FetchKey Key { get; } = key;
+
+    /// <summary>From the last request that named the partition.</summary>
+    public FetchRequest.FetchPartition Wanted { get; set; } = wanted;
+
+    /// <summary>As the last read found it, which saves the next one the look-up.</summary>
+    public Partition? Partition { get; set; }
+
+    public long FetchOffset => Wanted.FetchOffset;
+
+    public LeaderEpoch CurrentEpoch => new(Wanted.CurrentLeaderEpoch);
+
+    public long SentHighWatermark { get; set; } = -1;
+
+    public long SentLogStartOffset { get; set; } = -1;
+
+    /// <summary>Lower ones are read first.</summary>
+    public long ReadOrder { get; set; }
+
+    public bool IsResting { get; set; }
+
+    /// <summary>Wakes the target when the monitor of readable records reaches the offset. The watch outlasts the fetch.</summary>
+    public void WatchRecords(OffsetMonitor monitor, long offset) => Renew(ref _records, monitor, offset);
+
+    /// <summary>A second watch, for a replica that serves consumers.</summary>
+    public void WatchHighWatermark(OffsetMonitor monitor, long offset) => Renew(ref _highWatermark, monitor, offset);
+
+    private void Renew(ref Watch watch, OffsetMonitor monitor, long offset)
+    {
+        if (watch.Monitor == monitor && watch.Offset == offset)
+            return;
+        watch.Registration?.Dispose();
+        watch = new(monitor, offset, monitor.Register(offset, this));
+    }
+
+    public void EndWatch()
+    {
+        _records.Registration?.Dispose();
+        _highWatermark.Registration?.Dispose();
+        _records = _highWatermark = default;
+    }
+
+    public void Signal(WaitOutcome outcome)
+    {
+        // A session may outlive its client, and must not keep a deleted partition in memory.
+        if (outcome == WaitOutcome.Closed)
+            Partition = null;
+        owner.Wake(this);
+    }
+
+    private readonly record struct Watch(OffsetMonitor? Monitor, long Offset, IDisposable? Registration);
+}
+
+/// <summary>The partition of a fetch: named by topic id from version 13 on, by topic name before.</summary>
+internal readonly record struct FetchKey(Uuid TopicId, string TopicName, int Partition);

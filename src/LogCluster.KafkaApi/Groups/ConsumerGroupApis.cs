@@ -1,0 +1,87 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Groups;
+
+/// <summary>The APIs of consumer groups (KIP-848). They need <c>group.version</c> 1.</summary>
+internal static class ConsumerGroupApis
+{
+    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
+        [new ConsumerGroupHeartbeatHandler(node), new ConsumerGroupDescribeHandler(node)];
+
+    public static Fault? CheckEnabled(BrokerEnvironment node) => GroupApis.CheckEnabled(node, "consumer", FeatureLevels.GroupVersionName);
+}
+
+/// <summary>
+/// ConsumerGroupHeartbeat 0-1: the whole life of a member. Version 1 adds regular expressions and member ids of the client.
+/// </summary>
+internal sealed class ConsumerGroupHeartbeatHandler(BrokerEnvironment node)
+    : ApiHandler<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse>
+{
+    protected override Verdict Authorize(ConsumerGroupHeartbeatRequest request, RequestContext context) =>
+        Require(GroupApis.CheckMember(context.Access, request.GroupId, request.SubscribedTopicNames), fault =>
+            new() { ErrorCode = fault.Code }
+        );
+
+    protected override async ValueTask<ConsumerGroupHeartbeatResponse?> HandleAsync(
+        ConsumerGroupHeartbeatRequest request,
+        RequestContext context
+    )
+    {
+        if (ConsumerGroupApis.CheckEnabled(node) is { } fault)
+            return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
+        var access = context.Access;
+        return await node.Groups.Consumers.HeartbeatAsync(
+            request,
+            context.Version,
+            GroupApis.ClientOf(context),
+            topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)),
+            context.Requester
+        );
+    }
+}
+
+/// <summary>ConsumerGroupDescribe 0-1: epochs, members and their assignments. Version 1 says which members are classic ones.</summary>
+internal sealed class ConsumerGroupDescribeHandler(BrokerEnvironment node)
+    : ApiHandler<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>
+{
+    protected override Verdict Authorize(ConsumerGroupDescribeRequest request, RequestContext context) =>
+        Split(
+            request.GroupIds,
+            id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
+            (response, id, fault) => response.Groups.Add(new() { GroupId = id, ErrorCode = fault.Code })
+        );
+
+    protected override async ValueTask<ConsumerGroupDescribeResponse?> HandleAsync(
+        ConsumerGroupDescribeRequest request,
+        RequestContext context
+    )
+    {
+        if (ConsumerGroupApis.CheckEnabled(node) is { } disabled)
+            return new() { Groups = request.GroupIds.ConvertAll(id => Rejected(id, disabled)) };
+        var response = await node.Groups.Consumers.DescribeAsync(request);
+        response.Groups = response.Groups.ConvertAll(group =>
+            GroupApis.CheckVisible(context.Access, TopicsOf(group)) is { } fault ? Rejected(group.GroupId, fault) : group
+        );
+        foreach (var group in response.Groups.Where(group => request.IncludeAuthorizedOperations && group.ErrorCode == ErrorCode.None))
+            group.AuthorizedOperations = context.Access.OperationsOn(Resource.Group(group.GroupId));
+        return response;
+    }
+
+    private static IEnumerable<string> TopicsOf(ConsumerGroupDescribeResponse.DescribedGroup group) =>
+        group.Members.SelectMany(
+            member => member.Assignment.TopicPartitions.Concat(member.TargetAssignment.TopicPartitions),
+            (_, topic) => topic.TopicName
+        );
+
+    private static ConsumerGroupDescribeResponse.DescribedGroup Rejected(string groupId, Fault fault) =>
+        new()
+        {
+            GroupId = groupId,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
+}

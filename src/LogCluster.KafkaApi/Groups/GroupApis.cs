@@ -1,0 +1,240 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Messaging.Queues;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Authorization;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Groups;
+
+/// <summary>
+/// The APIs of classic consumer groups, but for their offsets. The group coordinator on this node decides; handlers adapt requests and
+/// responses to their version.
+/// </summary>
+internal static class GroupApis
+{
+    /// <summary>Enough for a subscription to hundreds of topics, so that one client's large requests keep no ordinary one out.</summary>
+    private const int UnbudgetedBytesMax = 16 << 10;
+
+    public static int BudgetedBytesOf(RequestContext context) => context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;
+
+    public static ClientIdentity ClientOf(RequestContext context) => new(context.ClientId ?? "", "/" + context.Connection.Remote.Host);
+
+    /// <summary>A member needs READ on its group, and DESCRIBE on each topic that it subscribes to.</summary>
+    public static Fault? CheckMember(Access access, string groupId, IEnumerable<string>? topics) =>
+        access.Check(AclOperation.Read, Resource.Group(groupId))
+        ?? topics?.Select(topic => access.Check(AclOperation.Describe, Resource.Topic(topic))).FirstOrDefault(fault => fault is not null);
+
+    /// <summary>A description of a group must not reveal topics that the caller may not see.</summary>
+    public static Fault? CheckVisible(Access access, IEnumerable<string> topics) =>
+        access.IsUnlimited
+        || topics.Distinct(StringComparer.Ordinal).All(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)))
+            ? null
+            : new(ErrorCode.TopicAuthorizationFailed, "The group has described topic(s) that the client is not authorized to describe.");
+
+    /// <summary>Null if the cluster serves groups of this type; otherwise UNSUPPORTED_VERSION with the way out.</summary>
+    public static Fault? CheckEnabled(BrokerEnvironment node, string type, string feature)
+    {
+        if (node.Metadata.Current.Features.GetValueOrDefault(feature) == 0)
+            return new(
+                ErrorCode.UnsupportedVersion,
+                $"This cluster has {feature} 0, so it serves no {type} groups. Raise it: logctl cluster finalize."
+            );
+        return
+            feature == FeatureLevels.ShareVersionName
+            || node.Config.List("group.coordinator.rebalance.protocols").Contains(type, StringComparer.OrdinalIgnoreCase)
+            ? null
+            : new(
+                ErrorCode.UnsupportedVersion,
+                $"This broker serves no {type} groups. Add {type} to group.coordinator.rebalance.protocols."
+            );
+    }
+
+    public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, Queueing queues, MemoryBudget waiting) =>
+        [
+            new JoinGroupHandler(groups, waiting),
+            new SyncGroupHandler(groups, waiting),
+            new HeartbeatHandler(groups),
+            new LeaveGroupHandler(groups),
+            new ListGroupsHandler(groups),
+            new DescribeGroupsHandler(groups),
+            new DeleteGroupsHandler(groups, queues),
+        ];
+}
+
+/// <summary>
+/// JoinGroup 0-9: adds a member to its group and answers with the next generation. From version 4 on a dynamic member first gets an id
+/// (KIP-394), from 5 on there are static members (KIP-345), from 9 on the coordinator may tell a leader to skip the assignment (KIP-814).
+/// </summary>
+/// <param name="waiting">A large join needs its size from this budget until the rebalance ends. Without room its client retries.</param>
+internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<JoinGroupRequest, JoinGroupResponse>
+{
+    /// <summary>The first version in which the protocol may be null.</summary>
+    private const short NullProtocolVersion = 7;
+
+    protected override Verdict Authorize(JoinGroupRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault =>
+            new() { ErrorCode = fault.Code, ProtocolName = context.Version < NullProtocolVersion ? "" : null }
+        );
+
+    protected override async ValueTask<JoinGroupResponse?> HandleAsync(JoinGroupRequest request, RequestContext context)
+    {
+        var heldBytes = GroupApis.BudgetedBytesOf(context);
+        if (heldBytes > 0 && !waiting.TryAcquire(heldBytes))
+            return new JoinGroupResponse
+            {
+                ErrorCode = ErrorCode.CoordinatorLoadInProgress,
+                MemberId = request.MemberId,
+                ProtocolName = "",
+            };
+        try
+        {
+            return await JoinAsync(request, context);
+        }
+        finally
+        {
+            if (heldBytes > 0)
+                waiting.Release(heldBytes);
+        }
+    }
+
+    private async ValueTask<JoinGroupResponse> JoinAsync(JoinGroupRequest request, RequestContext context)
+    {
+        var joining = groups.JoinAsync(request, context.Version, GroupApis.ClientOf(context), context.Requester);
+        context.ReleaseRequest();
+        var response = await joining;
+        if (context.Version < NullProtocolVersion)
+            response.ProtocolName ??= "";
+        return response;
+    }
+}
+
+/// <summary>
+/// SyncGroup 0-5: takes the assignment from the leader of the generation, and answers each member with its part once that is committed.
+/// </summary>
+/// <param name="waiting">A large sync needs its size from this budget while it waits. Without room its member joins again.</param>
+internal sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<SyncGroupRequest, SyncGroupResponse>
+{
+    /// <summary>The first version that must name type and protocol (KIP-559).</summary>
+    private const short ProtocolVersion = 5;
+
+    protected override Verdict Authorize(SyncGroupRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
+
+    protected override async ValueTask<SyncGroupResponse?> HandleAsync(SyncGroupRequest request, RequestContext context)
+    {
+        if (context.Version >= ProtocolVersion && (request.ProtocolType is null || request.ProtocolName is null))
+            return new SyncGroupResponse { ErrorCode = ErrorCode.InconsistentGroupProtocol };
+        var heldBytes = GroupApis.BudgetedBytesOf(context);
+        if (heldBytes > 0 && !waiting.TryAcquire(heldBytes))
+            return new SyncGroupResponse { ErrorCode = ErrorCode.RebalanceInProgress };
+        try
+        {
+            var syncing = groups.SyncAsync(request);
+            context.ReleaseRequest();
+            return await syncing;
+        }
+        finally
+        {
+            if (heldBytes > 0)
+                waiting.Release(heldBytes);
+        }
+    }
+}
+
+/// <summary>Heartbeat 0-4: keeps the session of a member. REBALANCE_IN_PROGRESS asks the member to join again.</summary>
+internal sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<HeartbeatRequest, HeartbeatResponse>
+{
+    protected override Verdict Authorize(HeartbeatRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
+
+    protected override async ValueTask<HeartbeatResponse?> HandleAsync(HeartbeatRequest request, RequestContext context) =>
+        await groups.HeartbeatAsync(request);
+}
+
+/// <summary>LeaveGroup 0-5: removes a member, from version 3 on several with an error each (KIP-345).</summary>
+internal sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<LeaveGroupRequest, LeaveGroupResponse>
+{
+    /// <summary>The first version that names several members.</summary>
+    private const short SeveralMembersVersion = 3;
+
+    protected override Verdict Authorize(LeaveGroupRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
+
+    protected override async ValueTask<LeaveGroupResponse?> HandleAsync(LeaveGroupRequest request, RequestContext context)
+    {
+        if (context.Version >= SeveralMembersVersion)
+            return await groups.LeaveAsync(request);
+        request.Members = [new() { MemberId = request.MemberId }];
+        var response = await groups.LeaveAsync(request);
+        if (response.ErrorCode == ErrorCode.None && response.Members.Count > 0)
+            response.ErrorCode = response.Members[0].ErrorCode;
+        response.Members = [];
+        return response;
+    }
+}
+
+/// <summary>
+/// ListGroups 0-5: the groups that this node coordinates. The request may filter by state (version 4, KIP-518) and by type (5, KIP-848).
+/// </summary>
+internal sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
+{
+    protected override Verdict Authorize(ListGroupsRequest request, RequestContext context) =>
+        context.Access.Allows(AclOperation.Describe, Resource.Cluster)
+            ? Allowed
+            : Filter(response =>
+                response.Groups.RemoveAll(group => !context.Access.Allows(AclOperation.Describe, Resource.Group(group.GroupId)))
+            );
+
+    protected override async ValueTask<ListGroupsResponse?> HandleAsync(ListGroupsRequest request, RequestContext context) =>
+        await groups.ListGroupsAsync(request);
+}
+
+/// <summary>
+/// DescribeGroups 0-6: state and members. A group that does not exist is Dead, and from version 6 on also an error (KIP-1043).
+/// </summary>
+internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandler<DescribeGroupsRequest, DescribeGroupsResponse>
+{
+    protected override Verdict Authorize(DescribeGroupsRequest request, RequestContext context) =>
+        Split(
+            request.Groups,
+            id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
+            (response, id, fault) => response.Groups.Add(new() { GroupId = id, ErrorCode = fault.Code })
+        );
+
+    protected override async ValueTask<DescribeGroupsResponse?> HandleAsync(DescribeGroupsRequest request, RequestContext context)
+    {
+        var response = await groups.DescribeGroupsAsync(request, context.Version);
+        foreach (var group in response.Groups.Where(group => request.IncludeAuthorizedOperations && group.ErrorCode == ErrorCode.None))
+            group.AuthorizedOperations = context.Access.OperationsOn(Resource.Group(group.GroupId));
+        return response;
+    }
+}
+
+/// <summary>DeleteGroups 0-3: deletes groups without members, together with their committed offsets.</summary>
+internal sealed class DeleteGroupsHandler(GroupCoordinator groups, Queueing queues) : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
+{
+    protected override Verdict Authorize(DeleteGroupsRequest request, RequestContext context) =>
+        Split(
+            request.GroupsNames,
+            id => context.Access.Check(AclOperation.Delete, Resource.Group(id)),
+            (response, id, fault) => response.Results.Add(new() { GroupId = id, ErrorCode = fault.Code })
+        );
+
+    protected override IEnumerable<string> ChangesOf(DeleteGroupsRequest request, DeleteGroupsResponse response) =>
+        response.Results.Where(group => group.ErrorCode == ErrorCode.None).Select(group => $"deleted group/{group.GroupId}");
+
+    protected override async ValueTask<DeleteGroupsResponse?> HandleAsync(DeleteGroupsRequest request, RequestContext context)
+    {
+        // A share group first loses its states. If that fails, the coordinator refuses to delete it.
+        await request
+            .GroupsNames.Distinct(StringComparer.Ordinal)
+            .Select(id => queues.DeleteOffsetsAsync(id, topicIds: null, context.Requester))
+            .InOrderAsync();
+        return await groups.DeleteGroupsAsync(request, context.Requester);
+    }
+}

@@ -1,0 +1,90 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Groups;
+
+/// <summary>
+/// OffsetDelete 0 (KIP-496): deletes committed offsets of topics to which no member subscribes. Each partition that does not exist gets an
+/// error.
+/// </summary>
+internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler<OffsetDeleteRequest, OffsetDeleteResponse>
+{
+    protected override Verdict Authorize(OffsetDeleteRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Delete, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code })
+            .Then(() =>
+                Split(
+                    request.Topics,
+                    topic => context.Access.Check(AclOperation.Read, Resource.Topic(topic.Name)),
+                    (response, topic, fault) =>
+                    {
+                        if (response.ErrorCode == ErrorCode.None)
+                            response.Topics.Add(Reject(topic.Name, topic.Partitions, fault.Code));
+                    }
+                )
+            );
+
+    protected override IEnumerable<string> ChangesOf(OffsetDeleteRequest request, OffsetDeleteResponse response) =>
+        from topic in response.Topics
+        where topic.Partitions.Exists(partition => partition.ErrorCode == ErrorCode.None)
+        select $"deleted offsets of group/{request.GroupId} for topic/{topic.Name}";
+
+    protected override async ValueTask<OffsetDeleteResponse?> HandleAsync(OffsetDeleteRequest request, RequestContext context)
+    {
+        var image = broker.Metadata.Current;
+        var known = new List<OffsetDeleteRequest.OffsetDeleteRequestTopic>();
+        var unknown = new List<OffsetDeleteResponse.OffsetDeleteResponseTopic>();
+        foreach (var topic in request.Topics)
+        {
+            var partitions = image.FindTopic(topic.Name)?.Partitions;
+            var (there, missing) = (
+                topic.Partitions.Where(Exists).ToList(),
+                topic.Partitions.Where(partition => !Exists(partition)).ToList()
+            );
+            if (there.Count > 0 || missing.Count == 0)
+                known.Add(new() { Name = topic.Name, Partitions = there });
+            if (missing.Count > 0)
+                unknown.Add(Reject(topic.Name, missing, ErrorCode.UnknownTopicOrPartition));
+
+            bool Exists(OffsetDeleteRequest.OffsetDeleteRequestPartition partition) =>
+                partitions?.ContainsKey(partition.PartitionIndex) == true;
+        }
+
+        // Ask the group even if nothing is left to delete: a missing group is the first error to report.
+        request.Topics = known;
+        var response = await broker.Groups.DeleteOffsetsAsync(request, context.Requester);
+        if (response.ErrorCode == ErrorCode.None)
+            Merge(response, unknown);
+        return response;
+    }
+
+    private static void Merge(OffsetDeleteResponse response, List<OffsetDeleteResponse.OffsetDeleteResponseTopic> unknown)
+    {
+        foreach (var topic in unknown)
+        {
+            if (response.Topics.Find(answered => answered.Name == topic.Name) is { } answered)
+                answered.Partitions.AddRange(topic.Partitions);
+            else
+                response.Topics.Add(topic);
+        }
+    }
+
+    private static OffsetDeleteResponse.OffsetDeleteResponseTopic Reject(
+        string name,
+        List<OffsetDeleteRequest.OffsetDeleteRequestPartition> partitions,
+        ErrorCode error
+    ) =>
+        new()
+        {
+            Name = name,
+            Partitions =
+            [
+                .. partitions.Select(partition => new OffsetDeleteResponse.OffsetDeleteResponsePartition
+                {
+                    PartitionIndex = partition.PartitionIndex,
+                    ErrorCode = error,
+                }),
+            ],
+        };
+}

@@ -1,0 +1,201 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Groups;
+
+/// <summary>
+/// OffsetFetch 1-10: committed offsets, -1 where there are none. Null topics (2+) mean all, a request may require stable offsets (7+,
+/// KIP-447), name several groups (8+, KIP-709) and use topic ids (10+, KIP-516).
+/// </summary>
+internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<OffsetFetchRequest, OffsetFetchResponse>
+{
+    private const short SeveralGroupsVersion = 8;
+    private const short TopicIdVersion = 10;
+
+    /// <summary>Before this version each partition has the error of the group.</summary>
+    private const short GroupErrorVersion = 2;
+
+    private const long NoOffset = -1;
+
+    protected override Verdict Authorize(OffsetFetchRequest request, RequestContext context) => CheckedByHandler;
+
+    protected override async ValueTask<OffsetFetchResponse?> HandleAsync(OffsetFetchRequest request, RequestContext context)
+    {
+        if (context.Version < SeveralGroupsVersion)
+            return await FetchOneAsync(request, context);
+        var running = request.Groups.Select(group => FetchAllowedAsync(group, request.RequireStable, context)).ToList();
+        var response = new OffsetFetchResponse();
+        foreach (var group in running)
+            response.Groups.Add(await group);
+        if (request.WantsNotes)
+            await response
+                .Groups.Where(group => group.ErrorCode == ErrorCode.None)
+                .DistinctBy(group => group.GroupId, StringComparer.Ordinal)
+                .Select(group => AddNotesAsync(group, context.Access))
+                .InOrderAsync();
+        foreach (
+            var partition in request.WantsCommitTimes
+                ? []
+                : response.Groups.SelectMany(group => group.Topics).SelectMany(topic => topic.Partitions)
+        )
+            partition.CommitTimestamp = -1;
+        return response;
+    }
+
+    private async Task<ErrorCode> AddNotesAsync(OffsetFetchResponse.OffsetFetchResponseGroup group, Access access)
+    {
+        var notes = await broker.GroupMonitor.NotesOfAsync(group.GroupId, topic =>
+            access.Allows(AclOperation.Describe, Resource.Topic(topic))
+        );
+        group.Notes = VersionPrefix.Encode(notes);
+        return group.ErrorCode = notes is null ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.None;
+    }
+
+    private async Task<OffsetFetchResponse> FetchOneAsync(OffsetFetchRequest request, RequestContext context)
+    {
+        var topics = request.Topics?.Select(topic => new OffsetFetchRequest.OffsetFetchRequestTopics
+        {
+            Name = topic.Name,
+            PartitionIndexes = topic.PartitionIndexes,
+        });
+        var group = await FetchAllowedAsync(new() { GroupId = request.GroupId, Topics = topics?.ToList() }, request.RequireStable, context);
+        if (group.ErrorCode == ErrorCode.None)
+            return new OffsetFetchResponse { Topics = [.. group.Topics.Select(topic => Downgrade(topic.Name, topic.Partitions))] };
+        var rejected = new OffsetFetchResponse { ErrorCode = group.ErrorCode };
+        if (context.Version < GroupErrorVersion)
+            rejected.Topics =
+            [
+                .. request.Topics!.Select(topic =>
+                    Downgrade(topic.Name, topic.PartitionIndexes.Select(index => Rejected(index, group.ErrorCode)))
+                ),
+            ];
+        return rejected;
+    }
+
+    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAllowedAsync(
+        OffsetFetchRequest.OffsetFetchRequestGroup request,
+        bool requireStable,
+        RequestContext context
+    )
+    {
+        if (context.Access.Check(AclOperation.Describe, Resource.Group(request.GroupId)) is { } fault)
+            return new() { GroupId = request.GroupId, ErrorCode = fault.Code };
+        var byId = context.Version >= TopicIdVersion;
+        var byDenial = request.Topics?.ToLookup(topic => context.Access.CheckTopic(AclOperation.Describe, byId, topic.TopicId, topic.Name));
+        var group = await FetchAsync(request, byDenial?[null].ToList(), requireStable, byId);
+        if (byDenial is null)
+            group.Topics.RemoveAll(topic => !context.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)));
+        else if (group.ErrorCode == ErrorCode.None)
+            group.Topics.AddRange(
+                from denied in byDenial
+                where denied.Key is not null
+                from topic in denied
+                select Rejected(topic, denied.Key!.Code)
+            );
+        return group;
+    }
+
+    private async Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchAsync(
+        OffsetFetchRequest.OffsetFetchRequestGroup request,
+        List<OffsetFetchRequest.OffsetFetchRequestTopics>? asked,
+        bool requireStable,
+        bool byId
+    )
+    {
+        var image = broker.Metadata.Current;
+        var known = asked;
+        if (asked is not null)
+        {
+            known = [];
+            foreach (var topic in asked)
+            {
+                // Offsets of a deleted topic can still be read by its name, as long as they are kept.
+                var found = byId ? image.FindTopic(topic.TopicId) : image.FindTopic(topic.Name);
+                if (!byId || found is not null)
+                    known.Add(
+                        new()
+                        {
+                            Name = found?.Name ?? topic.Name,
+                            TopicId = found?.Id ?? Uuid.Zero,
+                            PartitionIndexes = topic.PartitionIndexes,
+                        }
+                    );
+            }
+        }
+
+        var group = await broker.Groups.FetchOffsetsAsync(request.GroupId, known, requireStable, request.MemberId, request.MemberEpoch);
+        if (asked is null)
+            DropFormerTopics(group);
+        if (group.ErrorCode != ErrorCode.None || !byId)
+            return group;
+        if (asked is null)
+            NameById(group);
+        else
+            group.Topics.AddRange(
+                asked.Where(topic => image.FindTopic(topic.TopicId) is null).Select(topic => Rejected(topic, ErrorCode.UnknownTopicId))
+            );
+        return group;
+    }
+
+    /// <summary>Drops offsets of a deleted topic if there is a new one of its name.</summary>
+    private void DropFormerTopics(OffsetFetchResponse.OffsetFetchResponseGroup group)
+    {
+        var image = broker.Metadata.Current;
+        group.Topics.RemoveAll(topic => !topic.TopicId.IsZero && image.FindTopic(topic.Name) is { } now && now.Id != topic.TopicId);
+        foreach (var topic in group.Topics)
+            topic.TopicId = Uuid.Zero;
+    }
+
+    /// <summary>Drops offsets of deleted topics, which have no id any more.</summary>
+    private void NameById(OffsetFetchResponse.OffsetFetchResponseGroup group)
+    {
+        var image = broker.Metadata.Current;
+        group.Topics.RemoveAll(topic => image.FindTopic(topic.Name) is null);
+        foreach (var topic in group.Topics)
+            topic.TopicId = image.FindTopic(topic.Name)!.Id;
+    }
+
+    private static OffsetFetchResponse.OffsetFetchResponseTopics Rejected(
+        OffsetFetchRequest.OffsetFetchRequestTopics asked,
+        ErrorCode error
+    ) =>
+        new()
+        {
+            Name = asked.Name,
+            TopicId = asked.TopicId,
+            Partitions = [.. asked.PartitionIndexes.Select(index => Rejected(index, error))],
+        };
+
+    private static OffsetFetchResponse.OffsetFetchResponsePartitions Rejected(int index, ErrorCode error) =>
+        new()
+        {
+            PartitionIndex = index,
+            CommittedOffset = NoOffset,
+            Metadata = "",
+            ErrorCode = error,
+        };
+
+    private static OffsetFetchResponse.OffsetFetchResponseTopic Downgrade(
+        string name,
+        IEnumerable<OffsetFetchResponse.OffsetFetchResponsePartitions> partitions
+    ) =>
+        new()
+        {
+            Name = name,
+            Partitions =
+            [
+                .. partitions.Select(partition => new OffsetFetchResponse.OffsetFetchResponsePartition
+                {
+                    PartitionIndex = partition.PartitionIndex,
+                    CommittedOffset = partition.CommittedOffset,
+                    CommittedLeaderEpoch = partition.CommittedLeaderEpoch,
+                    Metadata = partition.Metadata,
+                    ErrorCode = partition.ErrorCode,
+                }),
+            ],
+        };
+}

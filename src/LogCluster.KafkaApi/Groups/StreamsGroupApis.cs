@@ -1,0 +1,149 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Groups;
+
+/// <summary>The APIs of streams groups (KIP-1071). They need <c>streams.version</c> 1.</summary>
+internal static class StreamsGroupApis
+{
+    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
+        [new StreamsGroupHeartbeatHandler(node), new StreamsGroupDescribeHandler(node), new TopologyDescriptionHandler(node)];
+
+    public static Fault? CheckEnabled(BrokerEnvironment node) => GroupApis.CheckEnabled(node, "streams", FeatureLevels.StreamsVersionName);
+}
+
+/// <summary>
+/// StreamsGroupHeartbeat 0-1: the whole life of a member. It creates missing internal topics with the member's permissions.
+/// </summary>
+internal sealed class StreamsGroupHeartbeatHandler(BrokerEnvironment node)
+    : ApiHandler<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>
+{
+    protected override Verdict Authorize(StreamsGroupHeartbeatRequest request, RequestContext context) =>
+        Require(GroupApis.CheckMember(context.Access, request.GroupId, request.Topology?.Subtopologies.SelectMany(TopicsOf)), fault =>
+            new() { ErrorCode = fault.Code }
+        );
+
+    private static IEnumerable<string> TopicsOf(StreamsGroupHeartbeatRequest.Subtopology part) =>
+        [
+            .. part.SourceTopics,
+            .. part.RepartitionSinkTopics,
+            .. part.RepartitionSourceTopics.Concat(part.StateChangelogTopics).Select(topic => topic.Name),
+        ];
+
+    protected override async ValueTask<StreamsGroupHeartbeatResponse?> HandleAsync(
+        StreamsGroupHeartbeatRequest request,
+        RequestContext context
+    )
+    {
+        if (StreamsGroupApis.CheckEnabled(node) is { } fault)
+            return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
+        var result = await node.Groups.Streams.HeartbeatAsync(request, context.Version, GroupApis.ClientOf(context), context.Requester);
+        if (result.MissingTopics.Count > 0)
+        {
+            var failure = await CreateAsync(result.MissingTopics, context);
+            if (failure is not null)
+                result.Explain(failure);
+        }
+        return result.Response;
+    }
+
+    /// <summary>Returns the reason of a failure. The next heartbeat tries again.</summary>
+    private async Task<string?> CreateAsync(IReadOnlyList<CreateTopicsRequest.CreatableTopic> topics, RequestContext context)
+    {
+        if (topics.FirstOrDefault(topic => context.Access.CheckCreation(topic.Name) is not null) is { } denied)
+            return $"{context.Caller.Principal} needs the permission CREATE on topic {denied.Name}.";
+        if (topics.Any(topic => topic.Configs.Exists(config => config.Name == ExchangeSettings.TypeKey)))
+            return "an internal topic cannot be an exchange.";
+        try
+        {
+            var call = context.Call with { Version = ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion };
+            var created = await node.TopicCreator.CreateAsync(new() { Topics = [.. topics] }, call);
+            context.Audit(created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}"));
+            return created.Topics.Find(topic => topic.ErrorCode is not (ErrorCode.None or ErrorCode.TopicAlreadyExists)) is { } failed
+                ? $"{failed.Name} cannot be created: {failed.ErrorMessage}"
+                : null;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return "no controller is available to create them.";
+        }
+    }
+}
+
+/// <summary>StreamsGroupDescribe 0-1: topology, members and tasks.</summary>
+internal sealed class StreamsGroupDescribeHandler(BrokerEnvironment node)
+    : ApiHandler<StreamsGroupDescribeRequest, StreamsGroupDescribeResponse>
+{
+    private const sbyte DescriptionNotStored = 1;
+
+    protected override Verdict Authorize(StreamsGroupDescribeRequest request, RequestContext context) =>
+        Split(
+            request.GroupIds,
+            id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
+            (response, id, fault) => response.Groups.Add(new() { GroupId = id, ErrorCode = fault.Code })
+        );
+
+    protected override async ValueTask<StreamsGroupDescribeResponse?> HandleAsync(
+        StreamsGroupDescribeRequest request,
+        RequestContext context
+    )
+    {
+        if (StreamsGroupApis.CheckEnabled(node) is { } disabled)
+            return new() { Groups = request.GroupIds.ConvertAll(id => Rejected(id, disabled)) };
+        var response = await node.Groups.Streams.DescribeAsync(request);
+        response.Groups = response.Groups.ConvertAll(group =>
+            GroupApis.CheckVisible(context.Access, group.Topology?.Subtopologies?.SelectMany(TopicsOf) ?? []) is { } fault
+                ? Rejected(group.GroupId, fault)
+                : group
+        );
+        foreach (var group in response.Groups.Where(group => group.ErrorCode == ErrorCode.None))
+        {
+            if (request.IncludeAuthorizedOperations)
+                group.AuthorizedOperations = context.Access.OperationsOn(Resource.Group(group.GroupId));
+            if (request.IncludeTopologyDescription)
+                group.TopologyDescriptionStatus = DescriptionNotStored;
+        }
+        return response;
+    }
+
+    private static IEnumerable<string> TopicsOf(StreamsGroupDescribeResponse.Subtopology part) =>
+        [
+            .. part.SourceTopics,
+            .. part.RepartitionSinkTopics,
+            .. part.RepartitionSourceTopics.Concat(part.StateChangelogTopics).Select(topic => topic.Name),
+        ];
+
+    private static StreamsGroupDescribeResponse.DescribedGroup Rejected(string groupId, Fault fault) =>
+        new()
+        {
+            GroupId = groupId,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
+}
+
+/// <summary>StreamsGroupTopologyDescriptionUpdate 0: refused, as by a Kafka without the plugin that stores descriptions.</summary>
+internal sealed class TopologyDescriptionHandler(BrokerEnvironment node)
+    : ApiHandler<StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse>
+{
+    private static readonly Fault NotStored = new(
+        ErrorCode.UnsupportedVersion,
+        "This broker stores no topology descriptions. Print Topology.describe() in the application instead."
+    );
+
+    protected override Verdict Authorize(StreamsGroupTopologyDescriptionUpdateRequest request, RequestContext context) =>
+        Require(GroupApis.CheckMember(context.Access, request.GroupId, topics: null), fault => new() { ErrorCode = fault.Code });
+
+    protected override ValueTask<StreamsGroupTopologyDescriptionUpdateResponse?> HandleAsync(
+        StreamsGroupTopologyDescriptionUpdateRequest request,
+        RequestContext context
+    ) =>
+        new(
+            new StreamsGroupTopologyDescriptionUpdateResponse { ErrorCode = NotStored.Code, ErrorMessage = node.Refuse(context, NotStored) }
+        );
+}

@@ -1,0 +1,109 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Groups;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Coordination;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Queues;
+
+/// <summary>AlterShareGroupOffsets 0: sets the start offsets of a share group without members.</summary>
+internal sealed class AlterShareGroupOffsetsHandler(BrokerEnvironment node)
+    : ApiHandler<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse>
+{
+    private static readonly Fault Negative = new(ErrorCode.InvalidRequest, "A start offset must not be negative.");
+
+    private readonly CoordinatorTopic _stateTopic = FindCoordinatorHandler.ShareTopicOf(node);
+
+    protected override Verdict Authorize(AlterShareGroupOffsetsRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), Rejected);
+
+    protected override IEnumerable<string> ChangesOf(AlterShareGroupOffsetsRequest request, AlterShareGroupOffsetsResponse response) =>
+        from topic in response.Responses
+        where topic.Partitions.Exists(partition => partition.ErrorCode == ErrorCode.None)
+        select $"reset the offsets of group/{request.GroupId} in topic/{topic.TopicName}";
+
+    protected override async ValueTask<AlterShareGroupOffsetsResponse?> HandleAsync(
+        AlterShareGroupOffsetsRequest request,
+        RequestContext context
+    )
+    {
+        if (ShareGroupApis.CheckEnabled(node) is { } disabled)
+            return Rejected(disabled);
+        var (response, startOffsets) = (new AlterShareGroupOffsetsResponse(), new Dictionary<TopicIdPartition, long>());
+        foreach (var asked in request.Topics)
+        {
+            var denial = context.Access.Check(AclOperation.Read, Resource.Topic(asked.TopicName));
+            var topic = denial is null ? node.Metadata.Current.FindTopic(asked.TopicName) : null;
+            response.Responses.Add(new() { TopicName = asked.TopicName, TopicId = topic?.Id ?? default });
+            foreach (var partition in asked.Partitions)
+            {
+                var fault = topic?.Partitions.ContainsKey(partition.PartitionIndex) == true ? null : denial ?? Fault.UnknownTopic;
+                fault ??= partition.StartOffset < 0 ? Negative : null;
+                response
+                    .Responses[^1]
+                    .Partitions.Add(
+                        new()
+                        {
+                            PartitionIndex = partition.PartitionIndex,
+                            ErrorCode = fault?.Code ?? ErrorCode.None,
+                            ErrorMessage = fault?.Message,
+                        }
+                    );
+                if (fault is null)
+                    startOffsets[new(topic!.Id, partition.PartitionIndex)] = partition.StartOffset;
+            }
+        }
+        await _stateTopic.FindOrCreateAsync();
+        var failure = await node.Queues.AlterOffsetsAsync(request.GroupId, startOffsets, context.Requester);
+        return failure is null ? response : Rejected(failure);
+    }
+
+    private static AlterShareGroupOffsetsResponse Rejected(Fault fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message };
+}
+
+/// <summary>DeleteShareGroupOffsets 0: deletes the state that a share group without members has for some topics.</summary>
+internal sealed class DeleteShareGroupOffsetsHandler(BrokerEnvironment node)
+    : ApiHandler<DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse>
+{
+    protected override Verdict Authorize(DeleteShareGroupOffsetsRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Delete, Resource.Group(request.GroupId)), Rejected);
+
+    protected override IEnumerable<string> ChangesOf(DeleteShareGroupOffsetsRequest request, DeleteShareGroupOffsetsResponse response) =>
+        from topic in response.Responses
+        where topic.ErrorCode == ErrorCode.None
+        select $"deleted the offsets of group/{request.GroupId} in topic/{topic.TopicName}";
+
+    protected override async ValueTask<DeleteShareGroupOffsetsResponse?> HandleAsync(
+        DeleteShareGroupOffsetsRequest request,
+        RequestContext context
+    )
+    {
+        if (ShareGroupApis.CheckEnabled(node) is { } disabled)
+            return Rejected(disabled);
+        var response = new DeleteShareGroupOffsetsResponse();
+        foreach (var name in request.Topics.Select(topic => topic.TopicName))
+        {
+            var topic = node.Metadata.Current.FindTopic(name);
+            var fault = context.Access.Check(AclOperation.Read, Resource.Topic(name)) ?? (topic is null ? Fault.UnknownTopic : null);
+            response.Responses.Add(
+                fault is null
+                    ? new() { TopicName = name, TopicId = topic!.Id }
+                    : new()
+                    {
+                        TopicName = name,
+                        ErrorCode = fault.Code,
+                        ErrorMessage = fault.Message,
+                    }
+            );
+        }
+        var failure = await node.Queues.DeleteOffsetsAsync(
+            request.GroupId,
+            [.. response.Responses.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => topic.TopicId)],
+            context.Requester
+        );
+        return failure is null ? response : Rejected(failure);
+    }
+
+    private static DeleteShareGroupOffsetsResponse Rejected(Fault fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message };
+}

@@ -1,0 +1,79 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Groups;
+using LogCluster.Protocol;
+using AskedGroup = LogCluster.Protocol.DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup;
+using GroupResult = LogCluster.Protocol.DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseGroup;
+using PartitionResult = LogCluster.Protocol.DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePartition;
+
+namespace LogCluster.KafkaApi.Queues;
+
+/// <summary>DescribeShareGroupOffsets 0-1: the start offsets of share groups, and from version 1 on their lag (KIP-1226).</summary>
+internal sealed class DescribeShareGroupOffsetsHandler(BrokerEnvironment node)
+    : ApiHandler<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>
+{
+    private readonly EndOffsets _ends = new(node.Partitions, node.Queues.Services.Router);
+
+    protected override Verdict Authorize(DescribeShareGroupOffsetsRequest request, RequestContext context) => CheckedByHandler;
+
+    protected override async ValueTask<DescribeShareGroupOffsetsResponse?> HandleAsync(
+        DescribeShareGroupOffsetsRequest request,
+        RequestContext context
+    ) =>
+        new()
+        {
+            Groups = await request
+                .Groups.DistinctBy(group => group.GroupId, StringComparer.Ordinal)
+                .Select(group => DescribeAsync(group, context.Access))
+                .InOrderAsync(),
+        };
+
+    private async Task<GroupResult> DescribeAsync(AskedGroup group, Access access)
+    {
+        if ((ShareGroupApis.CheckEnabled(node) ?? access.Check(AclOperation.Describe, Resource.Group(group.GroupId))) is { } fault)
+            return new()
+            {
+                GroupId = group.GroupId,
+                ErrorCode = fault.Code,
+                ErrorMessage = fault.Message,
+            };
+        var asked = group.Topics?.SelectMany(topic => topic.Partitions, (topic, index) => new TopicPartition(topic.TopicName, index));
+        var (error, states) = await node.Queues.StatesOfAsync(group.GroupId, asked);
+        var ends = await _ends.FindAsync(states.Where(one => one.State.StartOffset >= 0).Select(one => one.Id));
+        var result = new GroupResult { GroupId = group.GroupId, ErrorCode = error };
+        foreach (var topic in states.GroupBy(one => one.Id.Topic, StringComparer.Ordinal))
+        {
+            if (asked is null && !access.Allows(AclOperation.Describe, Resource.Topic(topic.Key)))
+                continue;
+            var denial = access.Check(AclOperation.Describe, Resource.Topic(topic.Key));
+            result.Topics.Add(
+                new()
+                {
+                    TopicName = topic.Key,
+                    TopicId = denial is null ? node.Metadata.Current.FindTopic(topic.Key)?.Id ?? default : default,
+                    Partitions = [.. topic.Select(one => ResultOf(one.Id, denial is null ? one.State : ShareState.None, denial))],
+                }
+            );
+        }
+        return result;
+
+        PartitionResult ResultOf(TopicPartition id, ShareState state, Fault? denial) =>
+            new()
+            {
+                PartitionIndex = id.Partition,
+                StartOffset = state.StartOffset,
+                LeaderEpoch = state.LeaderEpoch,
+                Notes = VersionPrefix.Encode(state.Notes),
+                ErrorCode = denial?.Code ?? ErrorCode.None,
+                ErrorMessage = denial?.Message,
+                Lag =
+                    state.DoneCount >= 0 && ends.TryGetValue(id, out var readable)
+                        ? Math.Max(0, readable.End - state.StartOffset - state.DoneCount)
+                        : -1,
+            };
+    }
+}

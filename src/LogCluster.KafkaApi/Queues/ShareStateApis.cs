@@ -1,0 +1,218 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Queues;
+
+/// <summary>The APIs with which brokers reach a share coordinator (KIP-932).</summary>
+internal static class ShareStateApis
+{
+    public static IReadOnlyList<IApiHandler> Of(IShareStates states) =>
+        [
+            new InitializeShareGroupStateHandler(states),
+            new ReadShareGroupStateHandler(states),
+            new WriteShareGroupStateHandler(states),
+            new ReadShareGroupStateSummaryHandler(states),
+            new DeleteShareGroupStateHandler(states),
+        ];
+}
+
+/// <summary>For nodes only. The requests of a connection run side by side, because each share partition sends its own.</summary>
+internal abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states) : ApiHandler<TRequest, TResponse>
+    where TRequest : class, IRequest<TRequest, TResponse>
+    where TResponse : class, IMessage<TResponse>
+{
+    public override bool IsPipelined => true;
+
+    /// <summary>The task is complete, because <see cref="Denied"/> never waits.</summary>
+    protected override Verdict Authorize(TRequest request, RequestContext context) =>
+        RequireNode(context, fault => RespondAsync(request, new Denied(fault.Code)).Result);
+
+    protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context) =>
+        await RespondAsync(request, states);
+
+    protected abstract Task<TResponse> RespondAsync(TRequest request, IShareStates target);
+
+    private sealed class Denied(ErrorCode error) : IShareStates
+    {
+        public Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset) => Task.FromResult(error);
+
+        public Task<(ErrorCode Error, ShareState State)> ReadAsync(ShareKey key, int leaderEpoch) => SummarizeAsync(key);
+
+        public Task<ErrorCode> WriteAsync(ShareKey key, ShareState change) => Task.FromResult(error);
+
+        public Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key) => Task.FromResult((error, ShareState.None));
+
+        public Task<ErrorCode> DeleteAsync(ShareKey key) => Task.FromResult(error);
+    }
+}
+
+/// <summary>InitializeShareGroupState 0: creates or resets states, for the group coordinator.</summary>
+internal sealed class InitializeShareGroupStateHandler(IShareStates states)
+    : ShareStateHandler<InitializeShareGroupStateRequest, InitializeShareGroupStateResponse>(states)
+{
+    protected override async Task<InitializeShareGroupStateResponse> RespondAsync(
+        InitializeShareGroupStateRequest request,
+        IShareStates target
+    )
+    {
+        var topics = request.Topics.Select(async topic => new InitializeShareGroupStateResponse.InitializeStateResult
+        {
+            TopicId = topic.TopicId,
+            Partitions = await topic
+                .Partitions.Select(data => RunAsync(target, new(request.GroupId, new(topic.TopicId, data.Partition)), data))
+                .InOrderAsync(),
+        });
+        return new() { Results = await topics.InOrderAsync() };
+    }
+
+    private static async Task<InitializeShareGroupStateResponse.PartitionResult> RunAsync(
+        IShareStates target,
+        ShareKey key,
+        InitializeShareGroupStateRequest.PartitionData data
+    ) => new() { Partition = data.Partition, ErrorCode = await target.InitializeAsync(key, data.StateEpoch, data.StartOffset) };
+}
+
+/// <summary>ReadShareGroupState 0: loads states, for a new partition leader.</summary>
+internal sealed class ReadShareGroupStateHandler(IShareStates states)
+    : ShareStateHandler<ReadShareGroupStateRequest, ReadShareGroupStateResponse>(states)
+{
+    protected override async Task<ReadShareGroupStateResponse> RespondAsync(ReadShareGroupStateRequest request, IShareStates target)
+    {
+        var topics = request.Topics.Select(async topic => new ReadShareGroupStateResponse.ReadStateResult
+        {
+            TopicId = topic.TopicId,
+            Partitions = await topic
+                .Partitions.Select(data => RunAsync(target, new(request.GroupId, new(topic.TopicId, data.Partition)), data))
+                .InOrderAsync(),
+        });
+        return new() { Results = await topics.InOrderAsync() };
+    }
+
+    private static async Task<ReadShareGroupStateResponse.PartitionResult> RunAsync(
+        IShareStates target,
+        ShareKey key,
+        ReadShareGroupStateRequest.PartitionData data
+    )
+    {
+        var (error, state) = await target.ReadAsync(key, data.LeaderEpoch);
+        return new()
+        {
+            Partition = data.Partition,
+            ErrorCode = error,
+            StateEpoch = state.StateEpoch,
+            StartOffset = state.StartOffset,
+            Notes = VersionPrefix.Encode(state.Notes),
+            StateBatches =
+            [
+                .. state.Ranges.Select(range => new ReadShareGroupStateResponse.StateBatch
+                {
+                    FirstOffset = range.First,
+                    LastOffset = range.Last,
+                    DeliveryState = (sbyte)range.State,
+                    DeliveryCount = range.DeliveryCount,
+                }),
+            ],
+        };
+    }
+}
+
+/// <summary>WriteShareGroupState 0-1: stores changes, for the partition leader.</summary>
+internal sealed class WriteShareGroupStateHandler(IShareStates states)
+    : ShareStateHandler<WriteShareGroupStateRequest, WriteShareGroupStateResponse>(states)
+{
+    protected override async Task<WriteShareGroupStateResponse> RespondAsync(WriteShareGroupStateRequest request, IShareStates target)
+    {
+        var topics = request.Topics.Select(async topic => new WriteShareGroupStateResponse.WriteStateResult
+        {
+            TopicId = topic.TopicId,
+            Partitions = await topic
+                .Partitions.Select(data => RunAsync(target, new(request.GroupId, new(topic.TopicId, data.Partition)), data))
+                .InOrderAsync(),
+        });
+        return new() { Results = await topics.InOrderAsync() };
+    }
+
+    private static async Task<WriteShareGroupStateResponse.PartitionResult> RunAsync(
+        IShareStates target,
+        ShareKey key,
+        WriteShareGroupStateRequest.PartitionData data
+    )
+    {
+        var change = new ShareState(data.StateEpoch, data.LeaderEpoch, data.StartOffset, data.DeliveryCompleteCount)
+        {
+            Notes = VersionPrefix.Decode<QueueNotes>(data.Notes),
+            Ranges = data.StateBatches.ConvertAll(batch => new StateRange(
+                batch.FirstOffset,
+                batch.LastOffset,
+                (DeliveryState)batch.DeliveryState,
+                batch.DeliveryCount
+            )),
+        };
+        return new() { Partition = data.Partition, ErrorCode = await target.WriteAsync(key, change) };
+    }
+}
+
+/// <summary>ReadShareGroupStateSummary 0-1: start offsets, for the group coordinator.</summary>
+internal sealed class ReadShareGroupStateSummaryHandler(IShareStates states)
+    : ShareStateHandler<ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse>(states)
+{
+    protected override async Task<ReadShareGroupStateSummaryResponse> RespondAsync(
+        ReadShareGroupStateSummaryRequest request,
+        IShareStates target
+    )
+    {
+        var topics = request.Topics.Select(async topic => new ReadShareGroupStateSummaryResponse.ReadStateSummaryResult
+        {
+            TopicId = topic.TopicId,
+            Partitions = await topic
+                .Partitions.Select(data => RunAsync(target, new(request.GroupId, new(topic.TopicId, data.Partition)), data))
+                .InOrderAsync(),
+        });
+        return new() { Results = await topics.InOrderAsync() };
+    }
+
+    private static async Task<ReadShareGroupStateSummaryResponse.PartitionResult> RunAsync(
+        IShareStates target,
+        ShareKey key,
+        ReadShareGroupStateSummaryRequest.PartitionData data
+    )
+    {
+        var (error, state) = await target.SummarizeAsync(key);
+        return new()
+        {
+            Partition = data.Partition,
+            ErrorCode = error,
+            StateEpoch = state.StateEpoch,
+            LeaderEpoch = state.LeaderEpoch,
+            StartOffset = state.StartOffset,
+            DeliveryCompleteCount = state.DoneCount,
+            Notes = VersionPrefix.Encode(state.Notes),
+        };
+    }
+}
+
+/// <summary>DeleteShareGroupState 0: deletes states, for the group coordinator.</summary>
+internal sealed class DeleteShareGroupStateHandler(IShareStates states)
+    : ShareStateHandler<DeleteShareGroupStateRequest, DeleteShareGroupStateResponse>(states)
+{
+    protected override async Task<DeleteShareGroupStateResponse> RespondAsync(DeleteShareGroupStateRequest request, IShareStates target)
+    {
+        var topics = request.Topics.Select(async topic => new DeleteShareGroupStateResponse.DeleteStateResult
+        {
+            TopicId = topic.TopicId,
+            Partitions = await topic
+                .Partitions.Select(data => RunAsync(target, new(request.GroupId, new(topic.TopicId, data.Partition)), data))
+                .InOrderAsync(),
+        });
+        return new() { Results = await topics.InOrderAsync() };
+    }
+
+    private static async Task<DeleteShareGroupStateResponse.PartitionResult> RunAsync(
+        IShareStates target,
+        ShareKey key,
+        DeleteShareGroupStateRequest.PartitionData data
+    ) => new() { Partition = data.Partition, ErrorCode = await target.DeleteAsync(key) };
+}

@@ -1,0 +1,163 @@
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Core;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Transactions;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Replication;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.KafkaApi.Records;
+
+/// <summary>
+/// The transaction of a Produce request. Its coordinator has to verify the partitions that do not know it yet; otherwise a batch that
+/// arrives late would begin a hanging transaction. Belongs to one request.
+/// </summary>
+internal sealed class ProducedTransaction
+{
+    /// <summary>The first version that adds partitions to the transaction (KIP-890).</summary>
+    private const short AddingVersion = 12;
+
+    /// <summary>The first version with TRANSACTION_ABORTABLE.</summary>
+    private const short AbortableVersion = 11;
+
+    private readonly Dictionary<TopicPartition, Verification> _verifications = [];
+    private readonly List<(Partition Partition, ReadOnlyMemory<byte> Records, int BaseSequence)> _first = [];
+    private readonly TransactionalProducer _producer;
+    private readonly short _version;
+
+    private ProducedTransaction(TransactionalProducer producer, short version) => (_producer, _version) = (producer, version);
+
+    /// <summary>The reason to refuse all partitions of the request.</summary>
+    public ProduceResult? Refusal { get; private set; }
+
+    /// <summary>False when every batch may be appended at once.</summary>
+    public bool MustVerify { get; private set; }
+
+    /// <summary>Null for a request without transactional batches.</summary>
+    public static ProducedTransaction? Find(BrokerEnvironment broker, ProduceRequest request, short version)
+    {
+        ProducedTransaction? found = null;
+        foreach (var topic in request.TopicData)
+        {
+            foreach (var data in topic.PartitionData)
+            {
+                if (
+                    data.Records.IsNull
+                    || RecordBatchHeader.TryRead(data.Records.Memory.Span, out var batch) != BatchReadStatus.Complete
+                    || !batch.IsTransactional
+                )
+                    continue;
+                var producer = new TransactionalProducer(request.TransactionalId ?? "", batch.ProducerId, batch.ProducerEpoch);
+                found ??= new ProducedTransaction(producer, version);
+                if (request.TransactionalId is null)
+                    found.Refusal = ProduceResult.Refused(ErrorCode.TransactionalIdAuthorizationFailed);
+                else if (producer != found._producer)
+                    found.Refusal = ProduceResult.Refused(
+                        ErrorCode.InvalidProducerIdMapping,
+                        "A request has batches of one transaction only."
+                    );
+                else if (
+                    ProduceHandler.Find(broker, topic, data.Index, version) is { } partition
+                    && !TopicImage.IsNameOfInternal(partition.TopicPartition.Topic)
+                )
+                    found.Add(partition, data.Records.Memory, batch.BaseSequence);
+            }
+        }
+
+        if (found is { Refusal: null, _first.Count: > 0 })
+            found.MustVerify = version >= AddingVersion || broker.VerifiesTransactions;
+        return found;
+    }
+
+    private void Add(Partition partition, ReadOnlyMemory<byte> records, int baseSequence)
+    {
+        if (partition.Producing.StartVerification(records.Span) is not { } guard)
+            return;
+        _verifications[partition.TopicPartition] = new Verification(guard, ErrorCode.None, null);
+        _first.Add((partition, records, baseSequence));
+    }
+
+    public async Task VerifyAsync(PartitionVerifier verifier)
+    {
+        Invariant.Check(MustVerify && Refusal is null);
+        var asked = _first.Select(first => first.Partition.TopicPartition).Distinct().Order().ToList();
+        foreach (var (partition, error) in await verifier.AddOrVerifyAsync(_producer, asked, adds: _version >= AddingVersion, RenewGuards))
+            _verifications[partition] = _verifications[partition].With(error, _version >= AbortableVersion);
+        if (_version < AddingVersion)
+            return;
+        // With an epoch of its own, a transaction begins at 0 in each partition. Another sequence follows a batch that was refused and will
+        // come again. The log validates the sequences of known producers itself.
+        var ofUnknownProducer = _first.Where(first =>
+            first.BaseSequence != 0 && first.Partition.Log.FindProducer(_producer.ProducerId) is null
+        );
+        foreach (
+            var (partition, _, _) in ofUnknownProducer.Where(first =>
+                _verifications[first.Partition.TopicPartition] is { Error: ErrorCode.None, Guard: not null }
+            )
+        )
+            _verifications[partition.TopicPartition] = _verifications[partition.TopicPartition] with
+            {
+                Error = ErrorCode.OutOfOrderSequenceNumber,
+            };
+    }
+
+    /// <summary>True when a marker arrived since the last time.</summary>
+    private bool RenewGuards()
+    {
+        var hasChanged = false;
+        foreach (var (partition, records, _) in _first)
+        {
+            var (former, guard) = (_verifications[partition.TopicPartition], partition.Producing.StartVerification(records.Span));
+            hasChanged |= guard is not null && guard != former.Guard;
+            _verifications[partition.TopicPartition] = former with { Guard = guard };
+        }
+
+        return hasChanged;
+    }
+
+    /// <summary>
+    /// The first batch for a partition was refused. The producer sends it again, or its records in smaller batches, and until then no later
+    /// batch may take its place.
+    /// </summary>
+    public void ExpectRetry(Partition partition)
+    {
+        foreach (var (_, _, baseSequence) in _first.Where(first => first.Partition == partition))
+            partition.Transactions.ExpectRetry(_producer.ProducerId, _producer.ProducerEpoch, baseSequence);
+    }
+
+    /// <summary>Null for a partition that knows the transaction, or a batch outside of it.</summary>
+    public Verification? VerificationOf(TopicPartition partition) =>
+        _verifications.TryGetValue(partition, out var verification) ? verification : null;
+}
+
+/// <summary>Whether the first batch of a transaction may be appended to a partition.</summary>
+/// <param name="Guard">Null when the partition knows the transaction by now.</param>
+internal readonly record struct Verification(VerificationGuard? Guard, ErrorCode Error, string? Message)
+{
+    /// <summary>Translates the coordinator's error into one that producers know.</summary>
+    public Verification With(ErrorCode error, bool knowsAbortable) =>
+        error switch
+        {
+            // The coordinator may not know a new topic yet, and then adds none of the partitions.
+            ErrorCode.ConcurrentTransactions
+            or ErrorCode.CoordinatorNotAvailable
+            or ErrorCode.CoordinatorLoadInProgress
+            or ErrorCode.NotCoordinator
+            or ErrorCode.UnknownTopicOrPartition
+            or ErrorCode.OperationNotAttempted => this with
+            {
+                // Producers retry it.
+                Error = ErrorCode.NotEnoughReplicas,
+                Message = $"The coordinator of the transaction did not verify this partition yet: {error}",
+            },
+            ErrorCode.ProducerFenced => this with { Error = ErrorCode.InvalidProducerEpoch },
+            ErrorCode.TransactionAbortable when !knowsAbortable => this with
+            {
+                Error = ErrorCode.InvalidTxnState,
+                Message = "The partition does not belong to the transaction.",
+            },
+            _ => this with { Error = error },
+        };
+}

@@ -1,0 +1,38 @@
+using LogCluster.Metadata.Images;
+using LogCluster.Networking;
+using LogCluster.Node.Settings;
+
+namespace LogCluster.KafkaApi.Requests;
+
+/// <summary>
+/// The address at which a client reaches a broker: what the broker registered for the client's listener, so that all brokers name the same.
+/// Unless <c>advertised.listeners</c> has a host, a lone node names the address by which the client came: that works through port
+/// forwarding. With TLS it gives its name instead, because the client compares that with the certificate.
+/// </summary>
+public sealed class AdvertisedListeners(NodeSettings settings)
+{
+    private readonly bool _isLone = settings.MakesItsOwnCluster;
+
+    /// <summary>Null when the broker has no such listener.</summary>
+    public PeerAddress? AddressOf(BrokerImage broker, Connection connection)
+    {
+        if (_isLone && broker.Id == settings.Self)
+        {
+            var advertised = settings.Advertised.FirstOrDefault(spec => spec.Name == connection.Listener)?.Address;
+            var address = advertised ?? connection.Local;
+            if (settings.ProtocolOf(connection.Listener).HasTls)
+                return address with { Host = settings.CertifiedHostOf(connection.Listener, connection.Local) };
+            if (advertised is { Host.Length: > 0 })
+                return address;
+            return address with { Host = IsForwarded(connection) ? "127.0.0.1" : connection.Local.Host };
+        }
+
+        var endpoint = broker.Endpoints.FirstOrDefault(endpoint => endpoint.Listener == connection.Listener);
+        return endpoint is null ? null : new PeerAddress(endpoint.Host, endpoint.Port);
+    }
+
+    /// <summary>A client of a container's published port is on the host, which may have no route to the container's address.</summary>
+    private bool IsForwarded(Connection connection) =>
+        settings.PortForwarders.Contains(connection.Remote.Host, StringComparer.Ordinal)
+        && settings.Listeners.Any(spec => spec.Name == connection.Listener && !spec.NamesHost);
+}

@@ -1,0 +1,205 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Core.Wire;
+using LogCluster.Networking;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Quotas;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Requests;
+
+/// <summary>Serves one API.</summary>
+public interface IApiHandler
+{
+    ApiKey Key { get; }
+
+    /// <summary>True when everything that must happen in the order of the requests happens before the handler first waits.</summary>
+    bool IsPipelined { get; }
+
+    /// <summary>Reads the body of the request, handles it, and returns the frame of the response; null for no response.</summary>
+    ValueTask<WireWriter?> RunAsync(RequestContext context, ref WireReader reader);
+}
+
+/// <summary>
+/// The common part of all handlers: decode, authorize, handle, encode. Stateless between requests; many connections use it at once.
+/// </summary>
+public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
+    where TRequest : class, IRequest<TRequest, TResponse>
+    where TResponse : class, IMessage<TResponse>
+{
+    public ApiKey Key => TRequest.Key;
+
+    public virtual bool IsPipelined => false;
+
+    /// <summary>The whole request goes on to <see cref="HandleAsync"/>.</summary>
+    protected static Verdict Allowed => default;
+
+    /// <summary>Checks nothing here: <see cref="HandleAsync"/> must authorize each resource itself.</summary>
+    protected static Verdict CheckedByHandler => default;
+
+    /// <summary>Checks the ACLs, and may remove denied resources from the request. Skipped for unlimited access.</summary>
+    protected abstract Verdict Authorize(TRequest request, RequestContext context);
+
+    /// <summary>For the audit log: what the request has changed, each a phrase such as "deleted topic/orders". Never a secret.</summary>
+    protected virtual IEnumerable<string> ChangesOf(TRequest request, TResponse response) => [];
+
+    /// <summary>All or nothing: with a denial, the request gets the response of <paramref name="reject"/>.</summary>
+    protected static Verdict Require(Fault? denial, Func<Fault, TResponse> reject) => denial is null ? Allowed : new(reject(denial), null);
+
+    /// <summary>Only for callers with CLUSTER_ACTION.</summary>
+    protected static Verdict RequireNode(RequestContext context, Func<Fault, TResponse> reject) =>
+        Require(context.Access.Check(AclOperation.ClusterAction, Resource.Cluster), reject);
+
+    /// <summary>Removes from the response what the caller may not see.</summary>
+    protected static Verdict Filter(Action<TResponse> filter) => new(null, filter);
+
+    /// <summary>
+    /// Removes the denied <paramref name="resources"/> from the request, so the handler never sees them. <paramref name="reject"/> later
+    /// adds the result of each to the handler's response.
+    /// </summary>
+    protected static Verdict Split<T>(List<T> resources, Func<T, Fault?> check, Action<TResponse, T, Fault> reject)
+    {
+        var results = resources.ConvertAll(resource => (Resource: resource, Denial: check(resource)));
+        var denied = results.FindAll(result => result.Denial is not null);
+        if (denied.Count == 0)
+            return Allowed;
+        resources.Clear();
+        resources.AddRange(results.Where(result => result.Denial is null).Select(result => result.Resource));
+        return new(null, response => denied.ForEach(result => reject(response, result.Resource, result.Denial!)));
+    }
+
+    /// <summary>Null sends no response.</summary>
+    protected abstract ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context);
+
+    public ValueTask<WireWriter?> RunAsync(RequestContext context, ref WireReader reader)
+    {
+        var request = TRequest.Read(ref reader, context.Version);
+        if (reader.Failed)
+            throw new InvalidFrameException(
+                $"A request of {Key} version {context.Version} is malformed: {reader.Error} at byte {reader.Position}."
+            );
+        return RespondAsync(request, context);
+    }
+
+    private async ValueTask<WireWriter?> RespondAsync(TRequest request, RequestContext context)
+    {
+        try
+        {
+            var verdict = context.Access.IsUnlimited ? Allowed : Authorize(request, context);
+            // Clients treat a denial as final, but retry after a closed connection.
+            if (!verdict.IsAllowed && !context.Table.Authorizer.IsReady)
+                throw new InvalidFrameException(
+                    $"{context.Caller.Principal} is not in super.users, and this node has not loaded the ACLs yet."
+                );
+            var response = verdict.Refusal ?? await HandleAsync(request, context);
+            if (response is null)
+                return verdict.IsAllowed ? null : throw new InvalidFrameException($"A {Key} request without a response was denied.");
+            if (verdict.Refusal is null)
+                context.Audit(ChangesOf(request, response));
+            verdict.Amend?.Invoke(response);
+            return context.Write(response, context.Version);
+        }
+        finally
+        {
+            context.ReleaseRequest();
+        }
+    }
+
+    /// <summary>The result of checking the access of a request.</summary>
+    /// <param name="Refusal">The whole response; the handler does not run.</param>
+    /// <param name="Amend">Changes the response of the handler.</param>
+    protected readonly record struct Verdict(TResponse? Refusal, Action<TResponse>? Amend)
+    {
+        public bool IsAllowed => Refusal is null && Amend is null;
+
+        /// <summary>Applies a further rule, unless this one has refused the request.</summary>
+        public Verdict Then(Func<Verdict> rule)
+        {
+            if (Refusal is not null)
+                return this;
+            var next = rule();
+            return next with { Amend = Amend + next.Amend };
+        }
+    }
+}
+
+/// <summary>
+/// A request in progress. Owns the frame that the request's slices point into. <see cref="ReleaseRequest"/> gives it back at the latest
+/// when the response is ready; a handler that no longer needs the bytes calls it earlier.
+/// </summary>
+/// <param name="table">The APIs of the listener that the request came to.</param>
+public sealed class RequestContext(
+    ApiTable table,
+    ApiKey api,
+    RequestHeader header,
+    Connection connection,
+    Caller caller,
+    PooledBuffer frame
+)
+{
+    private static readonly string[] ApiNames =
+    [
+        .. Enumerable.Range(0, (int)Enum.GetValues<ApiKey>()[^1] + 1).Select(key => ((ApiKey)key).ToString()),
+    ];
+
+    private readonly int _correlationId = header.CorrelationId;
+
+    public ApiTable Table { get; } = table;
+
+    public ApiKey Api { get; } = api;
+
+    public short Version { get; } = header.RequestApiVersion;
+
+    public string? ClientId { get; } = header.ClientId;
+
+    public Connection Connection { get; } = connection;
+
+    /// <summary>For a forwarded request this is the client, while the connection is that of its broker.</summary>
+    public Caller Caller { get; } = caller;
+
+    public Access Access => new(Table.Authorizer, Caller, ApiNames[(int)Api]);
+
+    /// <summary>For a request that goes on to the controller.</summary>
+    public ClientCall Call => new(Caller, ClientId, Version);
+
+    public Requester Requester => new(Caller, ClientId ?? "", change => Audit([change]));
+
+    /// <summary>
+    /// The next request of the connection starts when this completes. A pipelined handler that has to wait before it appends sets it before
+    /// its first wait.
+    /// </summary>
+    public Task Ordered { get; set; } = Task.CompletedTask;
+
+    /// <summary>Null while the cluster has no quota, and for requests of nodes.</summary>
+    public RequestUsage? Usage { get; set; }
+
+    /// <summary>The size of the request on the wire.</summary>
+    public int RequestBytes => frame.Length;
+
+    public void ReleaseRequest() => frame.Dispose();
+
+    public void Audit(IEnumerable<string> changes)
+    {
+        foreach (var change in changes)
+            Table.Authorizer.Audit.Changed(
+                Caller,
+                ReferenceEquals(Caller, Connection.Caller) ? $"{Api}" : $"{Api}, forwarded by {Connection.Caller}",
+                change
+            );
+    }
+
+    /// <summary>The frame of a response. Its version is the request's, but for an ApiVersions request of an unknown version.</summary>
+    public WireWriter Write<TResponse>(TResponse response, short version)
+        where TResponse : IMessage
+    {
+        if (Usage is not null && response is IThrottledResponse throttled)
+            Usage.Complete(throttled);
+        var writer = Frame.Begin();
+        ResponseHeader.Write(writer, Api, version, _correlationId);
+        response.Write(writer, version);
+        return writer;
+    }
+}

@@ -1,0 +1,143 @@
+using System.Collections.Frozen;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Core.Wire;
+using LogCluster.Networking;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Quotas;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Requests;
+
+/// <summary>
+/// The APIs that a listener offers. A request of another API or version closes its connection, as in Kafka. The exception is ApiVersions,
+/// whose response says which version to use instead.
+/// </summary>
+public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer authorizer, RequestMetrics? metrics) : IRequestProcessor
+{
+    private readonly FrozenDictionary<short, IApiHandler> _handlers = handlers
+        .ToDictionary(handler => (short)handler.Key)
+        .ToFrozenDictionary();
+
+    public Authorizer Authorizer => authorizer;
+
+    /// <summary>Requests wait here before they start. Null lets all pass.</summary>
+    public FencingGate? Gate { get; init; }
+
+    /// <summary>Null on the listener of a controller, whose connections are never muted.</summary>
+    public ClientQuotas? Quotas { get; init; }
+
+    public ValueTask ReadyAsync() => Gate?.PassAsync() ?? default;
+
+    /// <summary>In the order of their keys.</summary>
+    public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
+
+    public bool IsFromNode(PooledBuffer frame, Connection connection)
+    {
+        var reader = new WireReader(frame.Memory);
+        return NodeClientIds.Contains(RequestHeader.Read(ref reader).ClientId)
+            && !reader.Failed
+            && new Access(authorizer, connection.Caller, "a reserved connection").IsNode;
+    }
+
+    public RequestRun Start(PooledBuffer frame, Connection connection) => Start(frame, connection, connection.Caller);
+
+    /// <summary>For a request that came in an Envelope.</summary>
+    public RequestRun Start(PooledBuffer frame, Connection connection, Caller caller)
+    {
+        try
+        {
+            return StartRequest(frame, connection, caller);
+        }
+        catch
+        {
+            frame.Dispose();
+            throw;
+        }
+    }
+
+    private RequestRun StartRequest(PooledBuffer frame, Connection connection, Caller caller)
+    {
+        var reader = new WireReader(frame.Memory);
+        var ahead = reader;
+        var header = RequestHeader.Read(ref reader);
+        // The header of an unknown API begins like any other.
+        if (reader.Error == WireError.UnsupportedVersion)
+        {
+            reader = ahead;
+            header = RequestHeader.Read(ref reader, RequestHeader.LowestVersion);
+        }
+
+        if (reader.Failed)
+            throw new InvalidFrameException($"The request header is malformed: {reader.Error}.");
+        if (!_handlers.TryGetValue(header.RequestApiKey, out var handler))
+            throw new InvalidFrameException($"The API key {header.RequestApiKey} is not offered. {Advice(header.ClientId)}");
+        var context = new RequestContext(this, handler.Key, header, connection, caller, frame);
+        if (!ApiVersions.Get(handler.Key).Supports(context.Version))
+            return RejectVersion(context);
+        var size = frame.Memory.Length;
+        if (Quotas is { Image.IsEmpty: false })
+            context.Usage = BeginUsage(Quotas, context);
+        var response = handler.RunAsync(context, ref reader).Preserve();
+        context.Usage?.ChargeTime();
+        if (metrics is not null)
+            response = metrics.MeasureAsync(handler.Key, size, response).Preserve();
+        return new RequestRun(handler.IsPipelined ? new ValueTask(context.Ordered) : EndOf(response), response);
+    }
+
+    /// <summary>Null for another node. Nodes never produce, and send a bare number as client id only to controllers.</summary>
+    private static RequestUsage? BeginUsage(ClientQuotas quotas, RequestContext context)
+    {
+        // Before their logins all clients have the same name, and would pay for each other.
+        if (context.Api == ApiKey.ApiVersions && context.Caller.Principal == Principal.Anonymous)
+            return null;
+        var isProduce = context.Api == ApiKey.Produce;
+        if (!isProduce && context.ClientId is [< '0' or > '9', ..] && NodeClientIds.Contains(context.ClientId) && context.Access.IsNode)
+            return null;
+        var usage = new RequestUsage(quotas, context.Call.Entity, context.Connection);
+        if (isProduce)
+            usage.ChargeBytes(QuotaKeys.Produce, context.RequestBytes);
+        return usage;
+    }
+
+    private static string Advice(string? clientId) =>
+        $"Client {Excerpt.Of(clientId ?? "")} must use the versions that ApiVersions lists for this listener; "
+        + "an old client needs an upgrade.";
+
+    private static RequestRun RejectVersion(RequestContext context)
+    {
+        if (context.Api != ApiKey.ApiVersions)
+            throw new InvalidFrameException($"Version {context.Version} of {context.Api} is not supported. {Advice(context.ClientId)}");
+        var own = ApiVersions.Get(ApiKey.ApiVersions);
+        var response = new ApiVersionsResponse
+        {
+            ErrorCode = ErrorCode.UnsupportedVersion,
+            ApiKeys =
+            [
+                new()
+                {
+                    ApiKey = (short)own.Key,
+                    MinVersion = own.AdvertisedLowestVersion,
+                    MaxVersion = own.HighestStableVersion,
+                },
+            ],
+        };
+        context.ReleaseRequest();
+        return new RequestRun(default, new ValueTask<WireWriter?>(context.Write(response, version: 0)));
+    }
+
+    /// <summary>Completes when the request has ended, and never fails.</summary>
+    private static async ValueTask EndOf(ValueTask<WireWriter?> response)
+    {
+        try
+        {
+            await response;
+        }
+        catch
+        {
+            // The loop that sends responses meets the same failure, and closes the connection in its turn.
+        }
+    }
+}

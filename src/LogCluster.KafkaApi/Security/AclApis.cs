@@ -1,0 +1,127 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Cluster;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Security;
+
+/// <summary>
+/// DescribeAcls, CreateAcls and DeleteAcls 1-3 (KIP-140); SECURITY_DISABLED without an authorizer. This node waits until a change is in
+/// force here. Other nodes follow within a fetch of the metadata.
+/// </summary>
+internal static class AclApis
+{
+    private static readonly Fault Disabled = new(ErrorCode.SecurityDisabled, "No Authorizer is configured.");
+
+    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
+        [
+            new DescribeAclsHandler(node),
+            new ControllerHandler<CreateAclsRequest, CreateAclsResponse>(
+                AclOperation.Alter,
+                (request, call) => CreateAsync(node, request, call),
+                Reject
+            )
+            {
+                Changes = (request, response) => Created(request, response).Select(acl => $"added the ACL: {acl}"),
+            },
+            new ControllerHandler<DeleteAclsRequest, DeleteAclsResponse>(
+                AclOperation.Alter,
+                (request, call) => DeleteAsync(node, request, call),
+                Reject
+            )
+            {
+                Changes = (_, response) => Deleted(response).Select(acl => $"deleted the ACL: {acl}"),
+            },
+        ];
+
+    private static async Task<CreateAclsResponse> CreateAsync(BrokerEnvironment node, CreateAclsRequest request, ClientCall call)
+    {
+        if (node.Authorizer.Policy is null)
+            return Reject(request, Disabled);
+        var response = await node.ControllerClient.CreateAclsAsync(request, call);
+        var created = Created(request, response);
+        await node.Metadata.WaitUntilAsync(image => created.IsSubsetOf(image.Acls.ById.Values));
+        return response;
+    }
+
+    private static async Task<DeleteAclsResponse> DeleteAsync(BrokerEnvironment node, DeleteAclsRequest request, ClientCall call)
+    {
+        if (node.Authorizer.Policy is null)
+            return Reject(request, Disabled);
+        var response = await node.ControllerClient.DeleteAclsAsync(request, call);
+        var deleted = Deleted(response);
+        await node.Metadata.WaitUntilAsync(image => !deleted.Overlaps(image.Acls.ById.Values));
+        return response;
+    }
+
+    private static HashSet<Acl> Created(CreateAclsRequest request, CreateAclsResponse response) =>
+        [
+            .. request
+                .Creations.Zip(response.Results)
+                .Where(pair => pair.Second.ErrorCode == ErrorCode.None)
+                .Select(pair => pair.First.ToAcl()),
+        ];
+
+    private static HashSet<Acl> Deleted(DeleteAclsResponse response) =>
+        [.. response.FilterResults.SelectMany(result => result.MatchingAcls).Select(match => match.ToAcl())];
+
+    private static CreateAclsResponse Reject(CreateAclsRequest request, Fault fault) =>
+        new()
+        {
+            Results = request.Creations.ConvertAll(_ => new CreateAclsResponse.AclCreationResult
+            {
+                ErrorCode = fault.Code,
+                ErrorMessage = fault.Message,
+            }),
+        };
+
+    private static DeleteAclsResponse Reject(DeleteAclsRequest request, Fault fault) =>
+        new()
+        {
+            FilterResults = request.Filters.ConvertAll(_ => new DeleteAclsResponse.DeleteAclsFilterResult
+            {
+                ErrorCode = fault.Code,
+                ErrorMessage = fault.Message,
+            }),
+        };
+}
+
+/// <summary>DescribeAcls 1-3: the ACLs in force on this node that match a filter, by resource.</summary>
+internal sealed class DescribeAclsHandler(BrokerEnvironment node) : ApiHandler<DescribeAclsRequest, DescribeAclsResponse>
+{
+    protected override Verdict Authorize(DescribeAclsRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Describe, Resource.Cluster), Reject);
+
+    protected override ValueTask<DescribeAclsResponse?> HandleAsync(DescribeAclsRequest request, RequestContext context)
+    {
+        if (node.Authorizer.Policy is null)
+            return new(Reject(new(ErrorCode.SecurityDisabled, "No Authorizer is configured on the broker")));
+        var filter = request.ToFilter();
+        if (filter.HasUnknown)
+            return new(Reject(new(ErrorCode.InvalidRequest, "The filter has an unknown part.")));
+        var resources = node
+            .Metadata.Current.Acls.ById.Values.Where(filter.Matches)
+            .GroupBy(acl => (acl.Type, acl.Name, acl.Pattern))
+            .Select(resource => new DescribeAclsResponse.DescribeAclsResource
+            {
+                ResourceType = (sbyte)resource.Key.Type,
+                ResourceName = resource.Key.Name,
+                PatternType = (sbyte)resource.Key.Pattern,
+                Acls = [.. resource.Select(Describe)],
+            });
+        return new(new DescribeAclsResponse { Resources = [.. resources] });
+    }
+
+    private static DescribeAclsResponse.AclDescription Describe(Acl acl) =>
+        new()
+        {
+            Principal = acl.Principal,
+            Host = acl.Host,
+            Operation = (sbyte)acl.Operation,
+            PermissionType = (sbyte)acl.Permission,
+        };
+
+    private static DescribeAclsResponse Reject(Fault fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message };
+}

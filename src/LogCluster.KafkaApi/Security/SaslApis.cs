@@ -1,0 +1,29 @@
+using LogCluster.Core;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Security;
+
+/// <summary>
+/// SaslHandshake 0-1 and SaslAuthenticate 0-2 where no login is due: on a listener without SASL, or after the login. The guard of a
+/// connection answers all others before they come here.
+/// </summary>
+internal static class SaslApis
+{
+    public static IReadOnlyList<IApiHandler> All { get; } =
+    [
+        new NoLoginDue<SaslHandshakeRequest, SaslHandshakeResponse>(() => new() { ErrorCode = ErrorCode.IllegalSaslState }),
+        new NoLoginDue<SaslAuthenticateRequest, SaslAuthenticateResponse>(() =>
+            new() { ErrorCode = ErrorCode.IllegalSaslState, ErrorMessage = "This connection needs no further login." }
+        ),
+    ];
+
+    private sealed class NoLoginDue<TRequest, TResponse>(Func<TResponse> reject) : ApiHandler<TRequest, TResponse>
+        where TRequest : class, IRequest<TRequest, TResponse>
+        where TResponse : class, IMessage<TResponse>
+    {
+        protected override Verdict Authorize(TRequest request, RequestContext context) => Allowed;
+
+        protected override ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context) => new(reject());
+    }
+}

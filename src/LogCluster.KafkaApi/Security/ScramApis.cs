@@ -1,0 +1,139 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Cluster;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Security;
+
+/// <summary>
+/// AlterUserScramCredentials and DescribeUserScramCredentials 0 (KIP-554). This node waits until a change is in force here.
+/// </summary>
+internal static class ScramApis
+{
+    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
+        [
+            new DescribeUserScramCredentialsHandler(node),
+            new ControllerHandler<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>(
+                AclOperation.Alter,
+                (request, call) => AlterAsync(node, request, call),
+                Reject
+            )
+            {
+                Changes = (request, response) =>
+                    Made(request, response)
+                        .Select(change =>
+                            $"{(change.Salt is null ? "deleted" : "set")} the {change.Mechanism!.Name} password of user/{change.User}"
+                        ),
+            },
+        ];
+
+    private static async Task<AlterUserScramCredentialsResponse> AlterAsync(
+        BrokerEnvironment node,
+        AlterUserScramCredentialsRequest request,
+        ClientCall call
+    )
+    {
+        var response = await node.ControllerClient.AlterCredentialsAsync(request, call);
+        var made = Made(request, response);
+        await node.Metadata.WaitUntilAsync(image =>
+            made.TrueForAll(change => change.Salt.AsSpan().SequenceEqual(image.Credentials.Find(change.User, change.Mechanism!)?.Salt))
+        );
+        return response;
+    }
+
+    private static IEnumerable<Change> Wanted(AlterUserScramCredentialsRequest request) =>
+        request
+            .Deletions.Select(one => new Change(one.Name, ScramMechanism.Find(one.Mechanism), null))
+            .Concat(request.Upsertions.Select(one => new Change(one.Name, ScramMechanism.Find(one.Mechanism), one.Salt.ToArray())));
+
+    private static List<Change> Made(AlterUserScramCredentialsRequest request, AlterUserScramCredentialsResponse response) =>
+        [
+            .. Wanted(request)
+                .IntersectBy(
+                    response.Results.Where(result => result.ErrorCode == ErrorCode.None).Select(result => result.User),
+                    change => change.User,
+                    StringComparer.Ordinal
+                ),
+        ];
+
+    private static AlterUserScramCredentialsResponse Reject(AlterUserScramCredentialsRequest request, Fault fault)
+    {
+        var response = new AlterUserScramCredentialsResponse();
+        foreach (var user in Wanted(request).Select(change => change.User).Distinct(StringComparer.Ordinal))
+            response.Results.Add(
+                new()
+                {
+                    User = user,
+                    ErrorCode = fault.Code,
+                    ErrorMessage = fault.Message,
+                }
+            );
+        return response;
+    }
+
+    /// <param name="Salt">Null for a deletion.</param>
+    private sealed record Change(string User, ScramMechanism? Mechanism, byte[]? Salt);
+}
+
+/// <summary>The mechanisms and iterations of some users, or of all if the request names none.</summary>
+internal sealed class DescribeUserScramCredentialsHandler(BrokerEnvironment node)
+    : ApiHandler<DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse>
+{
+    protected override Verdict Authorize(DescribeUserScramCredentialsRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Describe, Resource.Cluster), fault => new()
+            {
+                ErrorCode = fault.Code,
+                ErrorMessage = null,
+                Results = request.Users?.ConvertAll(_ => Reject("", fault.Code, message: null)) ?? [],
+            });
+
+    protected override ValueTask<DescribeUserScramCredentialsResponse?> HandleAsync(
+        DescribeUserScramCredentialsRequest request,
+        RequestContext context
+    )
+    {
+        var users = node.Metadata.Current.Credentials.Users;
+        var names = request.Users is null or [] ? users.Keys : request.Users.Select(user => user.Name);
+        var response = new DescribeUserScramCredentialsResponse();
+        foreach (var (name, count) in names.CountBy(name => name, StringComparer.Ordinal))
+        {
+            if (count > 1)
+                response.Results.Add(
+                    Reject(
+                        name,
+                        ErrorCode.DuplicateResource,
+                        $"Cannot describe SCRAM credentials for the same user twice in a single request: {Excerpt.Of(name)}"
+                    )
+                );
+            else if (users.TryGetValue(name, out var credentials))
+                response.Results.Add(new() { User = name, CredentialInfos = [.. credentials.Select(Describe)] });
+            else
+                response.Results.Add(
+                    Reject(
+                        name,
+                        ErrorCode.ResourceNotFound,
+                        $"Attempt to describe a user credential that does not exist: {Excerpt.Of(name)}"
+                    )
+                );
+        }
+
+        return new(response);
+    }
+
+    private static DescribeUserScramCredentialsResponse.CredentialInfo Describe(KeyValuePair<sbyte, ScramCredential> credential) =>
+        new() { Mechanism = credential.Key, Iterations = credential.Value.Iterations };
+
+    private static DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult Reject(
+        string user,
+        ErrorCode code,
+        string? message
+    ) =>
+        new()
+        {
+            User = user,
+            ErrorCode = code,
+            ErrorMessage = message,
+        };
+}

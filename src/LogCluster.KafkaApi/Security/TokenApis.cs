@@ -1,0 +1,217 @@
+using System.Buffers.Text;
+using System.Security.Cryptography;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.KafkaApi.Security;
+
+/// <summary>The APIs of delegation tokens (KIP-48, KIP-373). This node waits until a change is in force here.</summary>
+internal static class TokenApis
+{
+    /// <summary>The first version of CreateDelegationToken and DescribeDelegationToken that tells the requester from the owner.</summary>
+    public const short RequesterVersion = 3;
+
+    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
+        [
+            new CreateDelegationTokenHandler(node),
+            new DescribeDelegationTokenHandler(node),
+            new TokenExpiryHandler<RenewDelegationTokenRequest, RenewDelegationTokenResponse>(
+                node,
+                (request, context) => node.ControllerClient.RenewTokenAsync(request, context.Call),
+                (request, response) => (request.Hmac, response.ErrorCode, response.ExpiryTimestampMs),
+                error => new() { ErrorCode = error, ExpiryTimestampMs = -1 }
+            ),
+            new TokenExpiryHandler<ExpireDelegationTokenRequest, ExpireDelegationTokenResponse>(
+                node,
+                (request, context) =>
+                    node.ControllerClient.ExpireTokenAsync(
+                        request,
+                        context.Call,
+                        context.Access.Allows(AclOperation.Alter, Resource.Cluster)
+                    ),
+                (request, response) => (request.Hmac, response.ErrorCode, response.ExpiryTimestampMs),
+                error => new() { ErrorCode = error, ExpiryTimestampMs = -1 }
+            ),
+        ];
+
+    /// <summary>
+    /// Plain text and one-way TLS leave a caller anonymous, and a token must not yield further tokens. This holds for super users too.
+    /// </summary>
+    public static bool IsOpenTo(Caller caller) => !caller.IsTokenAuthenticated && caller.Principal != Principal.Anonymous;
+}
+
+/// <summary>CreateDelegationToken 1-3. A token for another owner needs CREATE_TOKENS on that user.</summary>
+internal sealed class CreateDelegationTokenHandler(BrokerEnvironment node)
+    : ApiHandler<CreateDelegationTokenRequest, CreateDelegationTokenResponse>
+{
+    protected override Verdict Authorize(CreateDelegationTokenRequest request, RequestContext context)
+    {
+        var owner = DelegationTokens.OwnerOf(request, context.Caller.Principal);
+        return owner == context.Caller.Principal || !TokenApis.IsOpenTo(context.Caller)
+            ? Allowed
+            : Require(context.Access.Check(AclOperation.CreateTokens, Resource.User(owner)), fault =>
+                Named(Reject(fault.Code), request, context)
+            );
+    }
+
+    protected override IEnumerable<string> ChangesOf(CreateDelegationTokenRequest request, CreateDelegationTokenResponse response) =>
+        response.ErrorCode == ErrorCode.None ? [$"created delegation-token/{response.TokenId} for user/{response.PrincipalName}"] : [];
+
+    protected override async ValueTask<CreateDelegationTokenResponse?> HandleAsync(
+        CreateDelegationTokenRequest request,
+        RequestContext context
+    ) => Named(await CreateAsync(request, context.Call), request, context);
+
+    private async Task<CreateDelegationTokenResponse> CreateAsync(CreateDelegationTokenRequest request, ClientCall call)
+    {
+        if (!TokenApis.IsOpenTo(call.Caller))
+            return Reject(ErrorCode.DelegationTokenRequestNotAllowed);
+        // An owner of another type would pass the ACLs of that type, and then log in as the user of its name.
+        if (
+            DelegationTokens.OwnerOf(request, call.Caller.Principal).Type != Principal.UserType
+            || request.Renewers.Exists(renewer => renewer.PrincipalType != Principal.UserType)
+        )
+            return Reject(ErrorCode.InvalidPrincipalType);
+#pragma warning disable RS0030 // The node's seeded source is predictable.
+        var tokenId = Base64Url.EncodeToString(RandomNumberGenerator.GetBytes(16));
+#pragma warning restore RS0030
+        try
+        {
+            var response = await node.ControllerClient.CreateTokenAsync(request, call, tokenId);
+            await node.Metadata.WaitUntilAsync(image =>
+                response.ErrorCode != ErrorCode.None || image.Credentials.Tokens.ContainsKey(response.TokenId)
+            );
+            return response;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return Reject(ControllerFaults.Of(e).Code);
+        }
+    }
+
+    private static CreateDelegationTokenResponse Reject(ErrorCode error) =>
+        new()
+        {
+            ErrorCode = error,
+            IssueTimestampMs = -1,
+            ExpiryTimestampMs = -1,
+            MaxTimestampMs = -1,
+        };
+
+    private static CreateDelegationTokenResponse Named(
+        CreateDelegationTokenResponse response,
+        CreateDelegationTokenRequest request,
+        RequestContext context
+    )
+    {
+        (response.PrincipalType, response.PrincipalName) = DelegationTokens.OwnerOf(request, context.Caller.Principal);
+        if (context.Version >= TokenApis.RequesterVersion)
+            (response.TokenRequesterPrincipalType, response.TokenRequesterPrincipalName) = context.Caller.Principal;
+        return response;
+    }
+}
+
+/// <summary>
+/// RenewDelegationToken and ExpireDelegationToken 1-2. For the owner and the renewers; ALTER on the cluster may expire any token.
+/// </summary>
+internal sealed class TokenExpiryHandler<TRequest, TResponse>(
+    BrokerEnvironment node,
+    Func<TRequest, RequestContext, Task<TResponse>> send,
+    Func<TRequest, TResponse, (ReadOnlyMemory<byte> Hmac, ErrorCode Error, long ExpiryMs)> outcomeOf,
+    Func<ErrorCode, TResponse> reject
+) : ApiHandler<TRequest, TResponse>
+    where TRequest : class, IRequest<TRequest, TResponse>
+    where TResponse : class, IMessage<TResponse>
+{
+    protected override Verdict Authorize(TRequest request, RequestContext context) => CheckedByHandler;
+
+    protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context)
+    {
+        if (!TokenApis.IsOpenTo(context.Caller))
+            return reject(ErrorCode.DelegationTokenRequestNotAllowed);
+        try
+        {
+            var before = new DelegationTokens(
+                node.Metadata.Current.Credentials,
+                node.Config,
+                node.Time.GetUtcNow().ToUnixTimeMilliseconds()
+            );
+            var response = await send(request, context);
+            var (hmac, error, expiryMs) = outcomeOf(request, response);
+            if (error != ErrorCode.None)
+                return response;
+            var id = before.Find(hmac)?.TokenId ?? "unknown";
+            context.Audit([$"set the expiry of delegation-token/{id} to {expiryMs}"]);
+            await node.Metadata.WaitUntilAsync(image =>
+                !image.Credentials.Tokens.TryGetValue(id, out var token) || token.ExpirationTimestamp == expiryMs
+            );
+            return response;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return reject(ControllerFaults.Of(e).Code);
+        }
+    }
+}
+
+/// <summary>
+/// DescribeDelegationToken 1-3. A caller sees the tokens that name it, and others with DESCRIBE on the token or DESCRIBE_TOKENS on its
+/// owner. The response has their secrets.
+/// </summary>
+internal sealed class DescribeDelegationTokenHandler(BrokerEnvironment node)
+    : ApiHandler<DescribeDelegationTokenRequest, DescribeDelegationTokenResponse>
+{
+    protected override Verdict Authorize(DescribeDelegationTokenRequest request, RequestContext context) => CheckedByHandler;
+
+    protected override ValueTask<DescribeDelegationTokenResponse?> HandleAsync(
+        DescribeDelegationTokenRequest request,
+        RequestContext context
+    )
+    {
+        if (!TokenApis.IsOpenTo(context.Caller))
+            return new(new DescribeDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenRequestNotAllowed });
+        if (DelegationTokens.SecretKeyOf(node.Config) is not { } secretKey)
+            return new(new DescribeDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenAuthDisabled });
+        var wanted = request.Owners?.Select(owner => new Principal(owner.PrincipalType, owner.PrincipalName)).ToHashSet();
+        var tokens =
+            from token in node.Metadata.Current.Credentials.Tokens.Values
+            let named = token.Renewers.Append(token.Owner).Append(token.Requester).Select(Parse)
+            where wanted is null || wanted.Overlaps(named)
+            where
+                named.Contains(context.Caller.Principal)
+                || context.Access.Allows(AclOperation.Describe, Resource.DelegationToken(token.TokenId))
+                || context.Access.Allows(AclOperation.DescribeTokens, Resource.User(Parse(token.Owner)))
+            select Describe(token, secretKey, context.Version);
+        return new(new DescribeDelegationTokenResponse { Tokens = [.. tokens] });
+    }
+
+    private static Principal Parse(string text) => Principal.TryParse(text) ?? new("", text);
+
+    private static DescribeDelegationTokenResponse.DescribedDelegationToken Describe(
+        DelegationTokenRecord token,
+        string secretKey,
+        short version
+    )
+    {
+        var described = new DescribeDelegationTokenResponse.DescribedDelegationToken
+        {
+            TokenId = token.TokenId,
+            Hmac = CredentialsImage.HmacOf(token.TokenId, secretKey),
+            IssueTimestamp = token.IssueTimestamp,
+            ExpiryTimestamp = token.ExpirationTimestamp,
+            MaxTimestamp = token.MaxTimestamp,
+        };
+        (described.PrincipalType, described.PrincipalName) = Parse(token.Owner);
+        if (version >= TokenApis.RequesterVersion)
+            (described.TokenRequesterPrincipalType, described.TokenRequesterPrincipalName) = Parse(token.Requester);
+        foreach (var (type, name) in token.Renewers.Select(Parse))
+            described.Renewers.Add(new() { PrincipalType = type, PrincipalName = name });
+        return described;
+    }
+}

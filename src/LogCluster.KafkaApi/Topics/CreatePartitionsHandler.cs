@@ -1,0 +1,44 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Topics;
+
+/// <summary>CreatePartitions 0-3 (KIP-195). A broker on the active controller's node waits until it knows the new partitions.</summary>
+internal sealed class CreatePartitionsHandler(BrokerEnvironment node) : ApiHandler<CreatePartitionsRequest, CreatePartitionsResponse>
+{
+    protected override Verdict Authorize(CreatePartitionsRequest request, RequestContext context) =>
+        Split(
+            request.Topics,
+            topic => context.Access.Check(AclOperation.Alter, Resource.Topic(topic.Name)),
+            (response, topic, fault) => response.Results.Add(new() { Name = topic.Name, ErrorCode = fault.Code })
+        );
+
+    protected override IEnumerable<string> ChangesOf(CreatePartitionsRequest request, CreatePartitionsResponse response) =>
+        from topic in response.Results
+        where topic.ErrorCode == ErrorCode.None && !request.ValidateOnly
+        select $"added partitions to topic/{topic.Name}";
+
+    protected override async ValueTask<CreatePartitionsResponse?> HandleAsync(CreatePartitionsRequest request, RequestContext context)
+    {
+        try
+        {
+            return await node.ControllerClient.CreatePartitionsAsync(request, context.Call);
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            var fault = ControllerFaults.Of(e);
+            return new()
+            {
+                Results = request.Topics.ConvertAll(topic => new CreatePartitionsResponse.CreatePartitionsTopicResult
+                {
+                    Name = topic.Name,
+                    ErrorCode = fault.Code,
+                    ErrorMessage = fault.Message,
+                }),
+            };
+        }
+    }
+}

@@ -1,0 +1,58 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Topics;
+
+/// <summary>
+/// ElectLeaders 0-2 (KIP-183, KIP-460). A request for all partitions gets results only of those that had an election or should have had
+/// one. Version 0 has no error for the whole request.
+/// </summary>
+internal sealed class ElectLeadersHandler(BrokerEnvironment broker) : ApiHandler<ElectLeadersRequest, ElectLeadersResponse>
+{
+    private const short ErrorVersion = 1;
+
+    protected override Verdict Authorize(ElectLeadersRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault => Fail(request, fault, context.Version));
+
+    protected override IEnumerable<string> ChangesOf(ElectLeadersRequest request, ElectLeadersResponse response) =>
+        from topic in response.ReplicaElectionResults
+        where topic.PartitionResult.Exists(partition => partition.ErrorCode == ErrorCode.None)
+        select $"elected leaders of topic/{topic.Topic}";
+
+    protected override async ValueTask<ElectLeadersResponse?> HandleAsync(ElectLeadersRequest request, RequestContext context)
+    {
+        try
+        {
+            return await broker.ControllerClient.ElectLeadersAsync(request, context.Call);
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return Fail(request, ControllerFaults.Of(e), context.Version);
+        }
+    }
+
+    private static ElectLeadersResponse Fail(ElectLeadersRequest request, Fault fault, short version) =>
+        new()
+        {
+            ErrorCode = version >= ErrorVersion ? fault.Code : ErrorCode.None,
+            ReplicaElectionResults =
+            [
+                .. (request.TopicPartitions ?? []).Select(topic => new ElectLeadersResponse.ReplicaElectionResult
+                {
+                    Topic = topic.Topic,
+                    PartitionResult =
+                    [
+                        .. topic.Partitions.Select(partition => new ElectLeadersResponse.PartitionResult
+                        {
+                            PartitionId = partition,
+                            ErrorCode = fault.Code,
+                            ErrorMessage = fault.Message,
+                        }),
+                    ],
+                }),
+            ],
+        };
+}

@@ -1,0 +1,159 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Topics;
+
+/// <summary>
+/// Metadata 0-13: brokers, and topics by name or (10+) by id. It creates missing topics if the client and <c>auto.create.topics.enable</c>
+/// allow that, and waits so that the same response has them.
+/// </summary>
+internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<MetadataRequest, MetadataResponse>
+{
+    /// <summary>The first version in which a topic with an unknown id has a null name instead of an empty one.</summary>
+    private const short NullNameVersion = 12;
+
+    private readonly bool _autoCreate = broker.Config.Flag("auto.create.topics.enable");
+
+    protected override Verdict Authorize(MetadataRequest request, RequestContext context) => CheckedByHandler;
+
+    protected override async ValueTask<MetadataResponse?> HandleAsync(MetadataRequest request, RequestContext context)
+    {
+        // Version 0 has no null list: there an empty one means all topics.
+        var wanted = context.Version == 0 && request.Topics is { Count: 0 } ? null : request.Topics;
+        var failures =
+            wanted is not null && _autoCreate && request.AllowAutoTopicCreation ? await CreateMissingAsync(wanted, context) : null;
+        var image = broker.Metadata.Current;
+        var access = context.Access;
+        var response = new MetadataResponse { ClusterId = broker.ClusterId };
+        if (request.IncludeClusterAuthorizedOperations)
+            response.ClusterAuthorizedOperations = access.OperationsOn(Resource.Cluster);
+        // After an empty list, as in a restart of all nodes, librdkafka forgets every broker and never connects again.
+        var areAllFenced = image.Brokers.Values.All(registered => registered.IsFenced);
+        foreach (var registered in image.Brokers.Values.Where(registered => areAllFenced || !registered.IsFenced))
+        {
+            if (broker.Advertised.AddressOf(registered, context.Connection) is { } address)
+                response.Brokers.Add(
+                    new()
+                    {
+                        NodeId = registered.Id.Value,
+                        Host = address.Host,
+                        Port = address.Port,
+                        Rack = registered.Rack,
+                    }
+                );
+        }
+
+        response.ControllerId = broker.ControllerAmong([.. response.Brokers.Select(listed => listed.NodeId)]);
+        response.Topics = wanted is null
+            ?
+            [
+                .. image
+                    .Topics.Values.Where(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)))
+                    .Select(topic => Describe(image, topic)),
+            ]
+            : [.. wanted.DistinctBy(topic => (topic.Name, topic.TopicId)).Select(topic => Find(image, topic, failures, context))];
+        foreach (
+            var topic in response.Topics.Where(topic =>
+                request.IncludeTopicAuthorizedOperations && topic.ErrorCode != ErrorCode.TopicAuthorizationFailed
+            )
+        )
+            topic.TopicAuthorizedOperations = access.OperationsOn(Resource.Topic(topic.Name ?? ""));
+        return response;
+    }
+
+    private async Task<SortedDictionary<string, ErrorCode>?> CreateMissingAsync(
+        List<MetadataRequest.MetadataRequestTopic> wanted,
+        RequestContext context
+    )
+    {
+        var image = broker.Metadata.Current;
+        var missing = wanted
+            .Where(topic => topic.TopicId.IsZero && topic.Name is not null && image.FindTopic(topic.Name) is null)
+            .Select(topic => topic.Name!)
+            .Distinct(StringComparer.Ordinal)
+            .Where(name => context.Access.Allows(AclOperation.Describe, Resource.Topic(name)))
+            .ToList();
+        if (missing.Count == 0)
+            return null;
+        var failures = new SortedDictionary<string, ErrorCode>(StringComparer.Ordinal);
+        foreach (var name in missing)
+        {
+            if (context.Access.CheckCreation(name) is { } denial)
+                failures[name] = denial.Code;
+        }
+
+        missing.RemoveAll(failures.ContainsKey);
+        if (missing.Count == 0)
+            return failures;
+        try
+        {
+            var created = await broker.TopicCreator.CreateWithDefaultsAsync(missing, context.Call);
+            context.Audit(created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}"));
+            foreach (var result in created.Topics.Where(result => result.ErrorCode != ErrorCode.None))
+                failures[result.Name] =
+                    result.ErrorCode == ErrorCode.InvalidTopicException ? result.ErrorCode : ErrorCode.UnknownTopicOrPartition;
+            await broker.Metadata.WaitUntilAsync(image =>
+                missing.TrueForAll(name => failures.ContainsKey(name) || image.FindTopic(name) is not null)
+            );
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            foreach (var name in missing)
+                failures[name] = ErrorCode.LeaderNotAvailable;
+        }
+
+        return failures;
+    }
+
+    private static MetadataResponse.MetadataResponseTopic Find(
+        MetadataImage image,
+        MetadataRequest.MetadataRequestTopic wanted,
+        SortedDictionary<string, ErrorCode>? failures,
+        RequestContext context
+    )
+    {
+        var byId = wanted.Name is null || !wanted.TopicId.IsZero;
+        var topic = byId ? image.FindTopic(wanted.TopicId) : image.FindTopic(wanted.Name!);
+        var denial = context.Access.CheckTopic(AclOperation.Describe, byId, wanted.TopicId, wanted.Name);
+        if (topic is not null && denial is null)
+            return Describe(image, topic);
+        var error =
+            byId ? ErrorCode.UnknownTopicId
+            : TopicNames.FaultOf(wanted.Name!) is not null ? ErrorCode.InvalidTopicException
+            : failures is not null && failures.TryGetValue(wanted.Name!, out var failure) ? failure
+            : ErrorCode.UnknownTopicOrPartition;
+        var unnamed = context.Version >= NullNameVersion ? null : "";
+        return new()
+        {
+            ErrorCode = denial?.Code ?? error,
+            Name = byId ? unnamed : wanted.Name,
+            TopicId = wanted.TopicId,
+        };
+    }
+
+    private static MetadataResponse.MetadataResponseTopic Describe(MetadataImage image, TopicImage topic) =>
+        new()
+        {
+            Name = topic.Name,
+            TopicId = topic.Id,
+            IsInternal = topic.IsInternal,
+            Partitions = [.. topic.Partitions.Select(partition => Describe(image, partition.Key, partition.Value))],
+        };
+
+    private static MetadataResponse.MetadataResponsePartition Describe(MetadataImage image, int index, PartitionImage partition) =>
+        new()
+        {
+            PartitionIndex = index,
+            ErrorCode = image.LeaderForClients(partition) == NodeId.None ? ErrorCode.LeaderNotAvailable : ErrorCode.None,
+            LeaderId = image.LeaderForClients(partition).Value,
+            LeaderEpoch = partition.LeaderEpoch.Value,
+            ReplicaNodes = [.. partition.Replicas.Select(id => id.Value)],
+            IsrNodes = [.. partition.InSyncReplicas.Select(id => id.Value)],
+            OfflineReplicas = [.. image.OfflineReplicas(partition).Select(id => id.Value)],
+        };
+}

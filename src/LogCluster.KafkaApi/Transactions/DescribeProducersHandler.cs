@@ -1,0 +1,105 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
+using LogCluster.Storage.Producers;
+
+namespace LogCluster.KafkaApi.Transactions;
+
+/// <summary>
+/// DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas. Our own tagged
+/// fields ask the leader of an exchange for its report.
+/// </summary>
+internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>
+{
+    protected override Verdict Authorize(DescribeProducersRequest request, RequestContext context) =>
+        Split(
+            request.Topics,
+            topic => context.Access.Check(AclOperation.Read, Resource.Topic(topic.Name)),
+            (response, topic, fault) =>
+                response.Topics.Add(
+                    new() { Name = topic.Name, Partitions = topic.PartitionIndexes.ConvertAll(index => Reject(index, fault)) }
+                )
+        );
+
+    protected override async ValueTask<DescribeProducersResponse?> HandleAsync(DescribeProducersRequest request, RequestContext context)
+    {
+        var response = new DescribeProducersResponse();
+        // Each partition once: a small request could otherwise ask for gigabytes.
+        var described = new HashSet<(string Topic, int Index)>();
+        foreach (var topic in request.Topics)
+        {
+            var fault = FaultOf(topic.Name);
+            response.Topics.Add(
+                new()
+                {
+                    Name = topic.Name,
+                    Partitions =
+                    [
+                        .. topic
+                            .PartitionIndexes.Where(index => described.Add((topic.Name, index)))
+                            .Select(index => fault is null ? Describe(topic.Name, index) : Reject(index, fault)),
+                    ],
+                }
+            );
+        }
+
+        if (request.PendingMax >= 0)
+            await AddReportsAsync(request, response);
+        return response;
+    }
+
+    private async Task AddReportsAsync(DescribeProducersRequest request, DescribeProducersResponse response)
+    {
+        const int ListedMax = 100_000;
+        var answers = response.Topics.SelectMany(topic => topic.Partitions, (topic, answer) => (topic.Name, answer)).ToList();
+        foreach (var (topic, answer) in answers.Where(one => one.answer.ErrorCode == ErrorCode.None))
+        {
+            var driver = broker.Partitions.Find(topic, answer.PartitionIndex) is { } partition ? broker.Exchanges.Find(partition) : null;
+            var report = driver is null
+                ? null
+                : await driver.ReportAsync(Math.Min(request.PendingMax, ListedMax / answers.Count), request.PendingId);
+            (answer.ActiveProducers, answer.Exchange, answer.ErrorCode) = (
+                [],
+                VersionPrefix.Encode(report),
+                report is null ? ErrorCode.NotLeaderOrFollower : ErrorCode.None
+            );
+        }
+    }
+
+    private Fault? FaultOf(string topic) =>
+        TopicNames.FaultOf(topic) is { } badName ? new Fault(ErrorCode.InvalidTopicException, badName)
+        : broker.Metadata.Current.FindTopic(topic) is null ? Fault.UnknownTopic
+        : null;
+
+    private static DescribeProducersResponse.PartitionResponse Reject(int index, Fault fault) =>
+        new()
+        {
+            PartitionIndex = index,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
+
+    private DescribeProducersResponse.PartitionResponse Describe(string topic, int index)
+    {
+        var partition = broker.Partitions.Find(topic, index);
+        var error = partition is null
+            ? broker.MissingPartition(byId: false, Uuid.Zero, topic, index)
+            : partition.Reading.Check(LeaderEpoch.None, alsoFollower: true);
+        if (error != ErrorCode.None)
+            return new() { PartitionIndex = index, ErrorCode = error };
+        return new() { PartitionIndex = index, ActiveProducers = [.. partition!.Log.GetProducers().Select(Describe)] };
+    }
+
+    private static DescribeProducersResponse.ProducerState Describe(ProducerState producer) =>
+        new()
+        {
+            ProducerId = producer.ProducerId,
+            ProducerEpoch = producer.Epoch,
+            LastSequence = producer.LastSequence,
+            LastTimestamp = producer.LastTimestampMs,
+            CoordinatorEpoch = producer.CoordinatorEpoch,
+            CurrentTxnStartOffset = producer.TransactionFirstOffset ?? -1,
+        };
+}

@@ -1,0 +1,354 @@
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Groups;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Coordination;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Replication;
+
+namespace LogCluster.KafkaApi.Transactions;
+
+/// <summary>
+/// The APIs of transactions, but for their offsets. The transaction coordinator on this node decides; handlers adapt requests and responses
+/// to their version.
+/// </summary>
+internal static class TransactionApis
+{
+    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
+        [
+            new AddPartitionsToTxnHandler(node),
+            new AddOffsetsToTxnHandler(node),
+            new EndTxnHandler(node.Transactions),
+            new WriteTxnMarkersHandler(node),
+            new DescribeTransactionsHandler(node.Transactions),
+            new ListTransactionsHandler(node.Transactions),
+        ];
+
+    /// <summary>Clients of old versions know another error for a producer that was fenced.</summary>
+    public static ErrorCode ForOldClients(ErrorCode error, bool isOld) =>
+        isOld && error == ErrorCode.ProducerFenced ? ErrorCode.InvalidProducerEpoch : error;
+}
+
+/// <summary>
+/// AddPartitionsToTxn 0-5: adds partitions to the transaction of a client (0-3), or for other brokers to several transactions (4+), which
+/// may only check them (KIP-890). PRODUCER_FENCED exists from version 2 on.
+/// </summary>
+internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
+    : ApiHandler<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>
+{
+    /// <summary>The first version that only brokers send.</summary>
+    private const short BrokerVersion = 4;
+
+    private const short FencedVersion = 2;
+
+    /// <summary>Other brokers ask for many producers over one connection. Their commands are posted before the first wait.</summary>
+    public override bool IsPipelined => true;
+
+    protected override Verdict Authorize(AddPartitionsToTxnRequest request, RequestContext context)
+    {
+        if (context.Version >= BrokerVersion)
+            return RequireNode(context, fault => new() { ErrorCode = fault.Code });
+        var topics = request.V3AndBelowTopics;
+        var ofTransaction = context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.V3AndBelowTransactionalId));
+        var denials = topics
+            .Select(topic => topic.Name)
+            .Distinct(StringComparer.Ordinal)
+            .ToDictionary(
+                name => name,
+                name => ofTransaction ?? context.Access.Check(AclOperation.Write, Resource.Topic(name)),
+                StringComparer.Ordinal
+            );
+        return Require(ofTransaction ?? denials.Values.FirstOrDefault(denial => denial is not null), _ =>
+            new()
+            {
+                ResultsByTopicV3AndBelow = Describe(topics, partition =>
+                    denials[partition.Topic]?.Code ?? Check(partition, ofBroker: false)
+                ),
+            }
+        );
+    }
+
+    protected override async ValueTask<AddPartitionsToTxnResponse?> HandleAsync(AddPartitionsToTxnRequest request, RequestContext context)
+    {
+        if (context.Version < BrokerVersion)
+        {
+            var producer = new TransactionalProducer(
+                request.V3AndBelowTransactionalId,
+                request.V3AndBelowProducerId,
+                request.V3AndBelowProducerEpoch
+            );
+            var results = await RunAsync(request.V3AndBelowTopics, ofBroker: false, partitions =>
+                AddAsync(producer, partitions, ofBroker: false)
+            );
+            return new AddPartitionsToTxnResponse
+            {
+                ResultsByTopicV3AndBelow = Describe(request.V3AndBelowTopics, partition =>
+                    TransactionApis.ForOldClients(results[partition], context.Version < FencedVersion)
+                ),
+            };
+        }
+
+        // The batches that wait for this request may hold all the memory of clients, on both brokers.
+        context.Connection.UseBudget(broker.InterBrokerBudget);
+        // Side by side, because one transaction may have to wait.
+        var running = request
+            .Transactions.Select(asked =>
+                (Asked: asked, Verified: RunAsync(asked.Topics, ofBroker: true, partitions => HandleAsync(asked, partitions)))
+            )
+            .ToList();
+        var response = new AddPartitionsToTxnResponse();
+        foreach (var (asked, verified) in running)
+        {
+            var results = await verified;
+            response.ResultsByTransaction.Add(
+                new() { TransactionalId = asked.TransactionalId, TopicResults = Describe(asked.Topics, partition => results[partition]) }
+            );
+        }
+
+        return response;
+    }
+
+    private Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> HandleAsync(
+        AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction asked,
+        IReadOnlyCollection<TopicPartition> partitions
+    )
+    {
+        var producer = new TransactionalProducer(asked.TransactionalId, asked.ProducerId, asked.ProducerEpoch);
+        return asked.VerifyOnly ? VerifyAsync(producer, partitions) : AddAsync(producer, partitions, ofBroker: true);
+    }
+
+    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AddAsync(
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool ofBroker
+    )
+    {
+        var error = await broker.Transactions.AddPartitionsAsync(producer, partitions, hasOwnEpoch: ofBroker, waits: !ofBroker);
+        return partitions.ToDictionary(partition => partition, _ => error);
+    }
+
+    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> VerifyAsync(
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions
+    )
+    {
+        var (error, added) = await broker.Transactions.VerifyPartitionsAsync(producer);
+        return partitions.ToDictionary(
+            partition => partition,
+            partition =>
+                error != ErrorCode.None ? error
+                : added.Contains(partition) ? ErrorCode.None
+                : ErrorCode.TransactionAbortable
+        );
+    }
+
+    /// <summary>If one of the partitions does not exist, nothing is done for the others either.</summary>
+    private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> RunAsync(
+        List<AddPartitionsToTxnRequest.AddPartitionsToTxnTopic> topics,
+        bool ofBroker,
+        Func<IReadOnlyCollection<TopicPartition>, Task<IReadOnlyDictionary<TopicPartition, ErrorCode>>> run
+    )
+    {
+        var asked = topics.SelectMany(topic => topic.Partitions.Select(partition => new TopicPartition(topic.Name, partition))).ToHashSet();
+
+        var results = asked.ToDictionary(partition => partition, partition => Check(partition, ofBroker));
+        return results.Values.All(error => error == ErrorCode.OperationNotAttempted) ? await run(asked) : results;
+    }
+
+    private ErrorCode Check(TopicPartition partition, bool ofBroker)
+    {
+        // Brokers may add __consumer_offsets, but never __transaction_state: a transaction there could never complete.
+        if (ofBroker ? partition.Topic == InternalTopic.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
+            return ErrorCode.TopicAuthorizationFailed;
+        return broker.Metadata.Current.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true
+            ? ErrorCode.OperationNotAttempted
+            : ErrorCode.UnknownTopicOrPartition;
+    }
+
+    private static List<AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult> Describe(
+        List<AddPartitionsToTxnRequest.AddPartitionsToTxnTopic> topics,
+        Func<TopicPartition, ErrorCode> errorOf
+    ) =>
+        topics.ConvertAll(topic => new AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult
+        {
+            Name = topic.Name,
+            ResultsByPartition = topic.Partitions.ConvertAll(partition => new AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult
+            {
+                PartitionIndex = partition,
+                PartitionErrorCode = errorOf(new TopicPartition(topic.Name, partition)),
+            }),
+        });
+}
+
+/// <summary>
+/// AddOffsetsToTxn 0-4: adds the partition of <c>__consumer_offsets</c> that holds a group. PRODUCER_FENCED exists from version 2 on.
+/// </summary>
+internal sealed class AddOffsetsToTxnHandler(BrokerEnvironment broker) : ApiHandler<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>
+{
+    private const short FencedVersion = 2;
+
+    private readonly CoordinatorTopic _offsetsTopic = FindCoordinatorHandler.OffsetsTopicOf(broker);
+
+    protected override Verdict Authorize(AddOffsetsToTxnRequest request, RequestContext context) =>
+        Require(
+            context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId))
+                ?? context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)),
+            fault => new() { ErrorCode = fault.Code }
+        );
+
+    protected override async ValueTask<AddOffsetsToTxnResponse?> HandleAsync(AddOffsetsToTxnRequest request, RequestContext context)
+    {
+        // A producer looks for the coordinator of the group only after this request, so the topic may not exist yet.
+        if (await _offsetsTopic.FindOrCreateAsync() is not { } topic)
+            return new AddOffsetsToTxnResponse { ErrorCode = ErrorCode.CoordinatorNotAvailable };
+        var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
+        var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
+        var error = await broker.Transactions.AddPartitionsAsync(producer, [partition], hasOwnEpoch: false, waits: true);
+        return new AddOffsetsToTxnResponse { ErrorCode = TransactionApis.ForOldClients(error, context.Version < FencedVersion) };
+    }
+}
+
+/// <summary>
+/// EndTxn 0-5: commits or aborts. From version 5 on each transaction has an epoch of its own, and the response has the next one (KIP-890).
+/// PRODUCER_FENCED exists from version 2 on.
+/// </summary>
+internal sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHandler<EndTxnRequest, EndTxnResponse>
+{
+    private const short FencedVersion = 2;
+
+    private const short OwnEpochVersion = 5;
+
+    protected override Verdict Authorize(EndTxnRequest request, RequestContext context) =>
+        Require(context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId)), fault =>
+            new() { ErrorCode = fault.Code }
+        );
+
+    protected override async ValueTask<EndTxnResponse?> HandleAsync(EndTxnRequest request, RequestContext context)
+    {
+        var response = await transactions.EndAsync(request, hasOwnEpoch: context.Version >= OwnEpochVersion);
+        response.ErrorCode = TransactionApis.ForOldClients(response.ErrorCode, context.Version < FencedVersion);
+        return response;
+    }
+}
+
+/// <summary>
+/// WriteTxnMarkers 1-2: coordinators end transactions in the partitions that this node leads. From version 2 on the request says whether
+/// each transaction has an epoch of its own (KIP-1228).
+/// </summary>
+internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHandler<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
+{
+    private const sbyte OwnEpochVersion = 2;
+
+    /// <summary>
+    /// All markers are appended before the first wait, so that those of several transactions are replicated side by side.
+    /// </summary>
+    public override bool IsPipelined => true;
+
+    /// <summary>Administrators abort hanging transactions with it (KIP-1037).</summary>
+    protected override Verdict Authorize(WriteTxnMarkersRequest request, RequestContext context) =>
+        context.Access.Allows(AclOperation.Alter, Resource.Cluster)
+            ? Allowed
+            : RequireNode(context, fault => new() { Markers = request.Markers.ConvertAll(marker => Reject(marker, fault)) });
+
+    private static WriteTxnMarkersResponse.WritableTxnMarkerResult Reject(WriteTxnMarkersRequest.WritableTxnMarker marker, Fault fault) =>
+        new()
+        {
+            ProducerId = marker.ProducerId,
+            Topics = marker.Topics.ConvertAll(topic => new WriteTxnMarkersResponse.WritableTxnMarkerTopicResult
+            {
+                Name = topic.Name,
+                Partitions = topic.PartitionIndexes.ConvertAll(index => new WriteTxnMarkersResponse.WritableTxnMarkerPartitionResult
+                {
+                    PartitionIndex = index,
+                    ErrorCode = fault.Code,
+                }),
+            }),
+        };
+
+    protected override async ValueTask<WriteTxnMarkersResponse?> HandleAsync(WriteTxnMarkersRequest request, RequestContext context)
+    {
+        // Markers must not wait for memory that clients hold.
+        if (context.Access.IsNode)
+            context.Connection.UseBudget(broker.InterBrokerBudget);
+        var writing = request.Markers.ConvertAll(asked =>
+        {
+            var end = new EndTransactionMarker(asked.TransactionResult, asked.CoordinatorEpoch);
+            var marker = new TransactionMarker(
+                asked.ProducerId,
+                asked.ProducerEpoch,
+                end,
+                HasOwnEpoch: asked.TransactionVersion >= OwnEpochVersion
+            );
+            return (
+                asked.ProducerId,
+                Topics: asked.Topics.ConvertAll(topic =>
+                    (
+                        topic.Name,
+                        Partitions: topic.PartitionIndexes.ConvertAll(index =>
+                            (Index: index, Error: broker.Markers.WriteAsync(marker, new TopicPartition(topic.Name, index)))
+                        )
+                    )
+                )
+            );
+        });
+        var response = new WriteTxnMarkersResponse();
+        foreach (var (producerId, topics) in writing)
+        {
+            var result = new WriteTxnMarkersResponse.WritableTxnMarkerResult { ProducerId = producerId };
+            foreach (var (name, partitions) in topics)
+            {
+                var topic = new WriteTxnMarkersResponse.WritableTxnMarkerTopicResult { Name = name };
+                foreach (var (index, error) in partitions)
+                    topic.Partitions.Add(new() { PartitionIndex = index, ErrorCode = await error });
+                result.Topics.Add(topic);
+            }
+
+            response.Markers.Add(result);
+        }
+
+        return response;
+    }
+}
+
+/// <summary>DescribeTransactions 0 (KIP-664).</summary>
+internal sealed class DescribeTransactionsHandler(TransactionCoordinator transactions)
+    : ApiHandler<DescribeTransactionsRequest, DescribeTransactionsResponse>
+{
+    protected override Verdict Authorize(DescribeTransactionsRequest request, RequestContext context) =>
+        Split(
+                request.TransactionalIds,
+                id => context.Access.Check(AclOperation.Describe, Resource.TransactionalId(id)),
+                (response, id, fault) => response.TransactionStates.Add(new() { TransactionalId = id, ErrorCode = fault.Code })
+            )
+            .Then(() =>
+                Filter(response =>
+                    response.TransactionStates.ForEach(state =>
+                        state.Topics.RemoveAll(topic => !context.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Topic)))
+                    )
+                )
+            );
+
+    protected override async ValueTask<DescribeTransactionsResponse?> HandleAsync(
+        DescribeTransactionsRequest request,
+        RequestContext context
+    ) => await transactions.DescribeAsync(request);
+}
+
+/// <summary>ListTransactions 0-2: the request may filter by state, producer id, duration (1, KIP-994) and pattern (2, KIP-1152).</summary>
+internal sealed class ListTransactionsHandler(TransactionCoordinator transactions)
+    : ApiHandler<ListTransactionsRequest, ListTransactionsResponse>
+{
+    protected override Verdict Authorize(ListTransactionsRequest request, RequestContext context) =>
+        Filter(response =>
+            response.TransactionStates.RemoveAll(state =>
+                !context.Access.Allows(AclOperation.Describe, Resource.TransactionalId(state.TransactionalId))
+            )
+        );
+
+    protected override async ValueTask<ListTransactionsResponse?> HandleAsync(ListTransactionsRequest request, RequestContext context) =>
+        await transactions.ListAsync(request);
+}

@@ -1,0 +1,126 @@
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Transactions;
+
+/// <summary>
+/// TxnOffsetCommit 0-6: commits offsets of a group as part of a transaction. The coordinator of the transaction first verifies that the
+/// group's partition belongs to it; with version 5 it adds the partition (KIP-890). Version 6 has topic ids (KIP-1319).
+/// </summary>
+internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
+{
+    /// <summary>The first version that adds the partition.</summary>
+    private const short AddingVersion = 5;
+
+    /// <summary>The first version with TRANSACTION_ABORTABLE.</summary>
+    private const short AbortableVersion = 4;
+
+    private const short TopicIdVersion = 6;
+
+    protected override Verdict Authorize(TxnOffsetCommitRequest request, RequestContext context) =>
+        Require(
+                context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId))
+                    ?? context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)),
+                fault => Respond(request.Topics, _ => fault.Code)
+            )
+            .Then(() =>
+                Split(
+                    request.Topics,
+                    topic => context.Access.CheckTopic(AclOperation.Read, context.Version >= TopicIdVersion, topic.TopicId, topic.Name),
+                    (response, topic, fault) => response.Topics.AddRange(Respond([topic], _ => fault.Code).Topics)
+                )
+            );
+
+    protected override async ValueTask<TxnOffsetCommitResponse?> HandleAsync(TxnOffsetCommitRequest request, RequestContext context)
+    {
+        if (request.GroupId.Length == 0)
+            return Respond(request.Topics, _ => ErrorCode.InvalidGroupId);
+        var image = broker.Metadata.Current;
+        var asked = request.Topics;
+        foreach (var topic in asked.Where(_ => context.Version >= TopicIdVersion))
+            topic.Name = image.TopicNamesById.GetValueOrDefault(topic.TopicId, "");
+        request.Topics =
+        [
+            .. asked
+                .Select(topic => new TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
+                {
+                    Name = topic.Name,
+                    Partitions = topic.Partitions.FindAll(partition => Exists(new(topic.Name, partition.PartitionIndex))),
+                })
+                .Where(topic => topic.Partitions.Count > 0),
+        ];
+        if (request.Topics.Count == 0)
+            return Respond(asked, Missing);
+        var guard = broker.Groups.StartVerification(request);
+        if (guard is not null)
+        {
+            var refusal = await VerifyAsync(request, context.Version, RenewGuard);
+            if (refusal != ErrorCode.None)
+                return Respond(asked, id => Exists(id) ? refusal : Missing(id));
+        }
+
+        var committed = await broker.Groups.CommitOffsetsAsync(request, context.Version, guard, topic => image.FindTopic(topic)!.Id);
+        var errors = committed
+            .Topics.SelectMany(topic =>
+                topic.Partitions.Select(partition => (Id: new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode))
+            )
+            .DistinctBy(result => result.Id)
+            .ToDictionary(result => result.Id, result => result.ErrorCode);
+        return Respond(asked, id => errors.GetValueOrDefault(id, Missing(id)));
+
+        bool RenewGuard()
+        {
+            var former = guard;
+            guard = broker.Groups.StartVerification(request);
+            return guard is not null && guard != former;
+        }
+
+        ErrorCode Missing(TopicPartition id) =>
+            context.Version >= TopicIdVersion && id.Topic.Length == 0 ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition;
+
+        bool Exists(TopicPartition id) => image.FindTopic(id.Topic)?.Partitions.ContainsKey(id.Partition) == true;
+    }
+
+    private async ValueTask<ErrorCode> VerifyAsync(TxnOffsetCommitRequest request, short version, Func<bool> renewGuard)
+    {
+        if (!broker.VerifiesTransactions && version < AddingVersion)
+            return ErrorCode.None;
+        if (broker.Metadata.Current.FindTopic(InternalTopic.Offsets.Name) is not { } topic)
+            return ErrorCode.NotCoordinator;
+        var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
+        var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
+        return (await broker.Verifier.AddOrVerifyAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[partition] switch
+        {
+            // Clients retry this without looking for another coordinator.
+            ErrorCode.ConcurrentTransactions
+            or ErrorCode.CoordinatorNotAvailable
+            or ErrorCode.NotCoordinator
+            or ErrorCode.UnknownTopicOrPartition => ErrorCode.CoordinatorLoadInProgress,
+            ErrorCode.ProducerFenced => ErrorCode.InvalidProducerEpoch,
+            ErrorCode.TransactionAbortable when version < AbortableVersion => ErrorCode.InvalidTxnState,
+            var error => error,
+        };
+    }
+
+    private static TxnOffsetCommitResponse Respond(
+        List<TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic> topics,
+        Func<TopicPartition, ErrorCode> errorOf
+    ) =>
+        new()
+        {
+            Topics = topics.ConvertAll(topic => new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
+            {
+                Name = topic.Name,
+                TopicId = topic.TopicId,
+                Partitions = topic.Partitions.ConvertAll(partition => new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
+                {
+                    PartitionIndex = partition.PartitionIndex,
+                    ErrorCode = errorOf(new TopicPartition(topic.Name, partition.PartitionIndex)),
+                }),
+            }),
+        };
+}

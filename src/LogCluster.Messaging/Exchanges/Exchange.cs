@@ -1,0 +1,250 @@
+using System.Text;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Messaging.Routing;
+using LogCluster.Messaging.Store;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+
+namespace LogCluster.Messaging.Exchanges;
+
+/// <summary>
+/// One loaded partition of an exchange. A turn reads new records, fires the messages that are due, plans shipments, and commits all that at
+/// once. After an <see cref="IOException"/> it must be loaded again. Not thread-safe.
+/// </summary>
+internal sealed class Exchange
+{
+    /// <summary>Limits the search for pending messages among cancelled ones.</summary>
+    private const int ListedEntriesMax = 200_000;
+
+    private readonly Partition _partition;
+    private readonly ExchangeContext _context;
+    private readonly MessageSchedule _schedule;
+    private readonly Outboxes _outboxes;
+    private readonly Dispatcher _dispatcher;
+    private readonly SourceReader? _source;
+
+    /// <summary>The timestamp of the last batch that was read.</summary>
+    private long _readUpToMs;
+
+    /// <summary>The removed messages that the running rewrite drops. They count until it ends, because a crash may come first.</summary>
+    private long _purgedBytes;
+
+    public Exchange(Partition partition, ExchangeContext context)
+    {
+        (_partition, _context, _schedule, _outboxes) = (partition, context, new(context.Store, context.State), new(context));
+        _dispatcher = new(context, _schedule, _outboxes);
+        _source = context.Source is { } source ? new(context, _dispatcher, source) : null;
+        State.Position = Math.Max(State.Position, partition.Log.LogStartOffset);
+        if (Store.IsIncomplete || !context.Rules.RepeatsShipments)
+            Recount();
+    }
+
+    public LogStore Store => _context.Store;
+
+    /// <summary>When the next message is due; <see cref="long.MaxValue"/> if only new records can bring work.</summary>
+    public long NextDueMs => State.Position < _partition.HighWatermark.Current ? long.MaxValue : _schedule.NextMs;
+
+    private ExchangeState State => _context.State;
+
+    /// <summary>False if there was nothing to do.</summary>
+    public bool RunTurn()
+    {
+        _context.BeginTurn();
+        var (nowMs, endOffset, position, hasChanged) = (_context.NowMs, _partition.HighWatermark.Current, State.Position, false);
+        // Messages that were unroutable come before later ones.
+        if (!_dispatcher.Reroute())
+        {
+            hasChanged = ReadSome();
+            _dispatcher.FireDue(_context.Rules.HorizonMs(nowMs, State.Position >= endOffset ? nowMs : _readUpToMs));
+        }
+
+        // A backlog waits in its source, not in the outboxes.
+        if (
+            _source is not null
+            && State.Unroutable == 0
+            && _outboxes.Busy.TrueForAll(outbox => outbox.Stored.Count == outbox.Stored.InFlight?.Count)
+        )
+            hasChanged |= _source.Advance();
+        foreach (var outbox in _outboxes.Busy)
+            hasChanged |= outbox.Advance();
+        if (!hasChanged && !Store.HasWork)
+            return State.Position > position;
+        State.Outboxes = _outboxes.Busy.ConvertAll(outbox => outbox.Stored);
+        Store.Commit(VersionPrefix.Encode(State), _context.Node.LedCount);
+        return true;
+    }
+
+    /// <summary>Call it only when the last turn is replicated.</summary>
+    public void Send() => _outboxes.Busy.ForEach(outbox => outbox.Send());
+
+    /// <summary>Applies retention to all that is neither unread nor pending. Call it only when the last turn is replicated.</summary>
+    public void DeleteOldRecords()
+    {
+        var log = _partition.Log;
+        var retainedFrom = Math.Min(State.Position, log.Retention.FirstRetainedOffset(_partition.HighWatermark.Current, _context.NowMs));
+        var deletable = _context.Rules.DeletableBelow(retainedFrom, Store.NeededFromOffset);
+        if (deletable > log.LogStartOffset)
+        {
+            // The copies must be on the disk before their originals go.
+            log.Flush(_context.NowMs);
+            _ = _partition.DeleteBelow(deletable);
+        }
+
+        if (!Store.IsMerging)
+            (State.RemovedBytes, _purgedBytes) = (State.RemovedBytes - _purgedBytes, 0);
+        if (deletable >= retainedFrom || log.SizeBytes <= 2 * (Store.LiveBytes - State.RemovedBytes))
+            return;
+        // Copies in an expired segment would keep it on the disk.
+        if (retainedFrom == log.LogEndOffset)
+            log.Roll(_context.NowMs);
+        if (!Store.IsMerging)
+            _purgedBytes = State.RemovedBytes;
+        Store.RewriteBelow(retainedFrom);
+    }
+
+    /// <param name="id">Lists only the delayed and prepared messages with this id; empty for all.</param>
+    public ExchangeReport Report(int pendingMax, string id)
+    {
+        var outboxes = _outboxes.Busy;
+        var oldestMs = outboxes
+            .Select(outbox => outbox.Messages)
+            .Append(_dispatcher.Unroutable)
+            .SelectMany(messages => messages.Take(1), (_, first) => first.DueMs)
+            .Append(_schedule.NextMs)
+            .Append(State.Position < _partition.LastStableOffset ? UnreadSinceMs() : long.MaxValue)
+            .Min();
+        var report = new ExchangeReport
+        {
+            Position = State.Position,
+            SourceLeft = _source?.LeftCount ?? 0,
+            SourceLost = State.SourceLost,
+            SourceId = State.SourceId,
+            SourceCopied = State.SourceCopied,
+            Delayed = State.Delayed,
+            Prepared = State.Prepared,
+            InDoubt = State.InDoubt,
+            Undelivered = State.Unroutable + outboxes.Sum(outbox => outbox.Stored.Count),
+            LateMs = Math.Max(0, _context.NowMs - oldestMs),
+            Obstacles =
+            [
+                .. outboxes
+                    .Where(outbox => outbox.Obstacle is not null)
+                    .Select(outbox => $"target {outbox.Stored.Topic} {outbox.Obstacle}"),
+            ],
+        };
+        if (_source?.Obstacle is { } obstacle)
+            report.Obstacles.Add(obstacle);
+        if (State.Unroutable > 0)
+            report.Obstacles.Add("messages match no binding, and there is neither an alternate topic nor a dead-letter topic");
+        if (State.Abandoned > 0)
+            report.Obstacles.Add("prepared messages have had all their check-backs, and there is no dead-letter topic");
+        var due = outboxes
+            .SelectMany(outbox => outbox.Messages, (outbox, message) => Describe(message, $"due for {outbox.Stored.Topic}", message.DueMs))
+            .Concat(_dispatcher.Unroutable.Select(message => Describe(message, "unroutable", message.DueMs)));
+        var listed =
+            id.Length > 0
+                ? _schedule.Find(Encoding.UTF8.GetBytes(id)).Select(Describe)
+                : due.Concat(_schedule.All.Take(ListedEntriesMax).OfType<Scheduled>().Select(Describe));
+        report.Pending = [.. listed.Take(pendingMax)];
+        return report;
+    }
+
+    private long UnreadSinceMs()
+    {
+        using var cursor = new LogCursor(_partition.Log, State.Position, bytesMax: 1);
+        return cursor.MoveNext() ? cursor.Header.MaxTimestampMs : long.MaxValue;
+    }
+
+    private static ExchangeReport.Message Describe(Scheduled scheduled) =>
+        Describe(
+            scheduled.Message,
+            scheduled.Message switch
+            {
+                { Checks: > 0 } => "in doubt",
+                { Checks: 0 } => "prepared",
+                { Cron: { } cron } => $"repeats at {cron}",
+                _ => "delayed",
+            },
+            scheduled.AtMs
+        );
+
+    private static ExchangeReport.Message Describe(ExchangeMessage message, string state, long dueMs)
+    {
+        return new()
+        {
+            Offset = message.Offset,
+            State = state,
+            DueMs = dueMs,
+            Id = Shorten(message.Id),
+            Key = Shorten(message.Key),
+        };
+
+        static string? Shorten(ReadOnlyMemory<byte>? bytes) => ExchangeMessages.TextOf(bytes) is { } text ? Excerpt.Of(text) : null;
+    }
+
+    /// <summary>True if it has read a producer's record. Its own commits must not cause further ones.</summary>
+    private bool ReadSome()
+    {
+        var hasRead = false;
+        // The limit is larger than a turn, because the reader also skips the store's control records.
+        for (var left = 32L * ExchangeContext.TurnBytes; left > 0 && State.Position < _partition.LastStableOffset; )
+        {
+            var read = _partition.Reading.Read(State.Position, LeaderEpoch.None, ExchangeContext.TurnBytes / 2, minOneBatch: true, true);
+            using var slice = read.Slice ?? throw new IOException($"its log cannot be read at offset {State.Position}: {read.Error}");
+            using var bytes = new PooledBuffer(slice.Length);
+            slice.CopyTo(0, bytes.Span);
+            left -= slice.Length;
+            foreach (var batch in new RecordBatchEnumerator(bytes.Span))
+            {
+                if (!batch.IsCrcValid())
+                {
+                    _partition.Faults.ReportDamage(State.Position);
+                    throw new IOException($"its log is damaged at offset {State.Position}");
+                }
+
+                _readUpToMs = batch.Header.MaxTimestampMs;
+                if (!batch.Header.IsControl && !(read.IsAborted(batch.Header) && _context.Rules.SkipsAborted))
+                {
+                    hasRead = true;
+                    if (!TryAcceptAll(batch))
+                        return true;
+                }
+
+                State.Position = batch.Header.NextOffset;
+            }
+        }
+
+        return hasRead;
+    }
+
+    private bool TryAcceptAll(in RecordBatchView batch)
+    {
+        using var records = new RecordReader(batch);
+        while (records.MoveNext())
+        {
+            if (records.Current.Offset < State.Position)
+                continue;
+            if (Store.UncommittedBytes >= ExchangeContext.TurnBytes)
+                return false;
+            if (!_dispatcher.TryAccept(ExchangeMessages.CopyOf(records.Current), records.Current.TimestampMs))
+                return false;
+            State.Position = records.Current.Offset + 1;
+        }
+
+        return records.Fault == RecordFault.None
+            ? true
+            : throw new IOException($"the record at offset {State.Position} cannot be read: {records.Fault.Describe()}");
+    }
+
+    /// <summary>Goes on with the messages that an incomplete store still has.</summary>
+    private void Recount()
+    {
+        _schedule.Recount();
+        State.Unroutable = _dispatcher.Unroutable.LongCount();
+        foreach (var outbox in _outboxes.Busy)
+            (outbox.Stored.Count, outbox.Stored.InFlight) = (outbox.Messages.LongCount(), null);
+    }
+}

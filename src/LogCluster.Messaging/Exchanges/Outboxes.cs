@@ -1,0 +1,52 @@
+using LogCluster.Messaging.Routing;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+
+namespace LogCluster.Messaging.Exchanges;
+
+/// <summary>
+/// The messages of one partition of an exchange that are due, in one <see cref="Outbox"/> for each target. Not thread-safe.
+/// </summary>
+internal sealed class Outboxes
+{
+    private readonly ExchangeContext _exchange;
+    private readonly SortedDictionary<string, Outbox> _byTopic = new(StringComparer.Ordinal);
+
+    public Outboxes(ExchangeContext exchange)
+    {
+        _exchange = exchange;
+        foreach (var stored in exchange.State.Outboxes)
+            _byTopic[stored.Topic] = new(exchange, this, stored);
+    }
+
+    /// <summary>Those with messages.</summary>
+    public List<Outbox> Busy => [.. _byTopic.Values.Where(outbox => outbox.Stored.Count > 0)];
+
+    public void Add(ExchangeMessage message, params ReadOnlySpan<string> topics)
+    {
+        var encoded = VersionPrefix.Encode(message);
+        foreach (var topic in topics)
+        {
+            if (!_byTopic.TryGetValue(topic, out var outbox))
+                _byTopic[topic] = outbox = new(_exchange, this, new() { Topic = topic });
+            outbox.Add(encoded);
+        }
+    }
+
+    /// <summary>Whether messages that this topic refuses have a dead-letter topic to go to.</summary>
+    public bool CanDeadLetter(string topic) => _exchange.Instructions.Settings.DeadLetterTopic is { } dead && dead != topic;
+
+    /// <summary>Makes a dead letter; false without a topic for it.</summary>
+    /// <param name="topic">Where a redrive will send it.</param>
+    public bool TryDeadLetter(ExchangeMessage message, string topic, string reason)
+    {
+        if (!CanDeadLetter(topic))
+            return false;
+        Add(
+            message.With(_exchange.NowMs, (QueueHeaders.DeadTopic, topic), (QueueHeaders.DeadReason, reason)),
+            _exchange.Instructions.Settings.DeadLetterTopic!
+        );
+        _exchange.Count(ExchangeOutcome.DeadLetter);
+        return true;
+    }
+}

@@ -1,0 +1,51 @@
+using System.Runtime.InteropServices;
+using LogCluster.Protocol;
+
+namespace LogCluster.Messaging.Queues;
+
+/// <summary>The lock of a member on the records of one response.</summary>
+public sealed class Acquisition(string memberId, long endMs)
+{
+    public string MemberId => memberId;
+
+    public long EndMs => endMs;
+
+    /// <summary>In the order of their offsets, including those that it no longer holds.</summary>
+    public List<OpenRecord> Records { get; } = [];
+
+    public IEnumerable<OpenRecord> Held => Records.Where(record => record.Holder == this);
+
+    public int HeldCount { get; set; }
+
+    public bool IsLastAttempt { get; set; }
+
+    /// <summary>Its records as the response lists them.</summary>
+    public List<ShareFetchResponse.AcquiredRecords> Ranges { get; } = [];
+
+    public void Add(OpenRecord record)
+    {
+        record.Holder = this;
+        Records.Add(record);
+        HeldCount++;
+        if (Ranges is [.., var last] && last.LastOffset + 1 == record.Offset && last.DeliveryCount == record.DeliveryCount)
+            last.LastOffset++;
+        else
+            Ranges.Add(
+                new()
+                {
+                    FirstOffset = record.Offset,
+                    LastOffset = record.Offset,
+                    DeliveryCount = record.DeliveryCount,
+                }
+            );
+    }
+
+    /// <summary>The size of the batches of its records.</summary>
+    public int SizeBytes { get; set; }
+}
+
+/// <summary>How much a fetch may still acquire.</summary>
+/// <param name="CompletesBatch">It may exceed its number of records to the end of a batch (KIP-1206).</param>
+/// <param name="HasOthers">It has records of other partitions already.</param>
+[StructLayout(LayoutKind.Auto)]
+public readonly record struct AcquireLimits(int Records, int Bytes, bool CompletesBatch, bool HasOthers = false);

@@ -1,0 +1,388 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.Messaging.Queues;
+
+/// <summary>
+/// The pure core of a share partition (KIP-932): the open records between the start offset and the next offset to read from the log.
+/// Records that are done take no room, so one that waits does not hold up the others. Not thread-safe.
+/// <code>
+/// Blocked -> Available -> Acquired -> Done
+///                ^         |    |      ^
+///                +- Waiting Archiving -+
+/// </code>
+/// </summary>
+public sealed class DeliveryWindow
+{
+    /// <summary>Keeps a snapshot of the state below a megabyte, which Kafka's coordinators can write too.</summary>
+    private static int OpenRecordsMax => Knob.Of(20_000, min: 16);
+
+    private readonly QueueRules _rules;
+    private readonly IQueueObserver _observer;
+    private readonly LinkedList<OpenRecord> _open = [];
+    private readonly Dictionary<long, LinkedListNode<OpenRecord>> _byOffset = [];
+    private readonly Dictionary<uint, OpenRecord> _lastOfKey = [];
+    private readonly PriorityQueue<OpenRecord, long> _available = new();
+    private readonly PriorityQueue<OpenRecord, long> _backingOff = new();
+    private readonly List<Acquisition> _locks = [];
+    private readonly SortedDictionary<long, OpenRecord> _archiving = [];
+
+    /// <summary>The stored states from <see cref="EndOffset"/> on.</summary>
+    private readonly StateRanges _ahead = new();
+    private readonly List<StateRange> _changes = [];
+    private long _nowMs;
+    private long _wallMs;
+    private long _logStartOffset;
+
+    public DeliveryWindow(ShareState stored, QueueSettings settings, QueueRules rules, IQueueObserver observer)
+    {
+        (Settings, _rules, _observer, DeadCount) = (settings, rules, observer, stored.Notes?.Dead ?? 0);
+        foreach (var range in stored.Ranges)
+            _ahead.Merge(range);
+        MoveEnd(stored.StartOffset);
+    }
+
+    public QueueSettings Settings { get; set; }
+
+    public long StartOffset => _rules.StartOffset(Oldest?.Offset, EndOffset);
+
+    /// <summary>The next offset to read from the log.</summary>
+    public long EndOffset { get; private set; }
+
+    public OpenRecord? Oldest => _open.First?.Value;
+
+    public long DoneCount => EndOffset - StartOffset - _open.Count + _ahead.All.Sum(range => range.IsDone ? range.Count : 0);
+
+    public int AvailableCount => _available.Count;
+
+    public int AcquiredCount { get; private set; }
+
+    /// <summary>Blocked, in a back-off, or dead.</summary>
+    public int WaitingCount => _open.Count - AvailableCount - AcquiredCount;
+
+    public long DeadCount { get; private set; }
+
+    /// <summary>In the order of their offsets.</summary>
+    public IReadOnlyCollection<OpenRecord> Archiving => _archiving.Values;
+
+    public bool IsFull => _open.Count >= OpenRecordsMax;
+
+    /// <summary>There is room for enough records to be worth a read of the log.</summary>
+    public bool HasRoom => _open.Count <= OpenRecordsMax - (OpenRecordsMax / 16);
+
+    public bool HasStoredAhead => _ahead.All.Count > 0;
+
+    public bool HasChanges => _changes.Count > 0;
+
+    /// <summary>When the next lock or back-off ends.</summary>
+    public long NextDueMs =>
+        Math.Min(
+            _locks is [var first, ..] ? first.EndMs : long.MaxValue,
+            _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue
+        );
+
+    /// <summary>Returns the changes since the last call, to be stored.</summary>
+    public IReadOnlyList<StateRange> TakeChanges()
+    {
+        var merged = new StateRanges();
+        _changes.ForEach(merged.Merge);
+        _changes.Clear();
+        merged.RemoveBelow(StartOffset);
+        return merged.All;
+    }
+
+    /// <summary>Call it before each other change. It ends the locks and back-offs that are due, so a late acknowledgement fails.</summary>
+    /// <param name="nowMs">On a monotonic clock.</param>
+    public void Advance(long nowMs, long wallMs, long logStartOffset)
+    {
+        (_nowMs, _wallMs, _logStartOffset) = (nowMs, wallMs, logStartOffset);
+        SkipTo(logStartOffset, LossReason.Retention);
+        while (_locks is [var first, ..] && first.EndMs <= nowMs)
+            Release(first);
+        while (_backingOff.TryPeek(out _, out var dueMs) && dueMs <= nowMs)
+            Offer(_backingOff.Dequeue(), afterMs: 0);
+        _ = NextAvailable();
+    }
+
+    /// <summary>Adds the record at <see cref="EndOffset"/>, which may then leap over records that are done.</summary>
+    public void Admit(OpenRecord record)
+    {
+        Invariant.Check(record.Offset == EndOffset);
+        var stored = _ahead.All is [var range, ..] && range.First == record.Offset ? range : default;
+        _byOffset.Add(record.Offset, _open.AddLast(record));
+        record.DeliveryCount = stored.DeliveryCount;
+        MoveEnd(record.Offset + 1);
+        if (stored.State == DeliveryState.Archiving)
+        {
+            BeginArchiving(
+                record,
+                !HasAttemptsLeft(record) ? DeathReason.DeliveryLimit
+                    : IsExpired(record) ? DeathReason.Expired
+                    : DeathReason.Rejected
+            );
+            return;
+        }
+        if (record.KeyHash is { } key && _rules.WaitsForEarlierOfKey)
+        {
+            var earlier = _lastOfKey.GetValueOrDefault(key);
+            _lastOfKey[key] = record;
+            earlier?.NextOfKey = record;
+            if (earlier is not null)
+                return;
+        }
+        // A member may still work on it under a lock of the last leader.
+        var waitMs = Math.Max(Settings.BackoffAfter(record.DeliveryCount), Settings.Scan.OrdersByKey ? Settings.LockMs : 0);
+        Offer(record, record.DeliveryCount == 0 ? 0 : _rules.WaitAfterLoadingMs(waitMs));
+    }
+
+    /// <summary>Archives the offsets from <see cref="EndOffset"/> to below this one, which have no record to deliver.</summary>
+    /// <param name="loss">Null for transaction markers and aborted records.</param>
+    public void SkipTo(long offset, LossReason? loss)
+    {
+        while (EndOffset < offset)
+        {
+            var stored = _ahead.All is [var range, ..] ? range : new(offset, offset, default, 0);
+            var skipped = stored.First > EndOffset ? new(EndOffset, stored.First - 1, default, 0) : stored;
+            skipped = skipped with { Last = Math.Min(skipped.Last, offset - 1), State = DeliveryState.Archived };
+            RecordChange(skipped);
+            if (loss is { } reason)
+                _observer.OnLost(reason, skipped.Count);
+            MoveEnd(skipped.Last + 1);
+        }
+    }
+
+    /// <summary>Locks the available records with the lowest offsets; null if there is none. The first batch may exceed the bytes.</summary>
+    public Acquisition? Acquire(string memberId, AcquireLimits limits)
+    {
+        var taken = NewLock(memberId);
+        while (AcquiredCount < Settings.LocksMax && NextAvailable() is { } record)
+        {
+            var last = taken.Records.Count > 0 ? taken.Records[^1] : null;
+            var addedBytes = record.Batch.BaseOffset == last?.Batch.BaseOffset ? 0 : record.Batch.SizeBytes;
+            var count = (short)(record.DeliveryCount + (record.IsUnsent ? 0 : 1));
+            var fits =
+                addedBytes == 0
+                    ? (limits.CompletesBatch && !Settings.Scan.OrdersByKey) || taken.HeldCount < limits.Records
+                    : taken.HeldCount < limits.Records && addedBytes <= limits.Bytes - taken.SizeBytes;
+            // The last attempt comes alone, so a record that crashes its consumer takes no others with it.
+            var isLast = count >= Settings.DeliveryLimit;
+            if (last is null ? isLast && limits.HasOthers : !fits || isLast || taken.IsLastAttempt)
+                break;
+            taken.IsLastAttempt = isLast;
+            _available.Dequeue();
+            (record.DeliveryCount, record.IsUnsent) = (count, false);
+            taken.SizeBytes += addedBytes;
+            Lock(record, taken);
+            if (_rules.StoresDeliveries)
+                RecordChange(record, DeliveryState.Available);
+        }
+        return taken.HeldCount > 0 ? taken : null;
+    }
+
+    /// <summary>The records never left the broker, so they keep their attempt.</summary>
+    public void Undo(Acquisition acquisition)
+    {
+        foreach (var record in acquisition.Held)
+        {
+            Unlock(record);
+            record.IsUnsent = true;
+            Offer(record, afterMs: 0);
+        }
+    }
+
+    /// <summary>Applies all or nothing. Errors: INVALID_RECORD_STATE unless the member holds each record.</summary>
+    public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements)
+    {
+        var verdicts = new List<(OpenRecord, AcknowledgeType)>();
+        foreach (var acknowledgement in acknowledgements)
+        {
+            if (acknowledgement.Last >= EndOffset)
+                return ErrorCode.InvalidRecordState;
+            for (var offset = acknowledgement.First; offset <= acknowledgement.Last; offset++)
+            {
+                var (record, type) = (_byOffset.GetValueOrDefault(offset)?.Value, acknowledgement.TypeOf(offset));
+                if (
+                    record?.Holder is { } holder
+                    && _rules.MayAcknowledge(holder.MemberId, memberId)
+                    && (type != AcknowledgeType.Renew || Settings.AllowsRenewal)
+                )
+                    verdicts.Add((record, type));
+                else if (type != AcknowledgeType.Gap)
+                    return ErrorCode.InvalidRecordState;
+            }
+        }
+        Apply(verdicts, NewLock(memberId));
+        return ErrorCode.None;
+    }
+
+    private void Apply(List<(OpenRecord, AcknowledgeType)> verdicts, Acquisition renewed)
+    {
+        var accepted = 0;
+        foreach (var (record, type) in verdicts)
+        {
+            Unlock(record);
+            switch (type)
+            {
+                case AcknowledgeType.Accept:
+                    Finish(record, DeliveryState.Acknowledged);
+                    accepted++;
+                    break;
+                case AcknowledgeType.Release:
+                    Retry(record);
+                    break;
+                case AcknowledgeType.Reject:
+                    BeginArchiving(record, DeathReason.Rejected);
+                    break;
+                case AcknowledgeType.Renew:
+                    Lock(record, renewed);
+                    break;
+                default:
+                    Lose(record, LossReason.Compaction);
+                    break;
+            }
+        }
+        _observer.OnAccepted(accepted);
+    }
+
+    public void ReleaseAll(string memberId) => _locks.FindAll(held => held.MemberId == memberId).ForEach(Release);
+
+    /// <summary>Archives a dead record, even one that the window has not reached since it was loaded.</summary>
+    public void CompleteArchiving(QueueNotes.Letter letter, bool hasDeadLetter)
+    {
+        if (_archiving.Remove(letter.Offset, out var record))
+        {
+            Finish(record, DeliveryState.Archived);
+        }
+        else if (letter.Offset >= EndOffset)
+        {
+            var archived = new StateRange(letter.Offset, letter.Offset, DeliveryState.Archived, letter.DeliveryCount);
+            RecordChange(archived);
+            _ahead.Merge(archived);
+            MoveEnd(EndOffset);
+        }
+        DeadCount++;
+        _observer.OnDead((DeathReason)letter.Reason, hasDeadLetter);
+    }
+
+    private OpenRecord? NextAvailable()
+    {
+        while (_available.TryPeek(out var record, out _))
+        {
+            if (record.Offset < _logStartOffset)
+                Lose(_available.Dequeue(), LossReason.Retention);
+            else if (!HasAttemptsLeft(record))
+                BeginArchiving(_available.Dequeue(), DeathReason.DeliveryLimit);
+            else if (IsExpired(record))
+                BeginArchiving(_available.Dequeue(), DeathReason.Expired);
+            else
+                return record;
+        }
+        return null;
+    }
+
+    private bool HasAttemptsLeft(OpenRecord record) =>
+        record.IsUnsent || _rules.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
+
+    private bool IsExpired(OpenRecord record) => record.ExpiresAtMs <= _wallMs;
+
+    private Acquisition NewLock(string memberId) => new(memberId, _rules.LockEndMs(_nowMs, Settings.LockMs));
+
+    private void Lock(OpenRecord record, Acquisition acquisition)
+    {
+        if (acquisition.HeldCount == 0)
+            _locks.Insert(_locks.FindLastIndex(held => held.EndMs <= acquisition.EndMs) + 1, acquisition);
+        acquisition.Add(record);
+        AcquiredCount++;
+    }
+
+    private void Unlock(OpenRecord record)
+    {
+        record.Holder!.HeldCount--;
+        if (record.Holder.HeldCount == 0)
+            _locks.Remove(record.Holder);
+        record.Holder = null;
+        AcquiredCount--;
+    }
+
+    private void Release(Acquisition acquisition)
+    {
+        foreach (var record in acquisition.Held)
+        {
+            Unlock(record);
+            Retry(record);
+        }
+    }
+
+    private void Retry(OpenRecord record)
+    {
+        RecordChange(record, DeliveryState.Available);
+        if (HasAttemptsLeft(record))
+            Offer(record, Settings.BackoffAfter(record.DeliveryCount));
+        else
+            BeginArchiving(record, DeathReason.DeliveryLimit);
+    }
+
+    private void Offer(OpenRecord record, long afterMs)
+    {
+        // One more, because the clock counts whole milliseconds.
+        if (afterMs > 0)
+            _backingOff.Enqueue(record, _nowMs + afterMs + 1);
+        else
+            _available.Enqueue(record, record.Offset);
+    }
+
+    private void BeginArchiving(OpenRecord record, DeathReason reason)
+    {
+        record.Reason = reason;
+        _archiving.Add(record.Offset, record);
+        Unblock(record);
+        if (Settings.DeadLetterTopic.Length > 0)
+            RecordChange(record, DeliveryState.Archiving);
+        else
+            CompleteArchiving(record.ToLetter(), hasDeadLetter: false);
+    }
+
+    private void Lose(OpenRecord record, LossReason reason)
+    {
+        Finish(record, DeliveryState.Archived);
+        _observer.OnLost(reason, 1);
+    }
+
+    private void Finish(OpenRecord record, DeliveryState state)
+    {
+        _byOffset.Remove(record.Offset, out var node);
+        _open.Remove(node!);
+        RecordChange(record, state);
+        Unblock(record);
+    }
+
+    private void Unblock(OpenRecord record)
+    {
+        if (record.NextOfKey is { } next)
+            Offer(next, afterMs: 0);
+        else if (record.KeyHash is { } key && _lastOfKey.GetValueOrDefault(key) == record)
+            _lastOfKey.Remove(key);
+        record.NextOfKey = null;
+    }
+
+    private void MoveEnd(long offset)
+    {
+        EndOffset = _ahead.From(offset) is { IsDone: true } done && done.First <= offset ? done.Last + 1 : offset;
+        _ahead.RemoveBelow(EndOffset);
+    }
+
+    private void RecordChange(OpenRecord record, DeliveryState state) =>
+        RecordChange(new(record.Offset, record.Offset, state, record.DeliveryCount));
+
+    private void RecordChange(StateRange range)
+    {
+        if (
+            _changes is [.., var last]
+            && (last.Last + 1, last.State, last.DeliveryCount) == (range.First, range.State, range.DeliveryCount)
+        )
+            _changes[^1] = last with { Last = range.Last };
+        else if (_rules.Stores(range.State))
+            _changes.Add(range);
+    }
+}

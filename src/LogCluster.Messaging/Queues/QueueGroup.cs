@@ -1,0 +1,93 @@
+using LogCluster.Coordinators.Groups.Share;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Messaging.Shipping;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Messaging.Queues;
+
+/// <summary>The things that the share partitions of one group on this node have in common. Thread-safe.</summary>
+public sealed partial class QueueGroup(string id, QueueServices node) : IQueueObserver
+{
+    private readonly ILogger _logger = node.Runtime.Logging.Of(LogArea.Groups);
+    private volatile KnownSettings? _known;
+
+    public string Id => id;
+
+    public GroupRate Rate { get; } = new(id, node);
+
+    /// <summary>As the metadata has them now.</summary>
+    public QueueSettings Settings
+    {
+        get
+        {
+            var (image, known) = (node.Image, _known);
+            if (known?.ImageOffset != image.NextOffset)
+                _known = known = new(image.NextOffset, QueueSettings.Of(id, node.Config, image));
+            return known.Settings;
+        }
+    }
+
+    public void OnAccepted(int count) => node.Metrics?.Accepted(id, count);
+
+    public void OnDead(DeathReason reason, bool hasDeadLetter) => node.Metrics?.Dead(id, reason, hasDeadLetter);
+
+    public void OnLost(LossReason reason, long count)
+    {
+        node.Metrics?.Lost(id, reason, count);
+        LogQueueRecordsLost(_logger, Excerpt.Of(id), count, reason);
+    }
+
+    public void OnStuck(TopicPartition partition, string reason) => LogQueueStuck(_logger, Excerpt.Of(id), partition, reason);
+
+    [LoggerMessage(
+        EventId = EventIds.QueueRecordsLost,
+        Level = LogLevel.Warning,
+        Message = "Share group {Group} lost {Count} records before it was done with them. Cause: {Reason}"
+    )]
+    private static partial void LogQueueRecordsLost(ILogger logger, string group, long count, LossReason reason);
+
+    [LoggerMessage(
+        EventId = EventIds.QueueStuck,
+        Level = LogLevel.Warning,
+        Message = "Records of {Partition} wait in share group {Group}, because {Reason}"
+    )]
+    private static partial void LogQueueStuck(ILogger logger, string group, TopicPartition partition, string reason);
+
+    private sealed record KnownSettings(long ImageOffset, QueueSettings Settings);
+}
+
+/// <summary>The parts of a node that its queues use. Thread-safe.</summary>
+/// <param name="Router">For calls that may be slow, which must not delay the writes of states.</param>
+public sealed record QueueServices(
+    NodeId Self,
+    NodeRuntime Runtime,
+    NodeReplication Replication,
+    LiveConfig Live,
+    IShareStates States,
+    ShareGroupService Groups,
+    InternalProducer Producer,
+    LeaderRouter Router,
+    QueueRules Rules
+)
+{
+    /// <summary>Set once the broker can reach a controller.</summary>
+    public TopicCreator? Topics { get; set; }
+
+    /// <summary>Null on a node that measures nothing.</summary>
+    public QueueMetrics? Metrics { get; set; }
+
+    public TimeProvider Time => Runtime.Time;
+
+    public MetadataImage Image => Replication.Image;
+
+    public NodeConfig Config => Live.Current;
+}

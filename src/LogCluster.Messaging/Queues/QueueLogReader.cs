@@ -1,0 +1,216 @@
+using System.Globalization;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Wire;
+using LogCluster.Messaging.Shipping;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+using LogCluster.Storage.Segments;
+
+namespace LogCluster.Messaging.Queues;
+
+/// <summary>Reads the log of a partition for a share group: to fill its window, and to deliver records. Thread-safe.</summary>
+public sealed class QueueLogReader(Partition partition)
+{
+    private static int ScanBytes => Knob.Of(128 << 10);
+
+    public long EndFor(ScanSettings settings) => settings.ReadsCommitted ? partition.LastStableOffset : partition.HighWatermark.Current;
+
+    /// <summary>Where a new group starts. Throws <see cref="IOException"/>.</summary>
+    /// <param name="reset">The value of <c>share.auto.offset.reset</c>.</param>
+    public long FirstOffset(string reset, long nowMs)
+    {
+        var latest = partition.HighWatermark.Current;
+        if (GroupConfigs.DurationOfReset(reset) is { } age)
+            return Math.Min(latest, partition.Log.FindByTimestamp(Math.Max(0, nowMs - (long)age.TotalMilliseconds))?.Offset ?? latest);
+        return reset == "earliest" ? partition.Log.LogStartOffset : latest;
+    }
+
+    /// <summary>Admits the next batches to the window. Returns the errors of a consumer's read.</summary>
+    public ErrorCode Scan(DeliveryWindow window)
+    {
+        var read = partition.Reading.Read(
+            window.EndOffset,
+            LeaderEpoch.None,
+            ScanBytes,
+            minOneBatch: true,
+            window.Settings.Scan.ReadsCommitted
+        );
+        using var slice = read.Slice;
+        // Retention has just overtaken the window, which notices that next time.
+        if (slice is null)
+            return read.Error == ErrorCode.OffsetOutOfRange ? ErrorCode.None : read.Error;
+        using var bytes = new PooledBuffer(slice.Length);
+        slice.CopyTo(0, bytes.Span);
+        foreach (var batch in new RecordBatchEnumerator(bytes.Span))
+        {
+            var header = batch.Header;
+            if (window.IsFull)
+                break;
+            if (!batch.IsCrcValid())
+            {
+                partition.Faults.ReportDamage(window.EndOffset);
+                return partition.HasOtherInSync ? ErrorCode.KafkaStorageError : ErrorCode.CorruptMessage;
+            }
+            window.SkipTo(header.BaseOffset, LossReason.Compaction);
+            if (header.IsControl || read.IsAborted(header))
+                window.SkipTo(header.NextOffset, loss: null);
+            else
+                Admit(batch, window);
+        }
+        return ErrorCode.None;
+    }
+
+    /// <summary>Looks into a batch only if the group needs its keys or times, or compaction has removed records from it.</summary>
+    private static void Admit(in RecordBatchView batch, DeliveryWindow window)
+    {
+        var (header, settings) = (batch.Header, window.Settings.Scan);
+        var source = new SourceBatch(header.BaseOffset, header.NextOffset, header.SizeBytes, header.MaxTimestampMs);
+        if (settings.OrdersByKey || settings.TtlMs is not null || header.RecordCount <= header.LastOffsetDelta)
+        {
+            using var records = new RecordReader(batch);
+            while (records.MoveNext())
+            {
+                var record = records.Current;
+                if (window.IsFull)
+                    return;
+                window.SkipTo(Math.Min(record.Offset, header.NextOffset), LossReason.Compaction);
+                if (record.Offset == window.EndOffset && record.Offset < header.NextOffset)
+                    window.Admit(
+                        new(record.Offset, source)
+                        {
+                            KeyHash = settings.OrdersByKey && record.Key.HasValue ? Crc32C.Compute(record.Key.Span) : null,
+                            ExpiresAtMs = settings.TtlMs is { } ttlMs ? ExpiryOf(record, ttlMs) : long.MaxValue,
+                        }
+                    );
+            }
+            if (records.Fault == RecordFault.None)
+                window.SkipTo(header.NextOffset, LossReason.Compaction);
+        }
+        while (window.EndOffset < header.NextOffset && !window.IsFull)
+            window.Admit(new(window.EndOffset, source));
+    }
+
+    /// <summary>A header can only shorten the time of the group. The broker ignores one that is not a number.</summary>
+    private static long ExpiryOf(in RecordView record, long ttlMs)
+    {
+        foreach (var header in record.Headers)
+        {
+            if (
+                header.KeyUtf8.SequenceEqual("x-ttl-ms"u8)
+                && long.TryParse(header.Value.Span, NumberStyles.None, CultureInfo.InvariantCulture, out var ownMs)
+            )
+                ttlMs = Math.Min(ttlMs, ownMs);
+        }
+        return record.TimestampMs < 0 || ttlMs > long.MaxValue - record.TimestampMs ? long.MaxValue : record.TimestampMs + ttlMs;
+    }
+
+    /// <summary>
+    /// The batches of acquired records, which the caller then owns; all or none, because a member acknowledges missing records as gaps,
+    /// which archives them.
+    /// </summary>
+    public RecordData? Read(Acquisition acquisition)
+    {
+        var slices = new List<LogSlice>();
+
+        try
+        {
+            foreach (var (first, end) in RunsOf(acquisition))
+            {
+                for (var offset = first; offset < end; )
+                {
+                    var read = partition.Log.Read(offset, acquisition.SizeBytes, end);
+                    if (read.Error != ErrorCode.None)
+                        return null;
+                    if (read.Slice is null)
+                        break;
+                    slices.Add(read.Slice);
+                    offset = read.NextOffset;
+                }
+            }
+            return TakeJoined(slices);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+        finally
+        {
+            slices.ForEach(slice => slice.Dispose());
+        }
+    }
+
+    private static List<(long First, long End)> RunsOf(Acquisition acquisition)
+    {
+        var runs = new List<(long First, long End)>();
+        foreach (var record in acquisition.Records)
+        {
+            if (runs is [.., var last] && last.End >= record.Batch.BaseOffset)
+                runs[^1] = (last.First, record.Batch.NextOffset);
+            else
+                runs.Add((record.Offset, record.Batch.NextOffset));
+        }
+        return runs;
+    }
+
+    private static RecordData TakeJoined(List<LogSlice> slices)
+    {
+        if (slices is [var only])
+        {
+            slices.Clear();
+            return new(only);
+        }
+        var (joined, at) = (new byte[slices.Sum(slice => slice.Length)], 0);
+        foreach (var slice in slices)
+        {
+            slice.CopyTo(0, joined.AsSpan(at, slice.Length));
+            at += slice.Length;
+        }
+        return joined;
+    }
+
+    /// <summary>Copies the records at ascending offsets, a batch at a time; null for each that the log no longer has.</summary>
+    /// <param name="bytesMax">A larger record is null, too.</param>
+    public IEnumerable<OutgoingRecord?> Copy(IReadOnlyList<long> offsets, int bytesMax)
+    {
+        var copies = new Dictionary<long, OutgoingRecord?>();
+        foreach (var offset in offsets)
+        {
+            if (!copies.ContainsKey(offset))
+                copies = CopyFromBatch(offset, [.. offsets], bytesMax);
+            yield return copies.GetValueOrDefault(offset);
+        }
+    }
+
+    private Dictionary<long, OutgoingRecord?> CopyFromBatch(long offset, HashSet<long> wanted, int bytesMax)
+    {
+        var copies = new Dictionary<long, OutgoingRecord?>();
+        var room = bytesMax;
+        // The cursor checks the batch again, or a flipped bit would get a valid checksum in the copy.
+        using var cursor = new LogCursor(partition.Log, offset, bytesMax: 1);
+        if (!cursor.MoveNext())
+        {
+            if (cursor.Error == ErrorCode.CorruptMessage)
+                partition.Faults.ReportDamage(offset);
+            var mayRecover =
+                cursor.Error == ErrorCode.KafkaStorageError || (cursor.Error == ErrorCode.CorruptMessage && partition.HasOtherInSync);
+            return mayRecover ? throw new IOException($"{partition.TopicPartition} cannot be read.") : copies;
+        }
+
+        using var records = new RecordReader(cursor.View);
+        while (records.MoveNext())
+        {
+            var record = records.Current;
+            if (record.Offset < offset || !wanted.Contains(record.Offset))
+                continue;
+            var fits = record.BodySizeBytes <= bytesMax;
+            copies[record.Offset] = fits ? OutgoingRecord.CopyOf(record) : null;
+            room -= fits ? record.BodySizeBytes : 0;
+            if (room < 0)
+                break;
+        }
+        return copies;
+    }
+}

@@ -1,0 +1,38 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+
+namespace LogCluster.Messaging.Queues;
+
+/// <summary>The rules behind the promises of a queue. Only the simulator replaces them, to prove that its checks notice.</summary>
+#pragma warning disable CA1852 // The simulator's mistakes derive from it.
+public class QueueRules
+#pragma warning restore CA1852
+{
+    public static readonly QueueRules Right = new();
+
+    /// <summary>A member whose lock has expired must not decide about a record that another one works on.</summary>
+    public virtual bool MayAcknowledge(string holder, string member) => holder == member;
+
+    public virtual long LockEndMs(long nowMs, int lockMs) => nowMs + lockMs;
+
+    public virtual bool HasAttemptsLeft(int deliveryCount, int limit) => deliveryCount < limit;
+
+    /// <summary>The next leader must not skip a record that is still open.</summary>
+    public virtual long StartOffset(long? firstOpen, long endOffset) => firstOpen ?? endOffset;
+
+    /// <summary>A delivery is stored before the member gets it, so a fail-over grants no further attempt.</summary>
+    public virtual bool StoresDeliveries => true;
+
+    public virtual bool Stores(DeliveryState state) => true;
+
+    public virtual bool WaitsForEarlierOfKey => true;
+
+    /// <summary>The state does not say when a back-off or a lock began, so a new leader waits for a whole one.</summary>
+    public virtual long WaitAfterLoadingMs(long wholeMs) => wholeMs;
+
+    /// <summary>Only the same producer id and sequence let the target recognise dead letters that it has already.</summary>
+    public virtual bool RepeatsPendingShipment => true;
+
+    /// <summary>A record is archived only after its dead letter is committed.</summary>
+    public virtual bool IsShipped(ErrorCode result) => result == ErrorCode.None;
+}

@@ -1,0 +1,87 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Share;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Node.Groups;
+using LogCluster.Protocol.GroupRecords;
+
+namespace LogCluster.Messaging.Queues;
+
+/// <summary>The parts of a node that serve share groups, for its handlers and reports. Thread-safe.</summary>
+/// <param name="Coordinator">The states that this node stores.</param>
+public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinator, SharePartitionTable Partitions, ShareSessions Sessions)
+    : IShareProgress
+{
+    public ShareGroupService Groups => Services.Groups;
+
+    public async Task<(ErrorCode Error, List<(TopicPartition Id, ShareState State)> States)> StatesOfAsync(
+        string groupId,
+        IEnumerable<TopicPartition>? asked
+    )
+    {
+        var (error, initialized) = await Groups.PartitionsOfAsync(groupId);
+        var names = Services.Image.TopicNamesById;
+        var known = initialized
+            .Where(id => names.ContainsKey(id.TopicId))
+            .ToDictionary(id => new TopicPartition(names[id.TopicId], id.Partition));
+        var wanted = (asked?.Distinct() ?? known.Keys).Order().ToList();
+        var results = await wanted
+            .Select(id =>
+                known.TryGetValue(id, out var stored)
+                    ? Services.States.SummarizeAsync(new(groupId, stored))
+                    : Task.FromResult((Error: ErrorCode.None, State: ShareState.None))
+            )
+            .InOrderAsync();
+        if (error == ErrorCode.None && results.Exists(result => result.Error != ErrorCode.None))
+            error = ErrorCode.CoordinatorLoadInProgress;
+        return (error, error == ErrorCode.None ? [.. wanted.Zip(results.Select(result => result.State))] : []);
+    }
+
+    /// <inheritdoc cref="ShareGroupService.AlterOffsetsAsync"/>
+    public Task<Fault?> AlterOffsetsAsync(string groupId, IReadOnlyDictionary<TopicIdPartition, long> startOffsets, Requester requester) =>
+        WithHistoryAsync(
+            groupId,
+            () => Groups.AlterOffsetsAsync(groupId, startOffsets),
+            id => startOffsets.TryGetValue(id, out var offset) ? offset : null,
+            requester
+        );
+
+    /// <inheritdoc cref="ShareGroupService.DeleteOffsetsAsync"/>
+    public Task<Fault?> DeleteOffsetsAsync(string groupId, IReadOnlyList<Uuid>? topicIds, Requester requester) =>
+        WithHistoryAsync(
+            groupId,
+            () => Groups.DeleteOffsetsAsync(groupId, topicIds),
+            id => topicIds?.Contains(id.TopicId) == false ? null : -1,
+            requester
+        );
+
+    /// <summary>A change must also work while the former states cannot be read. The history then lacks it.</summary>
+    /// <param name="targetOf">The new start offset; null if the partition stays as it is.</param>
+    private async Task<Fault?> WithHistoryAsync(
+        string groupId,
+        Func<Task<Fault?>> change,
+        Func<TopicIdPartition, long?> targetOf,
+        Requester requester
+    )
+    {
+        var (_, states) = await StatesOfAsync(groupId, asked: null);
+        var moves =
+            from before in states
+            let topicId = Services.Image.FindTopic(before.Id.Topic)?.Id ?? default
+            let target = targetOf(new(topicId, before.Id.Partition))
+            where target is not null && before.State.StartOffset >= 0
+            select new OffsetChangeValue.Move
+            {
+                Topic = before.Id.Topic,
+                TopicId = topicId,
+                Partition = before.Id.Partition,
+                From = before.State.StartOffset,
+                To = target.Value,
+            };
+        var fault = await change();
+        if (fault is null && states.Count > 0)
+            await Groups.NoteChangeAsync(groupId, [.. moves], requester);
+        return fault;
+    }
+}

@@ -1,0 +1,82 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Runtime;
+
+namespace LogCluster.Messaging.Queues;
+
+/// <summary>The share partitions that this node leads. The first fetch of a group loads one. Thread-safe.</summary>
+public sealed class SharePartitionTable(PartitionTable partitions, QueueServices node)
+{
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, Dictionary<TopicIdPartition, SharePartition>> _byGroup = new(StringComparer.Ordinal);
+    private bool _isStopped;
+
+    public List<SharePartition> All
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _byGroup.Values.SelectMany(queues => queues.Values)];
+        }
+    }
+
+    public List<SharePartition> Of(string groupId)
+    {
+        lock (_lock)
+            return _byGroup.TryGetValue(groupId, out var queues) ? [.. queues.Values] : [];
+    }
+
+    /// <summary>Null if this node does not lead the partition.</summary>
+    public SharePartition? Open(ShareKey key)
+    {
+        lock (_lock)
+        {
+            var queues = _byGroup.GetValueOrDefault(key.GroupId);
+            var known = queues?.GetValueOrDefault(key.Partition);
+            if (known is { IsClosed: false })
+                return known;
+            known?.Close();
+            if (_isStopped || partitions.Find(key.Partition.TopicId, key.Partition.Partition) is not { CanAppend: true } partition)
+                return null;
+            var queue = new SharePartition(queues?.Values.First().Group ?? new QueueGroup(key.GroupId, node), partition, node);
+            _byGroup[key.GroupId] = queues ??= [];
+            queues[key.Partition] = queue;
+            Run(queue);
+            return queue;
+        }
+    }
+
+    public void Stop()
+    {
+        lock (_lock)
+            _isStopped = true;
+        All.ForEach(queue => queue.Close());
+    }
+
+    private async void Run(SharePartition queue)
+    {
+        try
+        {
+            await Task.Yield();
+            await queue.RunAsync();
+        }
+        catch (Exception e)
+        {
+            // The partition deals with its own disk. The next fetch loads the state again.
+            if (e is not IOException && !queue.IsClosed)
+                node.Runtime.Failures.Report(FailureDomain.Partition, queue.Source.TopicPartition.ToString(), e);
+            await queue.PauseAsync(TimeSpan.FromSeconds(1));
+        }
+        queue.Close();
+        lock (_lock)
+        {
+            var (groupId, id) = queue.Key;
+            if (!_byGroup.TryGetValue(groupId, out var queues) || queues.GetValueOrDefault(id) != queue)
+                return;
+            queues.Remove(id);
+            if (queues.Count == 0)
+                _byGroup.Remove(groupId);
+        }
+    }
+}

@@ -1,0 +1,79 @@
+using LogCluster.Core;
+using LogCluster.Networking;
+
+namespace LogCluster.Messaging.Queues;
+
+/// <summary>The share sessions of a broker (KIP-932). A session ends with its last request or its connection. Thread-safe.</summary>
+public sealed class ShareSessions(SharePartitionTable queues, int sessionsMax)
+{
+    public const int OpenEpoch = 0;
+    public const int CloseEpoch = -1;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<(string GroupId, string MemberId), ShareSession> _sessions = [];
+    private readonly HashSet<Connection> _watched = [];
+
+    /// <summary>Errors: INVALID_REQUEST, SHARE_SESSION_LIMIT_REACHED, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH.</summary>
+    public (ErrorCode Error, ShareSession? Session) Begin(string? groupId, string? memberId, int epoch, Connection connection)
+    {
+        if (string.IsNullOrEmpty(groupId) || string.IsNullOrEmpty(memberId))
+            return (ErrorCode.InvalidRequest, null);
+        lock (_lock)
+        {
+            var session = _sessions.GetValueOrDefault((groupId, memberId));
+            if (epoch == OpenEpoch)
+            {
+                if (session is null && _sessions.Count >= sessionsMax)
+                    return (ErrorCode.ShareSessionLimitReached, null);
+                session?.IsEnded = true;
+                _sessions[(groupId, memberId)] = session = new ShareSession(groupId, memberId, connection);
+                if (_watched.Add(connection))
+                    Watch(connection);
+            }
+            if (session?.Connection != connection)
+                return (ErrorCode.ShareSessionNotFound, null);
+            if (epoch != CloseEpoch && epoch != session.NextEpoch)
+                return (ErrorCode.InvalidShareSessionEpoch, null);
+            session.NextEpoch = epoch == int.MaxValue ? 1 : epoch + 1;
+            return (ErrorCode.None, session);
+        }
+    }
+
+    /// <summary>Releases the records of the member.</summary>
+    /// <param name="mayStillWork">It has only lost its connection. Where keys are ordered, its locks then run to their end.</param>
+    public void End(ShareSession session, bool mayStillWork)
+    {
+        lock (_lock)
+        {
+            if (session.IsEnded)
+                return;
+            session.IsEnded = true;
+            _sessions.Remove((session.GroupId, session.MemberId));
+        }
+        foreach (var queue in queues.Of(session.GroupId).Where(queue => !mayStillWork || !queue.Group.Settings.Scan.OrdersByKey))
+            queue.ReleaseAll(session.MemberId);
+    }
+
+    private async void Watch(Connection connection)
+    {
+        await Task.Yield();
+        await connection.Closed;
+        List<ShareSession> orphans;
+        lock (_lock)
+        {
+            _watched.Remove(connection);
+            orphans = [.. _sessions.Values.Where(session => session.Connection == connection)];
+        }
+        orphans.ForEach(session => End(session, mayStillWork: true));
+    }
+}
+
+/// <summary>The partitions that a member reads from this broker. Its connection runs one request of it at a time.</summary>
+public sealed record ShareSession(string GroupId, string MemberId, Connection Connection)
+{
+    public SortedSet<TopicIdPartition> Partitions { get; } = [];
+
+    public int NextEpoch { get; set; }
+
+    public bool IsEnded { get; set; }
+}

@@ -1,0 +1,229 @@
+using System.Globalization;
+using Cronos;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Rules;
+
+namespace LogCluster.Messaging.Routing;
+
+/// <summary>
+/// Reads the headers with which a producer instructs an exchange. The same code refuses a batch before its append, and reads it later.
+/// Immutable.
+/// </summary>
+public sealed class InstructionReader(string exchange, ExchangeSettings settings, int partitionCount, int recordBytesMax) : IRecordRule
+{
+    /// <summary>The end of the year 9999.</summary>
+    private const long TimeMsMax = 253_402_300_799_999;
+
+    /// <summary>For routing keys, as in AMQP, and for names of headers and cron expressions.</summary>
+    private const int TextLengthMax = 255;
+
+    private const int HeadersMax = 10_000;
+
+    /// <summary>A delivery counts so much for the two lengths of a header.</summary>
+    private const int OutgoingHeaderBytes = 10;
+
+    /// <summary>Those of RocketMQ.</summary>
+    private static readonly int[] LevelSeconds =
+    [
+        1,
+        5,
+        10,
+        30,
+        60,
+        120,
+        180,
+        240,
+        300,
+        360,
+        420,
+        480,
+        540,
+        600,
+        1_200,
+        1_800,
+        3_600,
+        7_200,
+    ];
+
+    /// <summary>Frameworks keep the id of a message when they retry it, and count the attempt in one of these.</summary>
+    private static readonly HashSet<string> AttemptHeaders = new(StringComparer.Ordinal)
+    {
+        QueueHeaders.RedriveOf,
+        QueueHeaders.CronTime,
+        "x-attempt",
+        "attempts",
+        "wolverine-kafka-retry-attempt",
+        "retry_topic-attempts",
+        "x-failed-attempts",
+        "dlq.failure.count",
+        "HandledCount",
+        "delayed-retry-count",
+        "x-redelivered-count",
+    };
+
+    public ExchangeSettings Settings => settings;
+
+    public Router Router { get; } = new(settings);
+
+    /// <summary>Returns the reader for a topic that is an exchange, and null for any other topic.</summary>
+    public static InstructionReader? For(TopicImage topic, TopicConfigs configs) =>
+        ExchangeSettings.Of(configs) is { } settings
+            ? new(topic.Name, settings, topic.Partitions.Count, configs.Int("max.message.bytes"))
+            : null;
+
+    public RecordError? Check(in RecordBatchView batch)
+    {
+        using var records = new RecordReader(batch);
+        while (records.MoveNext())
+        {
+            var index = records.Current.OffsetDelta;
+            var message = ExchangeMessages.CopyOf(records.Current, withValue: false);
+            var fault = FaultOf(message, records.Current.BodySizeBytes);
+            if (fault is not null)
+                return new(index, $"Exchange {exchange} refuses record {index}: {fault}.");
+        }
+
+        return null;
+    }
+
+    /// <summary>Null if the exchange takes the message; otherwise the end of a sentence.</summary>
+    public string? FaultOf(ExchangeMessage message, int sizeBytes)
+    {
+        if (sizeBytes + ReservedBytes(message) > recordBytesMax)
+            return "without compression, and with the headers of its delivery, it is larger than max.message.bytes";
+        try
+        {
+            var action = Read(message, appendedMs: 0);
+            var needsId = action != ExchangeAction.Send || settings.DeduplicationWindowMs > 0;
+            return action switch
+            {
+                _ when needsId && message.Id is null => $"it needs the header {settings.IdHeader}",
+                _ when needsId && message.Key is null && partitionCount > 1 =>
+                    $"it needs a key, so that records with the same {settings.IdHeader} meet in one partition",
+                ExchangeAction.Prepare when settings.CheckTopic is null =>
+                    $"header {QueueHeaders.Action} is prepare, but exchange.check.topic is not set",
+                _ when settings.Type == ExchangeType.Topic && Router.KeyOf(message).Length > TextLengthMax =>
+                    $"its key or {QueueHeaders.RoutingKey} has more than {TextLengthMax} characters",
+                _ => null,
+            };
+        }
+        catch (FormatException e)
+        {
+            return e.Message;
+        }
+    }
+
+    /// <summary>Sets id, due time and schedule of the message. Throws <see cref="FormatException"/> with the end of a sentence.</summary>
+    public ExchangeAction Read(ExchangeMessage message, long appendedMs)
+    {
+        if (message.Headers.Count > HeadersMax || message.Headers.Exists(header => header.Name.Length > TextLengthMax))
+            throw new FormatException($"it has more than {HeadersMax} headers, or one with a name above {TextLengthMax} characters");
+        var id = message.Find(settings.IdHeader);
+        (message.Id, message.Cron, message.DueMs) = (id?.Length > 0 ? id : null, null, After(appendedMs, settings.DelayMs));
+        var action = ActionOf(message);
+        // The delay of such a record was meant for its first exchange, or its first way through this one.
+        if (message.Headers is [.., var last] && (last.Name == QueueHeaders.RedriveOf || HopOf(last)?.Target == exchange))
+            return action;
+        if (
+            message.Headers.FindLast(header =>
+                header.Name is QueueHeaders.DelayMs or QueueHeaders.DeliverAt or QueueHeaders.DelayLevel or QueueHeaders.Cron
+            ) is
+            { } timing
+        )
+            ReadTiming(message, timing.Name, ExchangeMessages.TextOf(timing.Value) ?? "", appendedMs);
+        return action == ExchangeAction.Send && message.Cron is not null ? ExchangeAction.Replace : action;
+    }
+
+    /// <summary>Equal for duplicates: the id, and the headers that tell a retry or a redrive from the first attempt.</summary>
+    public byte[] IdentityOf(ExchangeMessage message)
+    {
+        // The last hops only show the way from the producer to this exchange. An earlier one shows that a consumer has had the message.
+        var (own, reached) = (message.Headers.Count, exchange);
+        for (; own > 0 && HopOf(message.Headers[own - 1]) is { } hop && hop.Target == reached; own--)
+            reached = hop.Exchange.Topic;
+        var marks = message.Headers.Take(own).Where(header => header.Name == QueueHeaders.Origin || AttemptHeaders.Contains(header.Name));
+        return [.. message.Id!.Value.Span, .. marks.SelectMany(mark => (byte[])[0, .. (mark.Value ?? default).Span])];
+    }
+
+    /// <summary>In UTC; null if the expression is invalid or has no further time. With six fields, the first counts seconds.</summary>
+    public static long? NextOccurrenceMs(string cron, long afterMs)
+    {
+        var format = cron.Split(' ', StringSplitOptions.RemoveEmptyEntries).Length == 6 ? CronFormat.IncludeSeconds : CronFormat.Standard;
+        return cron.Length is > 0 and <= TextLengthMax && CronExpression.TryParse(cron, format, out var expression)
+            ? expression.GetNextOccurrence(DateTimeOffset.FromUnixTimeMilliseconds(afterMs), TimeZoneInfo.Utc)?.ToUnixTimeMilliseconds()
+            : null;
+    }
+
+    /// <summary>
+    /// Room for the headers of a delivery and of a dead letter, so that a target with the same limit takes every record. An earlier
+    /// exchange may have used some.
+    /// </summary>
+    private int ReservedBytes(ExchangeMessage message) =>
+        (Math.Min(4_096, recordBytesMax / 2) / (message.Find(QueueHeaders.Origin) is null ? 1 : 2))
+        + (message.Headers.Count * OutgoingHeaderBytes);
+
+    /// <summary>A check-back or a dead letter from another exchange is not prepared again.</summary>
+    private ExchangeAction ActionOf(ExchangeMessage message)
+    {
+        var isForwarded = message.Headers is [.., var last] && HopOf(last)?.Target == exchange;
+        return message.Text(QueueHeaders.Action) switch
+        {
+            null => ExchangeAction.Send,
+            "prepare" when isForwarded => ExchangeAction.Send,
+            "cancel" => ExchangeAction.Cancel,
+            "replace" => ExchangeAction.Replace,
+            "prepare" => ExchangeAction.Prepare,
+            "commit" => ExchangeAction.Commit,
+            "rollback" => ExchangeAction.Rollback,
+            var other => throw Invalid(QueueHeaders.Action, other, "cancel, replace, prepare, commit or rollback"),
+        };
+    }
+
+    private static void ReadTiming(ExchangeMessage message, string name, string text, long appendedMs)
+    {
+        var isNumber = long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number <= TimeMsMax;
+        message.Cron = name == QueueHeaders.Cron ? text : null;
+        message.DueMs = name switch
+        {
+            QueueHeaders.DelayMs => isNumber ? After(appendedMs, number) : throw Invalid(name, text, "a number of milliseconds"),
+            QueueHeaders.DelayLevel => isNumber && number is >= 1 and <= 18
+                ? After(appendedMs, LevelSeconds[number - 1] * 1_000L)
+                : throw Invalid(name, text, "a level from 1 to 18"),
+            QueueHeaders.Cron => NextOccurrenceMs(text, appendedMs) ?? throw Invalid(name, text, "a cron expression with a next time"),
+            _ => isNumber
+                ? number
+                : TimeOf(text) ?? throw Invalid(name, text, "milliseconds since 1970, or a time such as 2030-01-31T12:00:00Z"),
+        };
+    }
+
+    private static long? TimeOf(string text) =>
+        text is [_, _, _, _, '-', _, _, '-', _, _, 'T', ..]
+        && DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)
+            ? time.ToUnixTimeMilliseconds() + Math.Sign(time.Ticks % TimeSpan.TicksPerMillisecond)
+            : null;
+
+    /// <summary>One more, because the time of the append is rounded down.</summary>
+    private static long After(long appendedMs, long delayMs) => appendedMs + (delayMs == 0 ? 0 : Math.Min(delayMs, TimeMsMax) + 1);
+
+    private static ExchangeHop? HopOf(ExchangeMessage.Header header) =>
+        header.Name == QueueHeaders.Origin ? ExchangeHop.Parse(ExchangeMessages.TextOf(header.Value)) : null;
+
+    private static FormatException Invalid(string name, string text, string expected) =>
+        new($"header {name} is '{Excerpt.Of(text)}', but must be {expected}");
+}
+
+/// <summary>The values of the header <c>x-action</c>.</summary>
+public enum ExchangeAction
+{
+    Send,
+    Cancel,
+    Replace,
+    Prepare,
+    Commit,
+    Rollback,
+}

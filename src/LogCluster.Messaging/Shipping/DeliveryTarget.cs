@@ -1,0 +1,44 @@
+using LogCluster.Core;
+using LogCluster.Messaging.Routing;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Partitions;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.Messaging.Shipping;
+
+/// <summary>
+/// A topic that the cluster writes to. It tells in advance which records the topic refuses, so they take no others with them.
+/// </summary>
+internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings)
+{
+    /// <summary>For the records of one batch.</summary>
+    public int BatchBytesMax =>
+        Math.Min(Settings.Validation.MessageBytesMax, Settings.Log.SegmentBytes) - RecordBatchLayout.HeaderSizeBytes;
+
+    /// <summary>Null if the topic does not exist.</summary>
+    public static DeliveryTarget? Find(string name, MetadataImage image, NodeConfig node) =>
+        image.FindTopic(name) is { } topic ? new(topic, TopicSettings.From(topic, image, node, NodeId.None, InstructionReader.For)) : null;
+
+    /// <summary>Null if the topic takes the record; otherwise the end of a sentence about the topic.</summary>
+    public string? RefusalOf(OutgoingRecord record)
+    {
+        if (record.SizeBytesMax > BatchBytesMax)
+            return "needs a larger max.message.bytes";
+        if (record.Key is null && Settings.Validation.RequiresKeys)
+            return "is compacted, and takes no record without a key";
+        if (Settings.Rule is not InstructionReader exchange)
+            return null;
+        var fault = exchange.FaultOf(
+            new()
+            {
+                Key = record.Key,
+                Headers = [.. record.Headers.Select(header => new ExchangeMessage.Header { Name = header.Key, Value = header.Value })],
+            },
+            record.SizeBytesMax
+        );
+        return fault is null ? null : $"refuses a record: {fault}";
+    }
+}

@@ -1,0 +1,119 @@
+using System.Text;
+using LogCluster.Core;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+using LogCluster.Records;
+
+namespace LogCluster.Messaging.Shipping;
+
+/// <summary>
+/// Writes to a topic from inside the cluster, exactly once. The caller gets a ticket, stores it together with the identity of the records,
+/// and then sends. After a fail-over its successor sends as many records with the same ticket, and the target drops them if it has them.
+/// That holds until the target forgets the producer (<c>producer.id.expiration.ms</c>). Thread-safe.
+/// </summary>
+public sealed class InternalProducer(
+    PartitionTable partitions,
+    LeaderRouter router,
+    ProducerIdPool ids,
+    NodeReplication replication,
+    NodeRuntime runtime
+)
+{
+    /// <summary>The first version with topic ids, so a new topic of the same name gets nothing.</summary>
+    private const short ProduceVersion = 13;
+    private const short AllAcks = -1;
+    private const int TimeoutMs = 4_000;
+    private const int RetryPauseMs = 200;
+
+    /// <summary>The id of a new producer. Null, after a pause, while no controller responds.</summary>
+    public async Task<long?> TryBeginAsync()
+    {
+        var id = await ids.TryNextAsync();
+        if (id is null)
+            await Task.Delay(TimeSpan.FromMilliseconds(RetryPauseMs), runtime.Time);
+        return id;
+    }
+
+    /// <summary>
+    /// Makes one attempt, and returns the error of a Produce. After a retriable one the outcome is unknown, so the caller must repeat the
+    /// ticket.
+    /// </summary>
+    public async Task<ErrorCode> SendAsync(ProducerTicket ticket, IEnumerable<OutgoingRecord> records)
+    {
+        if (!replication.Image.TopicNamesById.TryGetValue(ticket.Target.TopicId, out var topic))
+            return ErrorCode.UnknownTopicId;
+        using var builder = new RecordBatchBuilder
+        {
+            ProducerId = ticket.ProducerId,
+            ProducerEpoch = 0,
+            BaseSequence = ticket.Sequence,
+        };
+        var nowMs = runtime.NowMs;
+        foreach (var record in records)
+            builder.Append(record.TimestampMs ?? nowMs, record.Key, record.Value, record.Headers);
+        var batch = builder.Build().ToArray();
+        return await router.CallAsync(
+            new TopicPartition(topic, ticket.Target.Partition),
+            () => AppendAsync(ticket.Target, batch),
+            leader => ProduceAsync(leader, ticket.Target, batch),
+            ErrorCode.NotLeaderOrFollower
+        );
+    }
+
+    private async Task<ErrorCode> AppendAsync(TopicIdPartition target, byte[] batch)
+    {
+        if (partitions.Find(target.TopicId, target.Partition) is not { } partition)
+            return ErrorCode.NotLeaderOrFollower;
+        var appended = partition.Producing.Append(batch, AllAcks, ProduceVersion);
+        return appended.Error != ErrorCode.None
+            ? appended.Error
+            : await partition.Producing.WaitAsync(appended, AllAcks, TimeSpan.FromMilliseconds(TimeoutMs));
+    }
+
+    private async Task<ErrorCode> ProduceAsync(NodeId leader, TopicIdPartition target, byte[] batch)
+    {
+        var request = new ProduceRequest
+        {
+            Acks = AllAcks,
+            TimeoutMs = TimeoutMs,
+            TopicData = [new() { TopicId = target.TopicId, PartitionData = [new() { Index = target.Partition, Records = batch }] }],
+        };
+        using var response = await router.SendAsync(leader, request, ProduceVersion);
+        return response.Body.Responses[0].PartitionResponses[0].ErrorCode;
+    }
+}
+
+/// <summary>The place of one batch in the sequence of an idempotent producer.</summary>
+public sealed record ProducerTicket(TopicIdPartition Target, long ProducerId, int Sequence)
+{
+    public ProducerTicket After(int recordCount) => this with { Sequence = ProducerSequence.Add(Sequence, recordCount) };
+}
+
+/// <summary>A record for an <see cref="InternalProducer"/>, which gives it the current time unless it has a timestamp.</summary>
+public sealed record OutgoingRecord(
+    ReadOnlyMemory<byte>? Key,
+    ReadOnlyMemory<byte>? Value,
+    IReadOnlyList<RecordHeader> Headers,
+    long? TimestampMs = null
+)
+{
+    /// <summary>Enough for the lengths and deltas of a record, or the lengths of three headers.</summary>
+    private const int OverheadBytes = 30;
+
+    public int SizeBytesMax =>
+        OverheadBytes
+        + (Key?.Length ?? 0)
+        + (Value?.Length ?? 0)
+        + Headers.Sum(header => (OverheadBytes / 3) + Encoding.UTF8.GetByteCount(header.Key) + (header.Value?.Length ?? 0));
+
+    public static OutgoingRecord CopyOf(in RecordView record)
+    {
+        var headers = new List<RecordHeader>();
+        foreach (var header in record.Headers)
+            headers.Add(RecordHeader.Of(header.Key, header.Value.ToArray()));
+        return new(record.Key.ToMemory(), record.Value.ToMemory(), headers);
+    }
+}

@@ -1,0 +1,160 @@
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.Messaging.Store;
+
+/// <summary>
+/// Sorted entries in the log: tables of pages, each table with an index. Memory holds only the list of tables. A trim raises the floor
+/// instead of writing tombstones.
+/// </summary>
+internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
+{
+    private const int FilterBitsPerKey = 10;
+    private const int FilterProbes = 6;
+
+    private static int PageBytes => Knob.Of(16 << 10, min: 64);
+
+    private static int TableBytes => Knob.Of(2 << 20, min: 256);
+
+    public StoreRoot.Run Stored => stored;
+
+    public bool IsEmpty => stored.Tables.Count == 0;
+
+    /// <summary>Entries from this key on may be appended.</summary>
+    public StoreKey End => stored.Tables is [.., var last] ? LastOf(last).Next : Floor;
+
+    private StoreKey Floor => new(stored.FloorHigh, stored.FloorLow);
+
+    public static SortedRun Create(BlobLog blobs, string tree, int level) =>
+        new(
+            blobs,
+            new()
+            {
+                Tree = tree,
+                Level = level,
+                FloorHigh = long.MinValue,
+                FloorLow = long.MinValue,
+            }
+        );
+
+    public void TrimThrough(StoreKey key)
+    {
+        if (key >= Floor)
+            (stored.FloorHigh, stored.FloorLow) = key.Next;
+        stored.Tables.RemoveRange(0, CountBelow(stored.Tables, Floor, LastOf));
+    }
+
+    /// <summary>Both ends are inclusive. If their high halves are equal, the filters save most reads.</summary>
+    public IEnumerable<StoreEntry> Range(StoreKey from, StoreKey to)
+    {
+        from = from < Floor ? Floor : from;
+        for (var t = CountBelow(stored.Tables, from, LastOf); t < stored.Tables.Count && from <= to; t++)
+        {
+            var index = blobs.ReadCached<StoreIndex>(stored.Tables[t].IndexAddress);
+            if (from.High == to.High && !MayContain(index.Filter.Span, from.High))
+                yield break;
+            for (var p = CountBelow(index.Pages, from, page => new(page.LastHigh, page.LastLow)); p < index.Pages.Count; p++)
+            {
+                var entries = blobs.ReadCached<StorePage>(index.Pages[p].Address).Entries;
+                for (var e = CountBelow(entries, from, KeyOf); e < entries.Count; e++)
+                {
+                    if (KeyOf(entries[e]) > to)
+                        yield break;
+                    yield return new(KeyOf(entries[e]), entries[e].Value);
+                }
+            }
+        }
+    }
+
+    /// <summary>The first entries, as many as one table takes.</summary>
+    public static List<StoreEntry> TakeTable(IEnumerable<StoreEntry> entries) => StoreEntry.Split(entries, TableBytes).FirstOrDefault([]);
+
+    public void Append(IEnumerable<StoreEntry> entries, bool hasFilter)
+    {
+        foreach (var table in StoreEntry.Split(entries, TableBytes))
+        {
+            Invariant.Check(table[0].Key >= End);
+            var (index, firstOffset) = (new StoreIndex { Filter = hasFilter ? FilterOf(table) : default }, blobs.EndOffset);
+            foreach (var some in StoreEntry.Split(table, PageBytes))
+            {
+                var page = new StorePage
+                {
+                    Entries = some.ConvertAll(entry => new StorePage.Entry
+                    {
+                        High = entry.Key.High,
+                        Low = entry.Key.Low,
+                        Value = entry.Value,
+                    }),
+                };
+                index.Pages.Add(
+                    new()
+                    {
+                        LastHigh = some[^1].Key.High,
+                        LastLow = some[^1].Key.Low,
+                        Address = blobs.Append(page),
+                    }
+                );
+            }
+
+            stored.Tables.Add(
+                new()
+                {
+                    LastHigh = table[^1].Key.High,
+                    LastLow = table[^1].Key.Low,
+                    FirstOffset = firstOffset,
+                    IndexAddress = blobs.Append(index),
+                    SizeBytes = table.Sum(entry => entry.SizeBytes),
+                }
+            );
+        }
+    }
+
+    private static byte[] FilterOf(List<StoreEntry> table)
+    {
+        var filter = new byte[1 + (table.Count * FilterBitsPerKey / 8)];
+        foreach (var entry in table)
+        {
+            for (var probe = 0; probe < FilterProbes; probe++)
+            {
+                var (at, mask) = BitOf(entry.Key.High, probe, filter.Length);
+                filter[at] |= mask;
+            }
+        }
+
+        return filter;
+    }
+
+    private static bool MayContain(ReadOnlySpan<byte> filter, long hash)
+    {
+        for (var probe = 0; probe < FilterProbes && !filter.IsEmpty; probe++)
+        {
+            var (at, mask) = BitOf(hash, probe, filter.Length);
+            if ((filter[at] & mask) == 0)
+                return false;
+        }
+
+        return true;
+    }
+
+    private static (int At, byte Mask) BitOf(long hash, int probe, int filterBytes)
+    {
+        var bit = unchecked((uint)hash + ((uint)probe * (uint)(hash >> 24)));
+        return ((int)(bit / 8 % filterBytes), (byte)(1 << (int)(bit % 8)));
+    }
+
+    private static int CountBelow<T>(List<T> sorted, StoreKey key, Func<T, StoreKey> keyOf)
+    {
+        var (low, high) = (0, sorted.Count);
+        while (low < high)
+        {
+            var middle = (low + high) / 2;
+            (low, high) = keyOf(sorted[middle]) < key ? (middle + 1, high) : (low, middle);
+        }
+
+        return low;
+    }
+
+    private static StoreKey LastOf(StoreRoot.Table table) => new(table.LastHigh, table.LastLow);
+
+    private static StoreKey KeyOf(StorePage.Entry entry) => new(entry.High, entry.Low);
+}

@@ -1,0 +1,33 @@
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+using LogCluster.Security.Sasl;
+
+namespace LogCluster.Node.Authentication;
+
+/// <summary>The users and delegation tokens of the metadata, for SCRAM. Thread-safe.</summary>
+/// <param name="tokenSecret"><c>delegation.token.secret.key</c>; null if tokens are off.</param>
+/// <param name="own">
+/// On a listener of controllers, the login of this node itself. It overrides the metadata, which controllers have only after they
+/// have logged in to each other.
+/// </param>
+internal sealed class NodeAccounts(Func<CredentialsImage> credentials, string? tokenSecret, SaslLogin? own) : IScramAccounts
+{
+    private readonly ScramCredential? _own =
+        own?.Account is { } account && ScramMechanism.Find(own.Mechanism) is { } scram
+            ? ScramServer.CredentialOf(scram, account.Password)
+            : null;
+
+    public ScramCredential? FindUser(string name, ScramMechanism mechanism) =>
+        own?.Mechanism == mechanism.Name && own.Account?.User == name ? _own : credentials().Find(name, mechanism);
+
+    public (string Password, Identity Owner)? FindToken(string id)
+    {
+        if (tokenSecret is null || !credentials().Tokens.TryGetValue(id, out var token) || Principal.TryParse(token.Owner) is not { } owner)
+            return null;
+        var expiryMs = Math.Clamp(token.ExpirationTimestamp, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds());
+        return (
+            Convert.ToBase64String(CredentialsImage.HmacOf(id, tokenSecret)),
+            new Identity(owner, DateTimeOffset.FromUnixTimeMilliseconds(expiryMs), IsTokenAuthenticated: true)
+        );
+    }
+}

@@ -1,0 +1,260 @@
+using System.Collections.Immutable;
+using System.Diagnostics.Metrics;
+using LogCluster.Core.Buffers;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Settings;
+using LogCluster.Security;
+using LogCluster.Security.Sasl;
+using LogCluster.Security.Settings;
+using LogCluster.Security.Tls;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Authentication;
+
+/// <summary>
+/// TLS and SASL of one node: what its listeners ask for, and what it shows to other nodes. Plain listeners touch no cryptography. One
+/// thread at a time opens it; the rest is thread-safe.
+/// </summary>
+public sealed class NodeAuthentication
+{
+    /// <summary>The name of the HTTP listener in prefixed keys, metrics and the log.</summary>
+    public const string HttpListener = "HTTP";
+
+    private const string ClientAuthKey = "ssl.client.auth";
+
+    /// <summary>For the large frames of all connections to one listener that have not logged in.</summary>
+    private const long LoginBytesMax = 8 << 20;
+
+    private readonly SecuritySettings _settings;
+    private readonly TimeProvider _time;
+    private readonly ILogger _logger;
+    private readonly Counter<long>? _failures;
+    private NodeSettings? _node;
+    private volatile ImmutableSortedDictionary<string, TlsContext> _contexts = ImmutableSortedDictionary.Create<string, TlsContext>(
+        StringComparer.Ordinal
+    );
+
+    /// <summary>Null for a plain listener.</summary>
+    private volatile ImmutableSortedDictionary<string, ListenerSecurity?> _listeners = ImmutableSortedDictionary.Create<
+        string,
+        ListenerSecurity?
+    >(StringComparer.Ordinal);
+
+    public NodeAuthentication(NodeConfig config, TimeProvider time, ILogger logger, Meter? meter)
+    {
+        (_time, _logger) = (time, logger);
+        _settings = new SecuritySettings(key =>
+            ConfigTable.Find(ConfigScope.Broker, key) is null ? config.OfListeners.GetValueOrDefault(key)?.Value : config.Text(key)
+        );
+        _failures = meter?.CreateCounter<long>(
+            "logcluster.login.failures",
+            null,
+            "TLS handshakes and logins that this node refused, by listener."
+        );
+        meter?.CreateObservableGauge(
+            "logcluster.certificate.expiration.timestamp",
+            ObserveExpiries,
+            "s",
+            "When the certificate of a listener expires, since 1970."
+        );
+    }
+
+    /// <summary>True if a listener has SASL.</summary>
+    public bool HasUsers => _listeners.Values.Any(listener => listener?.Sasl is not null);
+
+    public Func<CredentialsImage> Credentials { get; set; } = () => CredentialsImage.Empty;
+
+    internal ClientSecurity ToBrokers { get; private set; } = ClientSecurity.None;
+
+    internal ClientSecurity ToControllers { get; private set; } = ClientSecurity.None;
+
+    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    public TlsServer OpenHttps() => Explained(HttpListener, () =>
+        {
+            var (settings, context) = (_settings.OfListener(HttpListener), ContextOf(HttpListener));
+            // Probes have no certificate, so the value for all listeners only makes this one ask.
+            var implied = context.HasTrustStore && settings.Text(ClientAuthKey) is not "none" ? "requested" : null;
+            return new TlsServer(context, settings, settings.Prefixed(ClientAuthKey) ?? implied);
+        });
+
+    /// <summary>Whether the user could log in with this password on some listener. A refusal is reported, and delayed.</summary>
+    /// <param name="aborted">Ends the wait for the check with false.</param>
+    public async Task<bool> LogInOverHttpAsync(PeerAddress remote, string user, string password, CancellationToken aborted)
+    {
+        try
+        {
+            foreach (var sasl in _listeners.Values.Select(listener => listener?.Sasl).OfType<SaslServer>())
+            {
+                if (await LoginThreads.TakeTurnAsync(() => sasl.AcceptsAsync(user, password), aborted))
+                    return true;
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            return false;
+        }
+
+        ReportRefusal(HttpListener, remote, "The user is unknown, or the password is wrong.");
+        await Task.Delay(RefusalDelay, _time, CancellationToken.None);
+        return false;
+    }
+
+    /// <summary>Whether the listener asks for neither a login nor a certificate.</summary>
+    public bool AdmitsStrangers(string listener) => _listeners[listener] is not { AdmitsStrangers: false };
+
+    /// <inheritdoc cref="SaslServer.PasswordMechanisms"/>
+    public IEnumerable<string> PasswordMechanismsOf(string listener) => _listeners[listener]?.Sasl?.PasswordMechanisms ?? [];
+
+    /// <summary>
+    /// How somebody else connects to a listener from inside this process. It never shows the node's certificate, which may be a super
+    /// user's.
+    /// </summary>
+    public ClientSecurity AsClientOf(string listener, SaslLogin? login)
+    {
+        var own = _settings.OfListener(listener);
+        var withoutKey = new SecuritySettings(key => key.StartsWith("ssl.key", StringComparison.Ordinal) ? null : own.Raw(key));
+        return new(_listeners[listener]?.Tls is null ? null : new TlsContext(withoutKey, _time), login);
+    }
+
+    /// <summary>
+    /// The address at which this process reaches a listener. With TLS it must be the advertised one, which the certificate names.
+    /// </summary>
+    public PeerAddress ReachableAddressOf(string listener, PeerAddress bound)
+    {
+        var local = bound.Host is "" or "::" or "0.0.0.0" ? bound with { Host = "127.0.0.1" } : bound;
+        if (_listeners[listener]?.Tls is null)
+            return local;
+        var advertised = _node!.Configured(_node.Listeners.First(spec => spec.Name == listener));
+        return advertised.NamesHost ? advertised.Address : local with { Host = "localhost" };
+    }
+
+    public void ReportRefusal(string listener, PeerAddress remote, string reason)
+    {
+        _failures?.Add(1, LabelOf(listener));
+        _logger.LogLoginRefused(remote, listener, reason);
+    }
+
+    /// <summary>Reads all certificates and secrets. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    public void Open(NodeSettings node)
+    {
+        _node = node;
+        _ = FirstUsers.Parse(_settings.Text(FirstUsers.Key), FirstUsers.Key);
+        if (node.Quorum is { IsAlone: false, ListenerNames: [var first, ..] })
+            ToControllers = OpenClient(node, first, "sasl.mechanism.controller.protocol");
+        foreach (var listener in node.AllListeners)
+            _listeners = _listeners.Add(listener.Name, Explained(listener.Name, () => OpenListener(node, listener)));
+        try
+        {
+            ToBrokers = OpenClient(node, node.InterBrokerListener, "sasl.mechanism.inter.broker.protocol");
+        }
+        catch (BrokerConfigurationException e) when (!node.IsBroker || node.Quorum.IsAlone)
+        {
+            // A lone node calls no broker, and a controller only after a recovery of the quorum. Kafka's files have no login for that.
+            if (!node.IsBroker)
+                _logger.LogOwnLoginFailed(node.InterBrokerListener, e.Message);
+        }
+
+        var open = node.AllListeners.Where(own =>
+            !ListenerSpec.IsLoopback(own.Address.Host) && _listeners[own.Name] is not { AdmitsStrangers: false }
+        );
+        if (string.Join(", ", open.Select(own => $"{own.Name}://{own.Address}").Concat(UnguardedHttp())) is { Length: > 0 } names)
+            _logger.LogListenersOpen(names);
+    }
+
+    internal IConnectionGuard? GuardOf(string listener, IFrameChannel channel) => _listeners[listener]?.GuardOf(channel);
+
+    private TimeSpan RefusalDelay => _settings.Milliseconds("connection.failed.authentication.delay.ms");
+
+    /// <summary>Without an authorizer the pages ask for no login.</summary>
+    private string[] UnguardedHttp()
+    {
+        if (_settings.Text(HttpListenerAddress.Key) is not { } text || _settings.Text("authorizer.class.name") is not null)
+            return [];
+        var address = HttpListenerAddress.Parse(text);
+        var requiresCertificate =
+            HttpListenerAddress.HasTls(text) && _settings.OfListener(HttpListener).Prefixed(ClientAuthKey) is "required";
+        return requiresCertificate || ListenerSpec.IsLoopback(address.Host) ? [] : [$"{HttpListener}://{address}"];
+    }
+
+    private ListenerSecurity? OpenListener(NodeSettings node, ListenerSpec listener)
+    {
+        var (name, protocol, settings) = (listener.Name, node.ProtocolOf(listener.Name), _settings.OfListener(listener.Name));
+        settings.RefuseJavaClasses();
+        _failures?.Add(0, LabelOf(name));
+        if (protocol == SecurityProtocol.Plaintext)
+            return null;
+        // With SASL only the listener's own value counts (KIP-684).
+        var clientAuth = protocol.HasSasl ? settings.Prefixed(ClientAuthKey) : settings.Text(ClientAuthKey);
+        var accounts = new NodeAccounts(
+            () => Credentials(),
+            settings.Text("delegation.token.secret.key"),
+            node.ControllerListeners.Contains(listener) ? ToControllers.Sasl : null
+        );
+        return new(
+            protocol.HasTls ? new TlsServer(ContextOf(name), settings, clientAuth) : null,
+            protocol.HasSasl ? new SaslServer(settings, accounts, _time) : null,
+            _time
+        )
+        {
+            LoginTimeMax = settings.Milliseconds("logcluster.login.timeout.ms"),
+            RefusalDelay = RefusalDelay,
+            BeforeLogin = new(settings.Number("sasl.server.max.receive.size"), new MemoryBudget("logins", LoginBytesMax)),
+            Refused = (remote, reason) => ReportRefusal(name, remote, reason),
+        };
+    }
+
+    private ClientSecurity OpenClient(NodeSettings node, string listener, string mechanismKey) => Explained(listener, () =>
+        {
+            var protocol = node.ProtocolOf(listener);
+            var login = protocol.HasSasl ? new SaslLogin(_settings.OfListener(listener), mechanismKey, _time) { Refused = Report } : null;
+            return new ClientSecurity(protocol.HasTls ? ContextOf(listener) : null, login) { Refused = Report };
+
+            void Report(string reason) => _logger.LogOwnLoginFailed(listener, reason);
+        });
+
+    private TlsContext ContextOf(string listener)
+    {
+        if (_contexts.TryGetValue(listener, out var known))
+            return known;
+        var context = new TlsContext(_settings.OfListener(listener), _time) { Reloaded = fault => OnReloaded(listener, fault) };
+        if (context.ExpiresAt is { } expiry && expiry < _time.GetUtcNow())
+            _logger.LogCertificateExpired(listener, new Duration(_time.GetUtcNow() - expiry));
+        _contexts = _contexts.Add(listener, context);
+        return context;
+    }
+
+    private void OnReloaded(string listener, string? fault)
+    {
+        if (fault is null)
+            _logger.LogCertificatesReloaded(listener);
+        else
+            _logger.LogCertificatesKept(listener, fault);
+    }
+
+    private IEnumerable<Measurement<long>> ObserveExpiries()
+    {
+        foreach (var (listener, context) in _contexts)
+        {
+            if (context.ExpiresAt is { } expiry)
+                yield return new(expiry.ToUnixTimeSeconds(), LabelOf(listener));
+        }
+    }
+
+    private static KeyValuePair<string, object?> LabelOf(string listener) => new("listener", listener);
+
+    private static T Explained<T>(string listener, Func<T> open)
+    {
+        try
+        {
+            return open();
+        }
+        catch (Exception e) when (e is InvalidDataException or IOException)
+        {
+            throw new BrokerConfigurationException($"The listener {listener}: {e.Message}");
+        }
+    }
+}

@@ -1,0 +1,334 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Quorum;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+using LogCluster.Replication.Quorum;
+using LogCluster.Rules;
+using LogCluster.StateMachines;
+using LogCluster.Storage.Directories;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// The broker's session with the controller (KIP-631): registration, then heartbeats, which also report how far it has applied the
+/// metadata. A controlled shutdown first moves its leaderships. When another controller takes over, the next heartbeat is sent at once.
+/// Started and stopped once.
+/// </summary>
+public sealed partial class BrokerLifecycle(
+    BrokerIdentity identity,
+    LogDirectorySet directories,
+    ControllerClient controller,
+    MetadataCache metadata,
+    OffsetMonitor applied,
+    RaftDriver raft,
+    TimeProvider time,
+    ILogger logger
+) : IDisposable
+{
+    /// <summary>
+    /// A stop no longer waits for a controller that has been silent for this long. An election takes less, and all nodes may be stopping at
+    /// once.
+    /// </summary>
+    public static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(3);
+
+    private static readonly TimeSpan SilenceCheckInterval = TimeSpan.FromMilliseconds(250);
+
+    private readonly OffsetMonitor _wakes = new(time);
+    private readonly TaskCompletionSource _unfenced = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _mayStop = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile bool _isStopping;
+    private volatile bool _isEnded;
+    private volatile bool _wantsFence;
+    private long _brokerEpoch = -1;
+    private long _answeredAt;
+    private ErrorCode? _rejectedFor;
+
+    /// <summary>
+    /// Closes after two heartbeat intervals without a response: the session takes longer, so the controller has not fenced this broker
+    /// before.
+    /// </summary>
+    public FencingGate Gate { get; } = new(time, identity.HeartbeatInterval * 2);
+
+    /// <summary>The epoch of this broker's registration; -1 before it.</summary>
+    public long BrokerEpoch => Volatile.Read(ref _brokerEpoch);
+
+    /// <summary>Until this process has registered, the marker of a clean stop keeps the previous broker epoch.</summary>
+    public long EpochForShutdownMarker => BrokerEpoch >= 0 ? BrokerEpoch : identity.PreviousEpoch;
+
+    /// <summary>
+    /// Registers this broker, and returns when it has applied its own registration. Throws <see cref="InvalidDataException"/> with one
+    /// plain sentence when the controller rejects it, or when none responds within <paramref name="timeout"/>.
+    /// </summary>
+    /// <param name="stop">Does not end an attempt that is under way: the marker of a clean stop needs the epoch that it brings.</param>
+    public async Task RegisterAsync(TimeSpan timeout, CancellationToken stop)
+    {
+        var started = time.GetTimestamp();
+        while (true)
+        {
+            stop.ThrowIfCancellationRequested();
+            var left = timeout - time.GetElapsedTime(started);
+            if (_isEnded || left <= TimeSpan.Zero)
+                throw new InvalidDataException(
+                    $"No controller registered this broker within {timeout.TotalMilliseconds} ms (initial.broker.registration.timeout.ms)."
+                );
+            if (await TryRegisterAsync())
+                break;
+            await Task.Delay(identity.HeartbeatInterval / 10, time, stop);
+        }
+
+        await metadata.Registered.WaitAsync(stop);
+        // A broker that is stopping must not go on to be unfenced, also when it had nothing to wait for.
+        stop.ThrowIfCancellationRequested();
+    }
+
+    private async Task<bool> TryRegisterAsync()
+    {
+        try
+        {
+            var response = await controller.RegisterBrokerAsync(
+                identity.Registration(directories.OnlineForPartitions.Select(directory => directory.Id))
+            );
+            switch (response.ErrorCode)
+            {
+                case ErrorCode.None:
+                    Volatile.Write(ref _brokerEpoch, response.BrokerEpoch);
+                    LogRegistrationAccepted(response.BrokerEpoch);
+                    return true;
+                case ErrorCode.InconsistentClusterId:
+                    throw ClusterIdCheck.Rejection(identity.ClusterId);
+                default:
+                    // The session of this broker's last process may not have ended yet. For UNSUPPORTED_VERSION the FeatureGuard
+                    // ends the node, as soon as it can name the levels.
+                    if (_rejectedFor != response.ErrorCode)
+                        LogRegistrationRejected(response.ErrorCode);
+                    _rejectedFor = response.ErrorCode;
+                    return false;
+            }
+        }
+        catch (LeaderUnavailableException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Begins to send heartbeats. Completes when the controller has unfenced this broker and the metadata here says so.</summary>
+    public async Task StartAsync(BackgroundLoops loops)
+    {
+        // The controller soon takes a broken connection for a dead broker.
+        controller.OnDisconnected(SendSoon);
+        _ = loops.RunAsync("heartbeats", RunAsync);
+        await _unfenced.Task;
+        while (true)
+        {
+            var seen = applied.Current;
+            if (
+                metadata.Current.Brokers.GetValueOrDefault(identity.Self) is not { IsFenced: true }
+                || await applied.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Closed
+            )
+                break;
+        }
+
+        Gate.Open();
+    }
+
+    private async Task RunAsync()
+    {
+        while (!_isEnded)
+        {
+            var (wakes, changes) = (_wakes.Current, raft.LeadershipChanges.Current);
+            var isAnswered = await SendHeartbeatAsync();
+            if (!_isEnded)
+                await PauseAsync(wakes, changes, isAnswered);
+        }
+
+        _mayStop.TrySetResult();
+    }
+
+    /// <summary>Waits until the next heartbeat is due. A new controller or a stop ends the wait.</summary>
+    private async Task PauseAsync(long wakes, long changes, bool isAnswered)
+    {
+        var interval =
+            isAnswered && _unfenced.Task.IsCompleted && !_isStopping ? identity.HeartbeatInterval : identity.HeartbeatInterval / 20;
+        using var change = raft.LeadershipChanges.Register(changes + 1, new Waker(_wakes));
+        await _wakes.WaitForAsync(wakes + 1, interval);
+    }
+
+    private async Task<bool> SendHeartbeatAsync()
+    {
+        try
+        {
+            var response = await controller.HeartbeatAsync(
+                new BrokerHeartbeatRequest
+                {
+                    BrokerId = identity.Self.Value,
+                    BrokerEpoch = BrokerEpoch,
+                    CurrentMetadataOffset = metadata.Current.NextOffset - 1,
+                    WantFence = _wantsFence,
+                    WantShutDown = _isStopping,
+                    OfflineLogDirs = [.. directories.All.Where(directory => directory.IsOffline).Select(directory => directory.Id)],
+                    CordonedLogDirs = [.. directories.All.Where(directory => directory.IsCordoned).Select(directory => directory.Id)],
+                }
+            );
+            Volatile.Write(ref _answeredAt, time.GetTimestamp());
+            await OnAnswerAsync(response);
+            await ConfirmAsync();
+            return response.ErrorCode == ErrorCode.None;
+        }
+        catch (LeaderUnavailableException)
+        {
+            Gate.OnControllerGone();
+            return false;
+        }
+    }
+
+    /// <summary>After a silence this broker must first catch up with the metadata.</summary>
+    private async Task ConfirmAsync()
+    {
+        if (Gate.IsInDoubt)
+        {
+            Gate.OnControllerBack();
+            if (
+                await applied.WaitForAsync((await controller.DescribeQuorumAsync()).HighWatermark, identity.HeartbeatInterval)
+                != WaitOutcome.Reached
+            )
+                throw new LeaderUnavailableException("The metadata did not arrive in time.");
+        }
+
+        Gate.Confirm();
+    }
+
+    private async Task OnAnswerAsync(BrokerHeartbeatResponse response)
+    {
+        switch (response.ErrorCode)
+        {
+            case ErrorCode.None:
+                if (!response.IsFenced)
+                {
+                    var isFirst = _unfenced.TrySetResult();
+                    if (isFirst)
+                        LogServiceBegun();
+                }
+
+                if (response.ShouldShutDown)
+                    _mayStop.TrySetResult();
+                break;
+            case ErrorCode.BrokerIdNotRegistered or ErrorCode.StaleBrokerEpoch when !_isStopping:
+                // Somebody removed the registration, or the same broker runs twice. The controller decides which one stays.
+                await TryRegisterAsync();
+                break;
+        }
+    }
+
+    /// <summary>
+    /// Asks the controller to move this broker's leaderships. Returns when that is done, when no controller responds, or after
+    /// <paramref name="timeout"/>.
+    /// </summary>
+    public async Task LeaveAsync(TimeSpan timeout)
+    {
+        if (BrokerEpoch < 0 || !_unfenced.Task.IsCompleted)
+            return;
+        _isStopping = true;
+        Volatile.Write(ref _answeredAt, time.GetTimestamp());
+        SendSoon();
+        using var silence = time.CreateTimer(_ => StopWaitingInSilence(), null, SilenceCheckInterval, SilenceCheckInterval);
+        using var deadline = time.CreateTimer(_ => _mayStop.TrySetResult(), null, timeout, Timeout.InfiniteTimeSpan);
+        await _mayStop.Task;
+    }
+
+    private void StopWaitingInSilence()
+    {
+        if (time.GetElapsedTime(Volatile.Read(ref _answeredAt)) > SilenceMax)
+            _mayStop.TrySetResult();
+    }
+
+    /// <summary>Whether the heartbeats ask the controller to fence this broker. A change is sent at once. From any thread.</summary>
+    public bool WantsFence
+    {
+        get => _wantsFence;
+        set
+        {
+            _wantsFence = value;
+            SendSoon();
+        }
+    }
+
+    /// <summary>Sends the next heartbeat at once. From any thread.</summary>
+    public void SendSoon() => _wakes.Advance(_wakes.Current + 1);
+
+    public void Dispose()
+    {
+        _isEnded = true;
+        _wakes.Close();
+        Gate.Open();
+    }
+
+    private sealed class Waker(OffsetMonitor wakes) : IOffsetWaiter
+    {
+        public void Signal(WaitOutcome outcome) => wakes.Advance(wakes.Current + 1);
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.RegistrationAccepted,
+        Level = LogLevel.Debug,
+        Message = "The controller registered this broker with epoch {Epoch}"
+    )]
+    private partial void LogRegistrationAccepted(long epoch);
+
+    [LoggerMessage(
+        EventId = EventIds.RegistrationRejected,
+        Level = LogLevel.Warning,
+        Message = "The controller does not register this broker yet: {Reason}"
+    )]
+    private partial void LogRegistrationRejected(ErrorCode reason);
+
+    [LoggerMessage(EventId = EventIds.ServiceBegun, Level = LogLevel.Debug, Message = "The controller unfenced this broker")]
+    private partial void LogServiceBegun();
+}
+
+/// <summary>What this broker registers with. Immutable.</summary>
+/// <param name="IncarnationId">New for each process.</param>
+/// <param name="PreviousEpoch">The broker epoch before a clean shutdown; -1 after any other end (KIP-966).</param>
+public sealed record BrokerIdentity(
+    NodeId Self,
+    string ClusterId,
+    Uuid IncarnationId,
+    IReadOnlyList<BrokerEndpoint> Endpoints,
+    string? Rack,
+    long PreviousEpoch,
+    TimeSpan HeartbeatInterval
+)
+{
+    /// <param name="directories">The ids of the log directories that are online (KIP-858).</param>
+    public BrokerRegistrationRequest Registration(IEnumerable<Uuid> directories) =>
+        new()
+        {
+            BrokerId = Self.Value,
+            ClusterId = ClusterId,
+            IncarnationId = IncarnationId,
+            Listeners =
+            [
+                .. Endpoints.Select(endpoint => new BrokerRegistrationRequest.Listener
+                {
+                    Name = endpoint.Listener,
+                    Host = endpoint.Host,
+                    Port = (ushort)endpoint.Port,
+                    SecurityProtocol = endpoint.SecurityProtocol,
+                }),
+            ],
+            Features =
+            [
+                .. SupportedFeatures.All.Select(feature => new BrokerRegistrationRequest.Feature
+                {
+                    Name = feature.Name,
+                    MinSupportedVersion = feature.Min,
+                    MaxSupportedVersion = feature.Max,
+                }),
+            ],
+            Rack = Rack,
+            LogDirs = [.. directories],
+            PreviousBrokerEpoch = PreviousEpoch,
+        };
+}

@@ -1,0 +1,204 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Metadata.Partitions;
+using LogCluster.Node.Logging;
+using LogCluster.Replication.Quorum;
+using LogCluster.StateMachines;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// Logs what happens to brokers and leaders. Only the active controller does, so each event has one line in the whole cluster. It compares
+/// the committed metadata with what it was shortly before, so leaders that move together share a line. One loop, from start to stop.
+/// </summary>
+internal sealed partial class ClusterEvents(
+    StateMachineHost<ClusterController> host,
+    RaftDriver raft,
+    OffsetMonitor applied,
+    TimeProvider time,
+    ILogger logger
+)
+{
+    /// <summary>Changes within this time share a line.</summary>
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>Without a majority nothing is committed, and a stop must not wait for that.</summary>
+    private static readonly TimeSpan CommitMax = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>Held during a comparison, so that no event is logged twice.</summary>
+    private readonly AsyncLock _turn = new();
+    private volatile Decided? _last;
+
+    /// <summary>Call it when this controller becomes the active one, before it decides anything.</summary>
+    public async Task BeginAsync() => _last = await ReadAsync(MetadataImage.Empty, null);
+
+    /// <summary>Logs what has happened up to now. Call it before this controller resigns: its successor does not log that.</summary>
+    public async Task CompareAsync()
+    {
+        using var turn = await _turn.AcquireAsync();
+        if (_last is { } last)
+            await CompareAsync(last);
+    }
+
+    public async Task RunAsync()
+    {
+        while (true)
+        {
+            var seen = applied.Current;
+            await CompareAsync();
+            if (await applied.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Closed)
+                return;
+            await Task.Delay(Interval, time);
+        }
+    }
+
+    private async Task CompareAsync(Decided last)
+    {
+        try
+        {
+            var next = await ReadAsync(last.Image, CommitMax);
+            if (next.Epoch == last.Epoch)
+                Report(last.Image, next);
+            _last = next;
+        }
+        catch (Exception e) when (e is LeaderUnavailableException or IOException or CommandFailedException or TimeoutException)
+        {
+            // If another controller is active, it reports from now on. Otherwise the next comparison has these events, too.
+            if (!raft.IsLeader)
+                _last = null;
+        }
+    }
+
+    /// <summary>Completes when everything that the controller has decided is committed.</summary>
+    private async Task<Decided> ReadAsync(MetadataImage last, TimeSpan? timeout)
+    {
+        var epoch = raft.LeaderEpoch;
+        return await host.ExecuteAsync<Decided>(
+            (controller, _) =>
+            {
+                var fenced = controller.Image.Brokers.Values.Where(broker =>
+                    broker.IsFenced && last.Brokers.GetValueOrDefault(broker.Id) is { IsFenced: false }
+                );
+                return new Decided(
+                    epoch,
+                    controller.Image,
+                    [.. fenced.Select(broker => (broker.Id, controller.ReasonForFencing(broker.Id)))],
+                    controller.UncleanElectionsSince(last.NextOffset)
+                );
+            },
+            timeout
+        );
+    }
+
+    private void Report(MetadataImage last, Decided next)
+    {
+        foreach (var broker in next.Image.Brokers.Values)
+            Report(last.Brokers.GetValueOrDefault(broker.Id), broker, next);
+        foreach (var gone in last.Brokers.Keys.Where(id => !next.Image.Brokers.ContainsKey(id)))
+            LogBrokerUnregistered(gone);
+        var changes = LeaderChanges.Between(last, next.Image);
+        if (changes.Moved.Count > 0)
+            LogLeadersMoved(PartitionList.Of(changes.Moved));
+        if (next.Unclean.Count > 0)
+            LogUncleanLeadersElected(PartitionList.Of(next.Unclean));
+        if (changes.Offline.Count > 0)
+            LogPartitionsOffline(PartitionList.Of(changes.Offline));
+        if (changes.Online.Count > 0)
+            LogPartitionsOnline(PartitionList.Of(changes.Online));
+    }
+
+    private void Report(BrokerImage? last, BrokerImage broker, Decided next)
+    {
+        var isNew = last?.Epoch != broker.Epoch;
+        if (isNew)
+            LogBrokerRegistered(broker.Id, broker.Epoch);
+        if (last is { IsFenced: false } && broker.IsFenced && !isNew)
+            LogBrokerFenced(broker.Id, TextOf(next.Fenced.FirstOrDefault(fenced => fenced.Broker == broker.Id).Reason));
+        if (!broker.IsFenced && (isNew || last!.IsFenced))
+            LogBrokerUnfenced(broker.Id);
+        if (last is not null)
+            ReportDirectories(last, broker);
+    }
+
+    /// <summary>The broker itself names a directory that fails. After a restart it no longer knows that one had failed.</summary>
+    private void ReportDirectories(BrokerImage last, BrokerImage broker)
+    {
+        if (last.LogDirectories.Except(broker.LogDirectories).Count() is var lost and > 0)
+            LogDirectoriesOffline(broker.Id, lost);
+        if (broker.LogDirectories.Except(last.LogDirectories).Count() is var found and > 0)
+            LogDirectoriesOnline(broker.Id, found);
+    }
+
+    private static string TextOf(FencingReason reason) =>
+        reason switch
+        {
+            FencingReason.Silent => "it sent no heartbeat within broker.session.timeout.ms",
+            FencingReason.Disconnected => "its connection broke and it did not come back",
+            FencingReason.Stopping => "it is stopping",
+            FencingReason.Requested => "it asked for it",
+            FencingReason.WithoutDirectories => "all its log directories are offline",
+            _ => "an earlier controller decided it",
+        };
+
+    /// <summary>What the controller had decided at some moment of its leadership, all of it committed.</summary>
+    /// <param name="Unclean">Partitions with an unclean election since the last comparison.</param>
+    private sealed record Decided(
+        LeaderEpoch Epoch,
+        MetadataImage Image,
+        IReadOnlyList<(NodeId Broker, FencingReason Reason)> Fenced,
+        IReadOnlyList<TopicPartition> Unclean
+    );
+
+    [LoggerMessage(
+        EventId = EventIds.BrokerRegistered,
+        Level = LogLevel.Information,
+        Message = "Broker {Broker} registered with epoch {Epoch}"
+    )]
+    private partial void LogBrokerRegistered(NodeId broker, long epoch);
+
+    [LoggerMessage(EventId = EventIds.BrokerFenced, Level = LogLevel.Warning, Message = "Broker {Broker} is fenced: {Reason}")]
+    private partial void LogBrokerFenced(NodeId broker, string reason);
+
+    [LoggerMessage(EventId = EventIds.BrokerUnfenced, Level = LogLevel.Information, Message = "Broker {Broker} is unfenced")]
+    private partial void LogBrokerUnfenced(NodeId broker);
+
+    [LoggerMessage(
+        EventId = EventIds.BrokerUnregistered,
+        Level = LogLevel.Information,
+        Message = "Broker {Broker} was removed from the cluster"
+    )]
+    private partial void LogBrokerUnregistered(NodeId broker);
+
+    [LoggerMessage(
+        EventId = EventIds.DirectoriesOffline,
+        Level = LogLevel.Warning,
+        Message = "Broker {Broker} has {Count} fewer log directories online than before"
+    )]
+    private partial void LogDirectoriesOffline(NodeId broker, int count);
+
+    [LoggerMessage(
+        EventId = EventIds.DirectoriesOnline,
+        Level = LogLevel.Information,
+        Message = "Broker {Broker} has {Count} more log directories online than before"
+    )]
+    private partial void LogDirectoriesOnline(NodeId broker, int count);
+
+    [LoggerMessage(EventId = EventIds.LeadersMoved, Level = LogLevel.Information, Message = "Leadership moved for {Partitions}")]
+    private partial void LogLeadersMoved(PartitionList partitions);
+
+    [LoggerMessage(
+        EventId = EventIds.UncleanLeadersElected,
+        Level = LogLevel.Warning,
+        Message = "The new leader may lack committed records of {Partitions}"
+    )]
+    private partial void LogUncleanLeadersElected(PartitionList partitions);
+
+    [LoggerMessage(EventId = EventIds.PartitionsOffline, Level = LogLevel.Error, Message = "There is no leader for {Partitions}")]
+    private partial void LogPartitionsOffline(PartitionList partitions);
+
+    [LoggerMessage(EventId = EventIds.PartitionsOnline, Level = LogLevel.Information, Message = "There is a leader again for {Partitions}")]
+    private partial void LogPartitionsOnline(PartitionList partitions);
+}

@@ -1,0 +1,93 @@
+using LogCluster.Core;
+using LogCluster.Core.Wire;
+using LogCluster.Networking;
+using LogCluster.Node.Quorum;
+using LogCluster.Protocol;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// A connection to the controller on another node, for one purpose. It forwards clients' requests in Kafka's Envelope (KIP-590), and sends
+/// the broker's own as they are. Fails with <see cref="LeaderUnavailableException"/> if that node is unreachable or not the active
+/// controller.
+/// </summary>
+public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string clientId, TimeProvider time, TimeSpan attemptTimeout)
+    : IDisposable
+{
+    private readonly PeerClient _client = new(dialer, clientId, time);
+
+    /// <summary>Called when the connection broke, from any thread.</summary>
+    public Action? Broken
+    {
+        set => _client.Broken = value;
+    }
+
+    /// <summary>
+    /// Ends the requests to a controller that another one has replaced: it may be dead, and its connection may not show that for long.
+    /// </summary>
+    public void Abandon(NodeId controller)
+    {
+        if (peers.AddressOf(controller) is { } address)
+            _client.Disconnect(address);
+    }
+
+    /// <summary>Sends a request of this broker. <paramref name="errorOf"/> returns the error of the whole response.</summary>
+    public async Task<TResponse> SendAsync<TRequest, TResponse>(
+        NodeId controller,
+        IRequest<TRequest, TResponse> request,
+        Func<TResponse, ErrorCode> errorOf
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        using var response = await CallAsync(controller, request);
+        return errorOf(response.Body) == ErrorCode.NotController ? throw NotActive(controller) : response.Body;
+    }
+
+    /// <summary>Forwards a client's request in its name.</summary>
+    public async Task<TResponse> ForwardAsync<TRequest, TResponse>(
+        NodeId controller,
+        IRequest<TRequest, TResponse> request,
+        ClientCall call,
+        Func<TResponse, ErrorCode> errorOf
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        using var response = await CallAsync(controller, call.Wrap(request));
+        if (response.Body.ErrorCode == ErrorCode.NotController)
+            throw NotActive(controller);
+        if (response.Body.ErrorCode != ErrorCode.None || response.Body.ResponseData is not { } data)
+            throw new LeaderUnavailableException($"Controller {controller} rejected {TRequest.Key}: {response.Body.ErrorCode}.");
+        // Fields of bytes are slices of what they were read from, and the response outlives its frame.
+        var reader = new WireReader(data.ToArray());
+        _ = ResponseHeader.Read(ref reader, TRequest.Key, call.Version);
+        var answer = TResponse.Read(ref reader, call.Version);
+        if (reader.Failed)
+            throw new LeaderUnavailableException(
+                $"Controller {controller} answered {TRequest.Key} with a malformed message: {reader.Error}."
+            );
+        return errorOf(answer) == ErrorCode.NotController ? throw NotActive(controller) : answer;
+    }
+
+    private async Task<BrokerResponse<TResponse>> CallAsync<TRequest, TResponse>(NodeId controller, IRequest<TRequest, TResponse> request)
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        if (peers.AddressOf(controller) is not { } address)
+            throw new LeaderUnavailableException($"The address of controller {controller} is unknown.");
+        try
+        {
+            return await _client.SendAsync(address, request, ApiVersions.Get(TRequest.Key).HighestStableVersion, attemptTimeout);
+        }
+        catch (IOException e)
+        {
+            throw new LeaderUnavailableException(e.Message);
+        }
+    }
+
+    private static LeaderUnavailableException NotActive(NodeId node) => new($"Node {node} is not the active controller.");
+
+    public void Dispose() => _client.Dispose();
+}

@@ -1,0 +1,89 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol;
+using LogCluster.Replication.Quorum;
+using LogCluster.Rules;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// Registers the controller of this node with the active one (KIP-919): once for each process, and again whenever the metadata says
+/// something else. So clients of <c>bootstrap.controllers</c> find every controller, and no feature is raised that one of them does not
+/// support. One loop, from start to stop.
+/// </summary>
+internal sealed class ControllerRegistration(
+    RaftDriver raft,
+    MetadataCache metadata,
+    OffsetMonitor applied,
+    ControllerClient client,
+    NodeSettings settings,
+    Uuid incarnation
+)
+{
+    /// <summary>The time for a registration to appear in the log, and the pause after a rejected one.</summary>
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
+
+    public async Task RunAsync()
+    {
+        while (!raft.IsStopped)
+        {
+            var seen = applied.Current;
+            var isDue = IsDue;
+            if (isDue)
+                await RegisterAsync();
+            if (await applied.WaitForAsync(seen + 1, isDue ? RetryInterval : Timeout.InfiniteTimeSpan) == WaitOutcome.Closed)
+                return;
+        }
+    }
+
+    private bool IsDue
+    {
+        get
+        {
+            var image = metadata.Current;
+            return image.Features.GetValueOrDefault(FeatureLevels.MetadataVersionName) >= MetadataVersions.ControllerRegistration
+                && !(image.Controllers.TryGetValue(raft.Self.Id, out var known) && known.IncarnationId == incarnation);
+        }
+    }
+
+    private async Task RegisterAsync()
+    {
+        try
+        {
+            await client.RegisterControllerAsync(
+                new ControllerRegistrationRequest
+                {
+                    ControllerId = raft.Self.Id.Value,
+                    IncarnationId = incarnation,
+                    Listeners =
+                    [
+                        .. settings.ControllerEndpoints.Select(endpoint => new ControllerRegistrationRequest.Listener
+                        {
+                            Name = endpoint.Listener,
+                            Host = endpoint.Host,
+                            Port = endpoint.Port,
+                            SecurityProtocol = settings.ProtocolOf(endpoint.Listener).Code,
+                        }),
+                    ],
+                    Features =
+                    [
+                        .. SupportedFeatures.All.Select(feature => new ControllerRegistrationRequest.Feature
+                        {
+                            Name = feature.Name,
+                            MinSupportedVersion = feature.Min,
+                            MaxSupportedVersion = feature.Max,
+                        }),
+                    ],
+                }
+            );
+        }
+        catch (Exception e) when (e is LeaderUnavailableException or IOException)
+        {
+            // There is no active controller now. The next one gets the registration.
+        }
+    }
+}

@@ -1,0 +1,52 @@
+using LogCluster.Core.Waiting;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// Holds back clients' requests while this broker cannot know whether it still leads: after a long pause or disconnection the controller
+/// may have elected others. The requests wait for the next heartbeat, and for the metadata of that moment. They pass while no controller
+/// can be reached, as in Kafka. During a start they wait until the broker is unfenced, because a fenced broker might list only dead ones.
+/// No request waits longer than <paramref name="silenceMax"/>. Thread-safe; the heartbeat loop reports to it.
+/// </summary>
+public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
+{
+    private readonly OffsetMonitor _decisions = new(time);
+    private readonly OffsetMonitor _opened = new(time);
+    private long _confirmedAt = time.GetTimestamp();
+    private volatile bool _isControllerGone;
+
+    /// <summary>True when the controller may have made decisions about this broker that have not arrived here.</summary>
+    public bool IsInDoubt => _isControllerGone || time.GetElapsedTime(Volatile.Read(ref _confirmedAt)) > silenceMax;
+
+    /// <summary>Completes at once, except during the start and after a silence.</summary>
+    public ValueTask PassAsync()
+    {
+        if (_opened.Current == 0)
+            return WaitAsync(_opened, 1);
+        // Read this first, so that a change after the checks ends the wait.
+        var decisions = _decisions.Current;
+        return _isControllerGone || !IsInDoubt ? default : WaitAsync(_decisions, decisions + 1);
+    }
+
+    private async ValueTask WaitAsync(OffsetMonitor events, long count) => await events.WaitForAsync(count, silenceMax);
+
+    /// <summary>Called when this broker is unfenced for the first time, or stops before that.</summary>
+    public void Open() => _opened.Advance(1);
+
+    /// <summary>A controller responds again. Requests wait until <see cref="Confirm"/>.</summary>
+    public void OnControllerBack() => _isControllerGone = false;
+
+    /// <summary>This broker has the current metadata.</summary>
+    public void Confirm()
+    {
+        Volatile.Write(ref _confirmedAt, time.GetTimestamp());
+        _isControllerGone = false;
+        _decisions.Advance(_decisions.Current + 1);
+    }
+
+    public void OnControllerGone()
+    {
+        _isControllerGone = true;
+        _decisions.Advance(_decisions.Current + 1);
+    }
+}

@@ -1,0 +1,73 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Quorum;
+using LogCluster.Protocol;
+using LogCluster.Replication.Quorum;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>The controller on this node. It answers only while it is the active one. Thread-safe.</summary>
+public sealed class LocalController(
+    StateMachineHost<ClusterController> host,
+    RaftDriver raft,
+    QuorumDescription quorum,
+    VoterAdministration voters
+)
+{
+    /// <summary>The offset up to which it has applied the metadata log, uncommitted records included.</summary>
+    public OffsetMonitor Applied => host.Applied;
+
+    public bool IsActive => raft.IsLeader;
+
+    /// <summary>
+    /// Completes when the records of the command are committed. Fails with <see cref="LeaderUnavailableException"/> if this is not the
+    /// active controller.
+    /// </summary>
+    public Task<TReply> RunAsync<TReply>(Func<ClusterController, long, Decision<TReply>> command) => host.ExecuteAsync(command);
+
+    public DescribeQuorumResponse Describe(DescribeQuorumRequest request) =>
+        IsActive ? quorum.Describe(request) : throw new LeaderUnavailableException("This node does not lead the metadata quorum.");
+
+    /// <summary>
+    /// The controller changes the levels in the metadata, the quorum that of kraft.version. The quorum goes first, after a check that
+    /// nothing else would be rejected: if it fails, nothing has changed. Kafka also raises kraft.version first, but may then reject the
+    /// rest.
+    /// </summary>
+    public async Task<UpdateFeaturesResponse> UpdateFeaturesAsync(UpdateFeaturesRequest request)
+    {
+        var upgrades = request.FeatureUpdates.Exists(update =>
+            update.Feature == FeatureLevels.KRaftVersionName && update.MaxVersionLevel > raft.Voters.KRaftVersion
+        );
+        if (upgrades && !request.ValidateOnly)
+        {
+            var check = new UpdateFeaturesRequest
+            {
+                TimeoutMs = request.TimeoutMs,
+                FeatureUpdates = request.FeatureUpdates,
+                ValidateOnly = true,
+            };
+            var allowed = await RunAsync((machine, _) => machine.UpdateFeatures(check, voters.Level));
+            if (allowed.ErrorCode != ErrorCode.None)
+                return allowed;
+            if (await voters.UpgradeAsync() is { } fault)
+                return new()
+                {
+                    ErrorCode = fault.Code == ErrorCode.NotLeaderOrFollower ? ErrorCode.NotController : fault.Code,
+                    ErrorMessage = fault.Message,
+                };
+        }
+
+        return await RunAsync((machine, _) => machine.UpdateFeatures(request, voters.Level));
+    }
+
+    public Task<AddRaftVoterResponse> AddVoterAsync(AddRaftVoterRequest request) => voters.AddAsync(request);
+
+    public Task<RemoveRaftVoterResponse> RemoveVoterAsync(RemoveRaftVoterRequest request) => voters.RemoveAsync(request);
+
+    public Task<UpdateRaftVoterResponse> UpdateVoterAsync(UpdateRaftVoterRequest request) => voters.UpdateAsync(request);
+
+    /// <summary>Fails pending changes of the voters, so that they do not delay a stop.</summary>
+    public void AbortVoterChanges() => voters.Abort();
+}

@@ -1,0 +1,113 @@
+using System.Collections.Immutable;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// This node's view of the cluster. It applies the committed metadata log, and publishes an image after each batch. The first image of a
+/// broker has its own registration: an older one would delete the logs of topics that were created later. <see cref="Current"/> may be read
+/// from any thread; the rest belongs to its host.
+/// </summary>
+/// <param name="publish">
+/// Applies an image to this node's partitions and groups, with the topics that changed.
+/// </param>
+/// <param name="broker">The broker whose registration the first image must have; null publishes every image.</param>
+public sealed class MetadataCache(
+    (NodeId Id, Uuid IncarnationId)? broker,
+    TimeProvider time,
+    Action<MetadataImage, IReadOnlyCollection<Uuid>> publish
+) : IStateMachine
+{
+    /// <summary>After this long the node is cut off from the quorum: otherwise a change arrives within one fetch.</summary>
+    private static readonly TimeSpan BehindMax = TimeSpan.FromSeconds(3);
+
+    private readonly OffsetMonitor _published = new(time);
+    private readonly MetadataImageBuilder _builder = new();
+    private readonly TaskCompletionSource _registered = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile MetadataImage _current = MetadataImage.Empty;
+    private volatile ImmutableSortedDictionary<string, short> _features = MetadataImage.Empty.Features;
+    private volatile CredentialsImage _credentials = CredentialsImage.Empty;
+    private bool _isReset;
+    private long _appliedOffset;
+
+    public MetadataImage Current => _current;
+
+    /// <summary>The feature levels of the applied log, also before the first image is published. From any thread.</summary>
+    public ImmutableSortedDictionary<string, short> Features => _features;
+
+    /// <summary>The same for users: brokers log in to the controller of this node before its own broker is registered.</summary>
+    public CredentialsImage Credentials => _credentials;
+
+    /// <summary>Completes when the first image is published.</summary>
+    public Task Registered => _registered.Task;
+
+    /// <summary>
+    /// Waits until this node knows a change that the controller has just made. The wait is limited: a later change may have undone this
+    /// one.
+    /// </summary>
+    public async Task WaitUntilAsync(Func<MetadataImage, bool> isKnown)
+    {
+        var started = time.GetTimestamp();
+        while (true)
+        {
+            var image = _current;
+            if (
+                isKnown(image)
+                || await _published.WaitForAsync(image.NextOffset + 1, BehindMax - time.GetElapsedTime(started)) != WaitOutcome.Reached
+            )
+                return;
+        }
+    }
+
+    public void Apply(AppliedRecord record)
+    {
+        Invariant.Check(record.Value is not null);
+        _builder.Apply(FeatureLevels.Readable(MetadataRecordCodec.Read(record.Value.Value)));
+    }
+
+    public void OnApplied(long nextOffset)
+    {
+        _appliedOffset = nextOffset;
+        // After a reset the published image stays until the log has been read up to it again.
+        if (nextOffset < _current.NextOffset)
+            return;
+        Uuid[] touched = [.. _builder.ChangedTopics];
+        var image = _builder.Build(nextOffset);
+        _features = image.Features;
+        _credentials = image.Credentials;
+        if (!_registered.Task.IsCompleted)
+        {
+            if (
+                broker is { } self
+                && (!image.Brokers.TryGetValue(self.Id, out var registration) || registration.IncarnationId != self.IncarnationId)
+            )
+                return;
+            touched = [.. image.TopicNamesById.Keys];
+        }
+
+        // Topics that a snapshot lacks were deleted, but no record said so.
+        if (_isReset)
+            touched = [.. touched.Union(_current.TopicNamesById.Keys)];
+        _isReset = false;
+        publish(image, touched);
+        _current = image;
+        _published.Advance(image.NextOffset);
+        _registered.TrySetResult();
+    }
+
+    public void Reset()
+    {
+        _builder.Reset();
+        _isReset = true;
+    }
+
+    public IEnumerable<ReadOnlyMemory<byte>>? SnapshotRecords() =>
+        _builder.IsInTransaction || _current.NextOffset != _appliedOffset ? null : RecordsOf(_current);
+
+    private static IEnumerable<ReadOnlyMemory<byte>> RecordsOf(MetadataImage image) =>
+        MetadataImageRecords.Of(image).Select(record => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(record, image.MetadataVersion));
+}

@@ -1,0 +1,413 @@
+using System.Runtime.ExceptionServices;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Core.Wire;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authentication;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Quorum;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Replication;
+using LogCluster.Replication.Quorum;
+using LogCluster.Replication.Snapshots;
+using LogCluster.Replication.Voters;
+using LogCluster.StateMachines;
+using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Directories;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// A stage of a node: its replica of the metadata log, with the controller where the node is one, and the loader that brings committed
+/// records to the rest of the node. Opened, started and stopped once.
+/// </summary>
+public sealed partial class MetadataQuorum : IDisposable
+{
+    private const string LoaderName = "metadata loader";
+
+    private readonly NodeRuntime _runtime;
+    private readonly NodeSettings _settings;
+    private readonly ILogger _logger;
+    private readonly QuorumPeers _peers;
+    private readonly RaftTransport _transport;
+    private readonly StateMachineHost<ClusterController>? _controllerHost;
+    private readonly StateMachineHost<MetadataCache> _metadataLoader;
+    private readonly MetadataCache _cache;
+    private readonly QuorumEvents _events;
+    private ClusterEvents? _clusterEvents;
+    private Task _resignation = Task.CompletedTask;
+    private VoterMembership? _membership;
+    private Uuid _incarnation;
+    private readonly Func<SortedDictionary<string, short>> _storedLevels;
+    private readonly string _clusterId;
+    private readonly List<ControllerClient> _clients = [];
+
+    private MetadataQuorum(
+        NodeRuntime runtime,
+        NodeSettings settings,
+        NodeConfig config,
+        PartitionLog log,
+        MetaProperties meta,
+        MetadataCache cache,
+        HostRules rules
+    )
+    {
+        (_runtime, _settings, _cache, _clusterId) = (runtime, settings, cache, meta.ClusterId);
+        _logger = runtime.Logging.Of(LogArea.Controller);
+        var self = new ReplicaKey(meta.NodeId, meta.DirectoryId);
+        _peers = new QuorumPeers(settings.Quorum, self.Id, runtime.OwnRandom());
+        var records = new QuorumRecords();
+        var wire = new RaftWire(meta.ClusterId, self, settings.ControllerEndpoints, records);
+        _transport = new RaftTransport(wire, _peers, settings.Quorum, runtime.ToControllers, runtime.Time);
+        var snapshots = SnapshotStore.Open(runtime.Disk, log.Directory, records);
+        foreach (var fault in snapshots.SetAside)
+            LogSnapshotSetAside(fault);
+        Raft = new RaftDriver(
+            log,
+            snapshots,
+            runtime.Disk,
+            self,
+            InitialVoters(settings, snapshots, self),
+            settings.Quorum.Timers,
+            MetadataLogSettings.Snapshots(config),
+            _transport,
+            records,
+            runtime.Time,
+            runtime.OwnRandom()
+        );
+        _storedLevels = () => StoppedMetadata.ReadLevels(log, snapshots);
+        _peers.Voters = () => Raft.Voters;
+        Endpoint = new RaftEndpoint(Raft, wire, _peers);
+        _events = new QuorumEvents(Raft, _transport.IsSilent, settings.Quorum.Timers, runtime.Time, _logger);
+        _metadataLoader = new StateMachineHost<MetadataCache>(new CommittedView(Raft), cache, runtime.Time)
+        {
+            SnapshotPolicy = MetadataLogSettings.SnapshotPolicy(config),
+            SnapshotFailureReport = fault => LogSnapshotFailed(fault.Message),
+            FailureReport = OnLoaderFailure,
+        };
+        if (!settings.IsController)
+            return;
+        var voters = new VoterAdministration(Raft, wire, OwnVoter(settings, self), runtime.Time);
+        var defaults = new ControllerDefaults(config, meta.ClusterId)
+        {
+            FirstUsers = FirstUsers.Parse(config.Text(FirstUsers.Key), FirstUsers.Key),
+            BootstrapRecords =
+                Raft.LogEndOffset == 0
+                    ? BootstrapFile.Read(runtime.Disk, settings.DataDirectory, records)
+                    : BootstrapFile.TryRead(runtime.Disk, settings.DataDirectory, records),
+        };
+        _controllerHost = new StateMachineHost<ClusterController>(Raft, new ClusterController(defaults, runtime.OwnRandom()), runtime.Time)
+        {
+            Rules = rules,
+            FailureReport = OnControllerFailure,
+        };
+        LocalController = new LocalController(
+            _controllerHost,
+            Raft,
+            new QuorumDescription(Raft, settings.ControllerEndpoints, runtime.Time),
+            voters
+        );
+    }
+
+    public RaftDriver Raft { get; }
+
+    public RaftEndpoint Endpoint { get; }
+
+    /// <summary>The offset up to which the rest of this node has applied the metadata.</summary>
+    public OffsetMonitor Applied => _metadataLoader.Applied;
+
+    /// <summary><c>controller.quorum.fetch.timeout.ms</c></summary>
+    public int FetchTimeoutMs => _settings.Quorum.Timers.FetchTimeoutMs;
+
+    /// <summary>The controller on this node; null on a node without one.</summary>
+    public LocalController? LocalController { get; }
+
+    /// <summary>Whether the image has the registration that this process made for its controller.</summary>
+    public bool IsRegisteredIn(MetadataImage image) => image.Controllers.GetValueOrDefault(Raft.Self.Id)?.IncarnationId == _incarnation;
+
+    /// <summary>
+    /// Opens the log. Throws <see cref="IOException"/> or <see cref="InvalidDataException"/> with one plain sentence when that is not
+    /// possible.
+    /// </summary>
+    /// <param name="rules">Of the host of this node's controller.</param>
+    public static MetadataQuorum Open(
+        NodeRuntime runtime,
+        NodeSettings settings,
+        NodeConfig config,
+        LogDirectorySet directories,
+        MetadataCache cache,
+        HostRules rules
+    )
+    {
+        var directory = directories.Metadata;
+        var log = directory.OpenMetadataLog(MetadataLogSettings.Log(config), runtime.NowMs, settings.MakesItsOwnCluster);
+        var quorum = new MetadataQuorum(runtime, settings, config, log, directory.Meta!, cache, rules);
+        if (settings.MakesItsOwnCluster && quorum.Raft.LogEndOffset == 0 && directories.Logs.FirstOrDefault() is { } orphan)
+        {
+            quorum.Dispose();
+            throw new InvalidDataException(
+                $"{directory.Path} has no metadata log, but the log of {orphan.Partition} is there. "
+                    + $"Restore {LogDirectory.MetadataTopic}-0 from a backup: without it the node would know of no topic."
+            );
+        }
+
+        if (!quorum.Raft.HasLostRecords)
+            return quorum;
+        if (!quorum.Raft.Voters.Keys.All(voter => voter.Matches(quorum.Raft.Self)))
+        {
+            quorum.LogMetadataRecordsLost(log.Directory, log.LogEndOffset);
+            return quorum;
+        }
+
+        quorum.Dispose();
+        throw new InvalidDataException(
+            $"The metadata log in {log.Directory} has lost records: it ends at offset {log.LogEndOffset}. Restore the directory from "
+                + "a backup. If this is the only controller, deleting its log-end file lets it go on without them."
+        );
+    }
+
+    /// <summary>
+    /// The voters until the log names them: from the formatted directory, from the configuration, or this node alone. An empty set makes
+    /// this node an observer, until it is added to an existing quorum.
+    /// </summary>
+    private static VoterSet InitialVoters(NodeSettings settings, SnapshotStore snapshots, ReplicaKey self)
+    {
+        if (snapshots.All is [{ Id.Offset: 0, Voters: { } formatted }, ..])
+            return formatted;
+        if (settings.Quorum.StaticVoters.Count > 0)
+            return settings.Quorum.StaticVoterSet();
+        return settings.Quorum.IsAlone
+            ? VoterSet.Of(new Voter(self, settings.ControllerListeners.Count > 0 ? [.. settings.ControllerEndpoints] : []))
+            : VoterSet.Empty;
+    }
+
+    /// <summary>
+    /// The node ends when it cannot load its first metadata, or when the log is damaged. After any other failure it keeps the metadata that
+    /// it has, and the loader reads the log again.
+    /// </summary>
+    private void OnLoaderFailure(Exception reason)
+    {
+        if (!_cache.Registered.IsCompleted || reason is InvalidDataException or FeatureLevelException)
+            ExceptionDispatchInfo.Throw(reason);
+        _runtime.Failures.Report(FailureDomain.BackgroundLoop, LoaderName, reason);
+    }
+
+    private void OnControllerFailure(Exception reason)
+    {
+        if (reason is FeatureLevelException)
+            ExceptionDispatchInfo.Throw(reason);
+        _runtime.Failures.Report(FailureDomain.Controller, _settings.Self.ToString(), reason);
+    }
+
+    /// <summary>
+    /// This node as a voter. Its addresses come from its listeners or, if those name no host, from the configured voters.
+    /// </summary>
+    private static Voter OwnVoter(NodeSettings settings, ReplicaKey self) =>
+        new(
+            self,
+            settings.NamesControllerHosts || settings.Quorum.StaticVoterSet().Find(self.Id) is not { } configured
+                ? [.. settings.ControllerEndpoints]
+                : configured.Endpoints
+        );
+
+    /// <summary>
+    /// Begins to take part. A sole voter leads when this returns. A later failure that the node cannot survive goes to
+    /// <paramref name="fail"/>.
+    /// </summary>
+    public void Start(Action<Exception> fail)
+    {
+        _transport.Answered = new ClusterIdCheck(_clusterId, _settings.OtherControllerCount, fail).OnAnswer;
+        CheckStoredLevels();
+        Raft.Start();
+        if (Raft.Failed.IsFaulted)
+            Raft.Failed.GetAwaiter().GetResult();
+        if (_settings.Quorum.IsAlone && !Raft.IsLeader)
+        {
+            throw new InvalidDataException(
+                $"Node {Raft.Self.Id} is not the only voter of the metadata log; "
+                    + "controller.quorum.voters or controller.quorum.bootstrap.servers must say where the others are."
+            );
+        }
+
+        Raft.Failed.OnFailure(fail);
+        _runtime.Failures.Expect(FailureDomain.BackgroundLoop, LoaderName);
+        _metadataLoader.Start().OnFailure(fail);
+        _ = _runtime.Loops.RunAsync("quorum events", _events.RunAsync);
+        var timeout = TimeSpan.FromMilliseconds(_settings.Quorum.Timers.RequestTimeoutMs);
+        var guard = new FeatureGuard(_cache, Applied, OpenClient("features", timeout, timeout, waitsUntilApplied: false));
+        _ = _runtime.Loops.RunAsync("feature levels", () => guard.RunAsync(fail));
+        if (_controllerHost is null)
+            return;
+        _controllerHost.Start().OnFailure(fail);
+        var events = _clusterEvents = new ClusterEvents(_controllerHost, Raft, _metadataLoader.Applied, _runtime.Time, _logger);
+        _ = _runtime.Loops.RunAsync("cluster events", events.RunAsync);
+        _ = _runtime.Loops.RunAsync(
+            "controller takeover",
+            new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, _settings).RunAsync
+        );
+        if (_settings.ControllerListeners.Count > 0)
+            StartAmongOthers(guard);
+    }
+
+    /// <summary>
+    /// A voter appends to the log as soon as it is elected, before it has applied anything. Only a sole voter knows that its log is the
+    /// newest, so the others refuse only a level that cannot be lowered.
+    /// </summary>
+    private void CheckStoredLevels()
+    {
+        if (!_settings.IsController)
+            return;
+        var isSoleVoter = Raft.Voters.Count == 1 && Raft.Voters.Find(_settings.Self) is not null;
+        var levels = _storedLevels();
+        var isFinal = isSoleVoter || levels.GetValueOrDefault(FeatureLevels.MetadataVersionName) > MetadataVersions.Newest;
+        if (isFinal && FeatureLevels.FaultOf(levels) is { } fault)
+            throw fault;
+    }
+
+    /// <summary>Completes when the controllers of a new cluster are voters, so that it can lose any of them.</summary>
+    public Task WaitForVotersAsync(CancellationToken stop) =>
+        _membership?.WaitForVotersAsync(_settings.Quorum.BootstrapServers.Count, stop) ?? Task.CompletedTask;
+
+    /// <summary>Registers a controller that other nodes can reach, and keeps its place among the voters.</summary>
+    private void StartAmongOthers(FeatureGuard guard)
+    {
+        var timers = _settings.Quorum.Timers;
+        var timeout = TimeSpan.FromMilliseconds(timers.RequestTimeoutMs);
+        var client = OpenClient("registration", timeout, timeout, waitsUntilApplied: false);
+        _incarnation = Uuid.Random(_runtime.OwnRandom());
+        var registration = new ControllerRegistration(Raft, _cache, _metadataLoader.Applied, client, _settings, _incarnation);
+        _ = _runtime.Loops.RunAsync("controller registration", registration.RunAsync);
+        var membership = _membership = new VoterMembership(
+            Raft,
+            client,
+            OwnVoter(_settings, Raft.Self),
+            _clusterId,
+            _settings,
+            guard,
+            _runtime.Time
+        );
+        _ = _runtime.Loops.RunAsync("voter membership", membership.RunAsync);
+    }
+
+    /// <summary>
+    /// A client for the active controller with its own connection, so a slow request does not delay other clients. With
+    /// <paramref name="waitsUntilApplied"/> a response of this node's controller waits until this broker has applied the change.
+    /// </summary>
+    public ControllerClient OpenClient(string name, TimeSpan attemptTimeout, TimeSpan timeout, bool waitsUntilApplied)
+    {
+        var channel = new ControllerChannel(_peers, _runtime.ToControllers, $"{name}-{Raft.Self.Id}", _runtime.Time, attemptTimeout);
+        return OpenClient(channel, timeout, waitsUntilApplied ? _metadataLoader.Applied : null);
+    }
+
+    /// <summary>A client that asks only the controller on this node, for requests that were sent to it.</summary>
+    public ControllerClient LocalClient() => OpenClient(null, TimeSpan.Zero, null);
+
+    private ControllerClient OpenClient(ControllerChannel? channel, TimeSpan timeout, OffsetMonitor? applied)
+    {
+        var client = new ControllerClient(Raft, LocalController, channel, applied, _runtime.Time, timeout);
+        _clients.Add(client);
+        return client;
+    }
+
+    /// <summary>
+    /// Lets another voter lead, if there is one. Returns at once: a stalled disk may block the resignation, and the other voters then
+    /// elect a leader because their fetches get no response.
+    /// </summary>
+    public void ResignInBackground()
+    {
+        if (!Raft.IsLeader || !_resignation.IsCompleted)
+            return;
+        _resignation = _runtime.Loops.RunAsync("resignation", async () =>
+        {
+            await Task.Yield();
+            if (Raft.IsLeader && Raft.Voters.Count > 1)
+                Raft.Resign();
+        });
+    }
+
+    /// <summary>Resigns first if another voter can lead.</summary>
+    public async Task StopAsync()
+    {
+        _events.IsStopping = true;
+        if (Raft.IsLeader && Raft.Voters.Count > 1)
+        {
+            if (_clusterEvents is not null)
+                await _clusterEvents.CompareAsync();
+            var changes = Raft.LeadershipChanges.Current;
+            Raft.Resign();
+            // The first change is the resignation, the second the new leader.
+            await Raft.LeadershipChanges.WaitForAsync(changes + 2, TimeSpan.FromMilliseconds(_settings.Quorum.Timers.ElectionTimeoutMs));
+        }
+
+        foreach (var client in _clients)
+            client.Dispose();
+        if (_controllerHost is not null)
+            await _controllerHost.StopAsync();
+        await _metadataLoader.StopAsync();
+        Dispose();
+    }
+
+    public void Dispose()
+    {
+        Raft.Dispose();
+        _transport.Dispose();
+    }
+
+    [LoggerMessage(EventId = EventIds.SnapshotSetAside, Level = LogLevel.Warning, Message = "{Reason} It was set aside.")]
+    private partial void LogSnapshotSetAside(string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.MetadataRecordsLost,
+        Level = LogLevel.Warning,
+        Message = "The metadata log in {Directory} has lost records: it ends at offset {Offset}. It is copied again from the other "
+            + "controllers, and until then this one cannot lead. If they are lost for good, delete its log-end file."
+    )]
+    private partial void LogMetadataRecordsLost(string directory, long offset);
+
+    [LoggerMessage(
+        EventId = EventIds.SnapshotFailed,
+        Level = LogLevel.Warning,
+        Message = "No snapshot of the metadata could be written: {Reason}"
+    )]
+    private partial void LogSnapshotFailed(string reason);
+}
+
+/// <summary>The configuration of the metadata log's segments and snapshots (KIP-630).</summary>
+internal static class MetadataLogSettings
+{
+    public static LogConfig Log(NodeConfig config) =>
+        new() { SegmentBytes = config.Int("metadata.log.segment.bytes"), SegmentMs = config.Long("metadata.log.segment.ms") };
+
+    public static SnapshotOptions Snapshots(NodeConfig config) =>
+        new() { RetentionBytes = config.Long("metadata.max.retention.bytes"), RetentionMs = config.Long("metadata.max.retention.ms") };
+
+    public static SnapshotPolicy SnapshotPolicy(NodeConfig config) =>
+        new(config.Long("metadata.log.max.record.bytes.between.snapshots"), config.Long("metadata.log.max.snapshot.interval.ms"));
+}
+
+/// <summary>The metadata log for a reader that never leads.</summary>
+internal sealed class CommittedView(IReplicatedLog log) : IReplicatedLog
+{
+    public TopicPartition TopicPartition => log.TopicPartition;
+
+    public LeaderEpoch LeaderEpoch => log.LeaderEpoch;
+
+    public bool IsLeader => false;
+
+    public long LogStartOffset => log.LogStartOffset;
+
+    public long LogEndOffset => log.LogEndOffset;
+
+    public OffsetMonitor HighWatermark => log.HighWatermark;
+
+    public long? TryAppend(Memory<byte> batch) => null;
+
+    public IByteRegion? Read(long offset, int bytesMax) => log.Read(offset, bytesMax);
+
+    public ILogSnapshots? Snapshots => log.Snapshots;
+}

@@ -1,0 +1,127 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Settings;
+using LogCluster.Rules;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// Finds out whether this node may stop. The metadata has the in-sync replicas. The active controller alone knows which controllers keep
+/// up, and which nodes have announced their stop. Thread-safe.
+/// </summary>
+public sealed class StopCheck(
+    NodeId self,
+    MetadataCache metadata,
+    LiveConfig live,
+    MetadataQuorum quorum,
+    TimeProvider time,
+    ILogger logger
+)
+{
+    /// <summary>For the active controller to respond, and then for this node to apply what it has committed.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+
+    private static readonly TimeSpan WaitInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>
+    /// Far longer than an election or a usual restart. When a cluster is removed, the last nodes stop after this time. When all its nodes
+    /// are to restart, each is back before, so the next one waits for it.
+    /// </summary>
+    private static readonly TimeSpan ClusterStopMin = TimeSpan.FromSeconds(10);
+
+    private readonly ControllerClient _controller = quorum.OpenClient("stop check", Patience, Patience, waitsUntilApplied: false);
+
+    public Task<StopSafety> RunAsync() => RunAsync(announced: null);
+
+    /// <summary>
+    /// Announces that this node will stop, and waits until it may, but at most for <paramref name="limit"/>, and not when the whole cluster
+    /// stops.
+    /// </summary>
+    public async Task<StopSafety> WaitAsync(TimeSpan limit, CancellationToken aborted)
+    {
+        var startedAt = time.GetTimestamp();
+        var othersStayedAt = startedAt;
+        var safety = await RunAsync(self);
+        if (!safety.IsSafe)
+            logger.LogStopDelayed(self, string.Join(' ', safety.Reasons));
+        while (
+            !safety.IsSafe
+            && !aborted.IsCancellationRequested
+            && time.GetElapsedTime(startedAt) < limit
+            && time.GetElapsedTime(othersStayedAt) < ClusterStopMin
+        )
+        {
+            await Task.Delay(WaitInterval, time, CancellationToken.None);
+            safety = await RunAsync(self);
+            if (!safety.IsClusterStopping)
+                othersStayedAt = time.GetTimestamp();
+        }
+
+        return safety;
+    }
+
+    private async Task<StopSafety> RunAsync(NodeId? announced)
+    {
+        try
+        {
+            var described = await _controller.DescribeQuorumAsync(announced);
+            if (await quorum.Applied.WaitForAsync(described.HighWatermark, Patience) != WaitOutcome.Reached)
+                return new StopSafety(["This node does not have the latest metadata."], []);
+            // The leader has its own log, so its time is the present.
+            var nowMs = described.CurrentVoters.Max(voter => voter.LastCaughtUpTimestamp);
+            var voters = described.CurrentVoters.ConvertAll(voter => new VoterAtStop(
+                new NodeId(voter.ReplicaId),
+                nowMs - voter.LastCaughtUpTimestamp <= quorum.FetchTimeoutMs
+            ));
+            return Of(metadata.Current, voters, described.StoppingNodes.ConvertAll(id => new NodeId(id)));
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return new StopSafety(["No active controller responds, so no other node could take over."], []) { IsClusterStopping = true };
+        }
+    }
+
+    private StopSafety Of(MetadataImage image, List<VoterAtStop> voters, List<NodeId> announced)
+    {
+        var first = announced.TakeWhile(node => node != self).ToList();
+        // A broker that hands over its leaderships stops, whatever it has announced.
+        bool Stays(NodeId node) =>
+            !first.Contains(node) && image.Brokers.GetValueOrDefault(node) is not { IsInControlledShutdown: true, IsFenced: false };
+        var running = image
+            .Brokers.Values.Where(broker => broker.IsActive)
+            .Select(broker => broker.Id)
+            .Concat(voters.Where(voter => voter.KeepsUp).Select(voter => voter.Id));
+        var safety = StopSafety.Of(
+            self,
+            image.Topics.Values.SelectMany(topic => PartitionsOf(topic, image, Stays)),
+            voters.ConvertAll(voter => voter with { KeepsUp = voter.KeepsUp && Stays(voter.Id) })
+        );
+        return safety with
+        {
+            Reasons =
+                safety.IsSafe || first.Count == 0
+                    ? safety.Reasons
+                    : [.. safety.Reasons, $"Nodes that stop first: {string.Join(", ", first)}."],
+            IsClusterStopping = running.All(node => node == self || announced.Contains(node)),
+        };
+    }
+
+    private IEnumerable<PartitionAtStop> PartitionsOf(TopicImage topic, MetadataImage image, Func<NodeId, bool> stays)
+    {
+        var minInSync = new TopicConfigs(live.Current, image.ConfigsOf(ConfigResource.Topic(topic.Name))).Int("min.insync.replicas");
+        return topic
+            .Partitions.Where(partition => partition.Value.Replicas.Contains(self))
+            .Select(partition => new PartitionAtStop(
+                new TopicPartition(topic.Name, partition.Key),
+                partition.Value.Replicas.Length,
+                partition.Value.InSyncReplicas.Count(replica =>
+                    replica != self && stays(replica) && image.Brokers.GetValueOrDefault(replica) is { IsActive: true }
+                ),
+                minInSync
+            ));
+    }
+}

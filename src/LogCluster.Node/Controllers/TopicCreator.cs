@@ -1,0 +1,55 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// Asks the controller for topics. It first completes internal ones from this broker's settings, which a controller of its own need not
+/// have. Throws as <see cref="ControllerClient"/> does. Thread-safe.
+/// </summary>
+/// <param name="isOnlyNode">No other node is configured, so the replication factor may be smaller than configured.</param>
+public sealed class TopicCreator(ControllerClient controller, MetadataCache metadata, NodeConfig config, bool isOnlyNode)
+{
+    /// <summary>For the request of a client.</summary>
+    public Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, ClientCall call) =>
+        controller.CreateTopicsAsync(Completed(request), call);
+
+    /// <param name="call">The client that wants the topics; null for those that this broker needs itself.</param>
+    public Task<CreateTopicsResponse> CreateWithDefaultsAsync(IEnumerable<string> names, ClientCall? call)
+    {
+        var topics = names.Select(name => new CreateTopicsRequest.CreatableTopic
+        {
+            Name = name,
+            NumPartitions = -1,
+            ReplicationFactor = -1,
+        });
+        var request = Completed(new() { Topics = [.. topics] });
+        return call is { } client
+            ? controller.CreateTopicsAsync(request, client with { Version = ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion })
+            : controller.CreateTopicsAsync(request);
+    }
+
+    /// <summary>For a topic that this broker needs itself. The metadata shows the result.</summary>
+    public async Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic)
+    {
+        try
+        {
+            var response = await controller.CreateTopicsAsync(new() { Topics = [topic] });
+            if (response.Topics is [{ ErrorCode: ErrorCode.None or ErrorCode.TopicAlreadyExists }])
+                await metadata.WaitUntilAsync(image => image.FindTopic(topic.Name) is not null);
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            // The caller tries again later.
+        }
+    }
+
+    private CreateTopicsRequest Completed(CreateTopicsRequest request)
+    {
+        foreach (var topic in request.Topics)
+            InternalTopic.Find(topic.Name)?.Complete(topic, config, isOnlyNode ? metadata.Current.Brokers.Count : int.MaxValue);
+        return request;
+    }
+}

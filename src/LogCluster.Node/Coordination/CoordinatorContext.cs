@@ -1,0 +1,34 @@
+using LogCluster.Coordinators.Shards;
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+
+namespace LogCluster.Node.Coordination;
+
+/// <summary>
+/// Connects a coordinator to the metadata and the failure reports of its node. Each kind adds its own events. Thread-safe.
+/// </summary>
+public abstract class CoordinatorContext(InternalTopic topic, NodeId self, NodeReplication replication, NodeFailures failures)
+    : ICoordinatorContext
+{
+    public string TopicName => topic.Name;
+
+    public NodeId Self => self;
+
+    /// <summary>The newest image, which arrives before partitions and coordinators change their roles.</summary>
+    public MetadataImage Image => replication.Image;
+
+    public bool IsAssigned(int partition) => Image.FindTopic(topic.Name)?.Partitions.GetValueOrDefault(partition)?.Leader == self;
+
+    public void OnFailure(int partition, Exception reason) =>
+        failures.Report(FailureDomain.Coordinator, new TopicPartition(topic.Name, partition).ToString(), reason);
+
+    /// <summary>Other nodes have taken over these partitions.</summary>
+    public abstract void OnMoved(PartitionList partitions);
+
+    /// <summary>These partitions are loaded, with this number of objects in them.</summary>
+    public abstract void OnLoaded(PartitionList partitions, int count, Duration duration);
+}

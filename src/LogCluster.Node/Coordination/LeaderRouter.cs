@@ -1,0 +1,128 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Networking;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+
+namespace LogCluster.Node.Coordination;
+
+/// <summary>
+/// Routes a call to the leaders of partitions: directly where this node leads, otherwise as a request. Each router has connections of its
+/// own, so the slow calls of one purpose do not delay another. Thread-safe.
+/// </summary>
+/// <param name="purpose">The prefix of the client id.</param>
+/// <param name="timeout">How long a leader may take to respond.</param>
+public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, NodeReplication replication, NodeRuntime runtime)
+    : IDisposable
+{
+    private readonly PeerClients<NodeId> _clients = new(runtime.ToBrokers, $"{purpose}-{self}", runtime.Time);
+    private readonly CancellationTokenSource _stop = new();
+
+    public bool IsStopped => _stop.IsCancellationRequested;
+
+    /// <summary>By the newest metadata: <see cref="NodeId.None"/> without a leader, null for a partition that does not exist.</summary>
+    public NodeId? LeaderOf(TopicPartition partition) =>
+        replication.Image.FindTopic(partition.Topic)?.Partitions.GetValueOrDefault(partition.Partition)?.Leader;
+
+    /// <summary>The partition whose leader coordinates a key; null while the topic does not exist.</summary>
+    public TopicPartition? ShardOf(InternalTopic kind, string key) =>
+        replication.Image.FindTopic(kind.Name) is { } topic
+            ? new TopicPartition(kind.Name, KeyPartitioner.PartitionOf(key, topic.Partitions.Count))
+            : null;
+
+    /// <summary>
+    /// Calls each leader once with its partitions, concurrently, and returns all their results. Partitions whose leader is unknown or does
+    /// not respond add none.
+    /// </summary>
+    /// <param name="here">Runs for the partitions that this node leads.</param>
+    /// <param name="there">Runs for each other leader, and uses <see cref="SendAsync"/>.</param>
+    public async Task<List<TResult>> CallAsync<TResult>(
+        IEnumerable<TopicPartition> partitions,
+        Func<List<TopicPartition>, Task<List<TResult>>> here,
+        Func<NodeId, List<TopicPartition>, Task<List<TResult>>> there
+    )
+    {
+        var calls = partitions
+            .GroupBy(partition => LeaderOf(partition) ?? NodeId.None)
+            .Where(led => led.Key != NodeId.None)
+            .OrderBy(led => led.Key)
+            .Select(led => led.Key == self ? here([.. led]) : there(led.Key, [.. led]))
+            .ToList();
+        var results = new List<TResult>();
+        foreach (var call in calls)
+        {
+            try
+            {
+                results.AddRange(await call);
+            }
+            catch (IOException)
+            {
+                // The outcome is unknown. The caller gets no result for these partitions.
+            }
+        }
+
+        return results;
+    }
+
+    /// <summary>The same for one partition.</summary>
+    /// <param name="unreachable">The result if the leader is unknown or does not respond.</param>
+    public async Task<TResult> CallAsync<TResult>(
+        TopicPartition? partition,
+        Func<Task<TResult>> here,
+        Func<NodeId, Task<TResult>> there,
+        TResult unreachable
+    )
+    {
+        if (partition is null || LeaderOf(partition.Value) is not { } leader || leader == NodeId.None || IsStopped)
+            return unreachable;
+        try
+        {
+            return await (leader == self ? here() : there(leader));
+        }
+        catch (IOException)
+        {
+            return unreachable;
+        }
+    }
+
+    /// <summary>Throws <see cref="IOException"/> if the leader does not respond in time.</summary>
+    public Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(
+        NodeId leader,
+        IRequest<TRequest, TResponse> request,
+        short version
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        Invariant.Check(leader != self);
+        var address = replication.AddressOf(leader) ?? throw new IOException($"The address of broker {leader} is unknown.");
+        return _clients.For(leader).SendAsync(address, request, version, timeout);
+    }
+
+    /// <summary>Repeats an attempt until it returns true, or the router stops. The pause doubles each time.</summary>
+    public async Task RetryAsync(TimeSpan firstPause, TimeSpan pauseMax, Func<Task<bool>> attempt)
+    {
+        try
+        {
+            for (var pause = firstPause; ; pause = pause * 2 < pauseMax ? pause * 2 : pauseMax)
+            {
+                var isDone = await attempt();
+                if (isDone)
+                    return;
+                await Task.Delay(pause, runtime.Time, _stop.Token);
+            }
+        }
+        catch (OperationCanceledException) when (IsStopped)
+        {
+            // The node is stopping.
+        }
+    }
+
+    /// <summary>Ends all retries, and fails the requests that are under way.</summary>
+    public void Dispose()
+    {
+        _stop.Cancel();
+        _clients.Dispose();
+    }
+}

@@ -1,0 +1,125 @@
+using LogCluster.Core;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Partitions;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.Node.Groups;
+
+/// <summary>
+/// Looks up offsets in any partitions: on this node where it leads, otherwise with ListOffsets. Partitions without a leader that responds
+/// are missing from the results. Thread-safe.
+/// </summary>
+public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router)
+{
+    private const short ListOffsetsVersion = 9;
+
+    /// <summary>A report is read by a dashboard, which does not wait long.</summary>
+    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
+
+    public async Task<IReadOnlyDictionary<TopicPartition, ReadableOffsets>> FindAsync(IEnumerable<TopicPartition> asked)
+    {
+        var found = await router.CallAsync(
+            asked.Distinct(),
+            led =>
+                Task.FromResult(
+                    LedHere(led)
+                        .Select(one =>
+                            (
+                                one.TopicPartition,
+                                new ReadableOffsets(one.Log.LogStartOffset, one.LastStableOffset, one.HighWatermark.Current)
+                            )
+                        )
+                        .ToList()
+                ),
+            AskForEndsAsync
+        );
+        return found.ToDictionary();
+    }
+
+    /// <summary>The first committed record from each position on. A leader of Kafka finds none.</summary>
+    public async Task<Dictionary<LogPosition, FirstRecord>> FindFirstAsync(IEnumerable<LogPosition> asked)
+    {
+        var byPartition = asked.Distinct().ToLookup(position => position.Partition);
+        var found = await router.CallAsync(
+            byPartition.Select(same => same.Key),
+            led =>
+                Task.FromResult(
+                    LedHere(led)
+                        .SelectMany(
+                            one => byPartition[one.TopicPartition],
+                            (one, position) => (position, FirstRecord.Find(one, position.Offset))
+                        )
+                        .ToList()
+                ),
+            (leader, led) => AskAsync(leader, led.SelectMany(id => byPartition[id]), OffsetQuery.Earliest)
+        );
+        return found.Where(one => one.Item2.Offset >= one.Item1.Offset).ToDictionary();
+    }
+
+    private IEnumerable<Partition> LedHere(List<TopicPartition> asked) =>
+        asked.Select(id => partitions.Find(id.Topic, id.Partition)).OfType<Partition>().Where(partition => partition.IsLeader);
+
+    private async Task<List<(TopicPartition, ReadableOffsets)>> AskForEndsAsync(NodeId leader, List<TopicPartition> asked)
+    {
+        var whole = asked.ConvertAll(id => new LogPosition(id, -1));
+        var all = await Task.WhenAll(
+            AskAsync(leader, whole, OffsetQuery.Earliest),
+            AskAsync(leader, whole, OffsetQuery.Latest, isolation: 1),
+            AskAsync(leader, whole, OffsetQuery.Latest)
+        );
+        return
+        [
+            .. from start in all[0]
+            join stable in all[1] on start.Asked equals stable.Asked
+            join end in all[2] on start.Asked equals end.Asked
+            select (start.Asked.Partition, new ReadableOffsets(start.Found.Offset, stable.Found.Offset, end.Found.Offset)),
+        ];
+    }
+
+    private async Task<List<(LogPosition Asked, FirstRecord Found)>> AskAsync(
+        NodeId leader,
+        IEnumerable<LogPosition> positions,
+        long query,
+        sbyte isolation = 0
+    )
+    {
+        var asked = positions.ToList();
+        var request = new ListOffsetsRequest { ReplicaId = NodeId.None.Value, IsolationLevel = isolation };
+        foreach (var topic in asked.GroupBy(position => position.Partition.Topic, StringComparer.Ordinal))
+        {
+            request.Topics.Add(new() { Name = topic.Key });
+            foreach (var (id, offset) in topic)
+                request
+                    .Topics[^1]
+                    .Partitions.Add(
+                        new()
+                        {
+                            PartitionIndex = id.Partition,
+                            Timestamp = query,
+                            FromOffset = offset,
+                        }
+                    );
+        }
+
+        using var response = await router.SendAsync(leader, request, ListOffsetsVersion);
+        var answers = response
+            .Body.Topics.SelectMany(
+                topic => topic.Partitions,
+                (topic, answer) => (Id: new TopicPartition(topic.Name, answer.PartitionIndex), answer)
+            )
+            .ToLookup(one => one.Id, one => one.answer);
+        return
+        [
+            .. from same in asked.GroupBy(position => position.Partition)
+            from pair in same.Zip(answers[same.Key])
+            where pair.Second.ErrorCode == ErrorCode.None
+            select (pair.First, new FirstRecord(pair.Second.Offset, pair.Second.Timestamp)),
+        ];
+    }
+}
+
+/// <summary>The log start offset, the last stable offset and the high watermark of a partition.</summary>
+public sealed record ReadableOffsets(long Start, long StableEnd, long End);
+
+public sealed record LogPosition(TopicPartition Partition, long Offset);

@@ -1,0 +1,97 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Node.Logging;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Groups;
+
+/// <summary>What a group coordinator logs.</summary>
+public static partial class GroupEvents
+{
+    /// <summary>A group may have hundreds of members.</summary>
+    private const int MembersMax = 8;
+
+    public static void Report(this ILogger logger, GroupRebalance rebalance)
+    {
+        if (logger.IsEnabled(LogLevel.Information))
+            LogGroupRebalanced(
+                logger,
+                Excerpt.Of(rebalance.GroupId),
+                new Duration(rebalance.Duration),
+                rebalance.Generation,
+                rebalance.MemberCount,
+                ReasonOf(rebalance)
+            );
+    }
+
+    private static string ReasonOf(in GroupRebalance rebalance) =>
+        rebalance.Missing.Count == 0
+            ? Excerpt.Of(rebalance.Reason.Text)
+            : $"{Excerpt.Of(rebalance.Reason.Text)}; it waited for {NamesOf(rebalance.Missing)}, which did not join again";
+
+    public static void Report(this ILogger logger, GroupWait wait)
+    {
+        if (logger.IsEnabled(LogLevel.Warning))
+            LogGroupWaiting(logger, Excerpt.Of(wait.GroupId), new Duration(wait.Duration), NamesOf(wait.Missing));
+    }
+
+    private static string NamesOf(IReadOnlyList<string> members) =>
+        string.Join(", ", members.Take(MembersMax).Select(member => Excerpt.Of(member)))
+        + (members.Count > MembersMax ? $" and {members.Count - MembersMax} more" : "");
+
+    [LoggerMessage(
+        EventId = EventIds.GroupRebalanced,
+        Level = LogLevel.Information,
+        Message = "Group {Group} rebalanced in {Duration}, because {Reason}. Generation: {Epoch}, members: {Count}"
+    )]
+    private static partial void LogGroupRebalanced(ILogger logger, string group, Duration duration, int epoch, int count, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.GroupWaiting,
+        Level = LogLevel.Warning,
+        Message = "Group {Group} has been rebalancing for {Duration}, because these members have not joined again: {Missing}"
+    )]
+    private static partial void LogGroupWaiting(ILogger logger, string group, Duration duration, string missing);
+
+    [LoggerMessage(
+        EventId = EventIds.GroupsLoaded,
+        Level = LogLevel.Information,
+        Message = "This broker coordinates the groups of {Partitions}. Loaded {Count} groups in {Duration}"
+    )]
+    public static partial void LogGroupsLoaded(this ILogger logger, PartitionList partitions, int count, Duration duration);
+
+    [LoggerMessage(
+        EventId = EventIds.GroupsMoved,
+        Level = LogLevel.Information,
+        Message = "This broker no longer coordinates the groups of {Partitions}"
+    )]
+    public static partial void LogGroupsMoved(this ILogger logger, PartitionList partitions);
+
+    [LoggerMessage(
+        EventId = EventIds.OffsetsTopicMissing,
+        Level = LogLevel.Warning,
+        Message = "Consumer groups have to wait, because __consumer_offsets cannot be created yet: {Reason}"
+    )]
+    public static partial void LogOffsetsTopicMissing(this ILogger logger, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.ShareStatesLoaded,
+        Level = LogLevel.Information,
+        Message = "This broker stores the share states of {Partitions}. Loaded {Count} states in {Duration}"
+    )]
+    public static partial void LogShareStatesLoaded(this ILogger logger, PartitionList partitions, int count, Duration duration);
+
+    [LoggerMessage(
+        EventId = EventIds.ShareStatesMoved,
+        Level = LogLevel.Information,
+        Message = "This broker no longer stores the share states of {Partitions}"
+    )]
+    public static partial void LogShareStatesMoved(this ILogger logger, PartitionList partitions);
+
+    [LoggerMessage(
+        EventId = EventIds.ShareTopicMissing,
+        Level = LogLevel.Warning,
+        Message = "Share groups have to wait, because __share_group_state cannot be created yet: {Reason}"
+    )]
+    public static partial void LogShareTopicMissing(this ILogger logger, string reason);
+}

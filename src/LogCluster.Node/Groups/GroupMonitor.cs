@@ -1,0 +1,109 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
+using LogCluster.Rules.Diagnosis;
+
+namespace LogCluster.Node.Groups;
+
+/// <summary>
+/// Samples the groups that this node coordinates, remembers their progress, and judges them. A new coordinator begins without a memory.
+/// Thread-safe.
+/// </summary>
+public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int verdictsMax, TimeProvider time)
+{
+    private static int GroupsPerStep => Knob.Of(500);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, GroupMemory> _memories = new(StringComparer.Ordinal);
+    private readonly LagHistory _lags = new();
+    private readonly OffsetMonitor _stop = new(time);
+
+    /// <summary>The most urgent verdicts of the latest sampling round.</summary>
+    public IReadOnlyList<(string Group, Condition Condition)> Verdicts { get; private set; } = [];
+
+    private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    public void OnJoined(string groupId, ClientIdentity client) =>
+        Change(groupId, memory => memory.After(new ClientJoin(NowMs, MemberSample.ClientOf(client.ClientId, client.Host))));
+
+    public void OnWaiting(GroupWait wait) =>
+        Change(wait.GroupId, memory => memory with { Awaited = Excerpt.OfNames([.. wait.Missing.Select(Excerpt.Of)]) });
+
+    public void OnRebalanced(string groupId) => Change(groupId, memory => memory with { RebalancingSinceMs = null, Awaited = "" });
+
+    /// <summary>Null if this node cannot serve the group now.</summary>
+    /// <param name="isVisible">Selects the topics that the caller may see.</param>
+    public async Task<GroupNotes?> NotesOfAsync(string groupId, Func<string, bool> isVisible)
+    {
+        var summary = await groups.SummarizeAsync(groupId);
+        if (await groups.ChangesOfAsync(groupId) is not { } changes)
+            return null;
+        var notes = MemoryOf(groupId).ToNotes();
+        notes.Tracks.RemoveAll(track => !isVisible(track.Topic));
+        notes.Lags = _lags.Of(groupId, isVisible);
+        (notes.NowMs, notes.IsHeld, notes.IsPaused, notes.ExpectedDelayMs) = (
+            NowMs,
+            summary is { IsHeld: true },
+            summary is { IsPaused: true },
+            summary?.ExpectedDelayMs ?? 0
+        );
+        notes.Changes = changes.ConvertAll(change => new GroupNotes.Change
+        {
+            Value = VersionPrefix.Encode(
+                change.Moves.TrueForAll(move => isVisible(move.Topic)) ? change : new() { Timestamp = change.Timestamp }
+            ),
+        });
+        return notes;
+    }
+
+    /// <summary>Completes after <see cref="Stop"/>.</summary>
+    public async Task RunAsync(GroupSampler sampler)
+    {
+        while (
+            await _stop.WaitForAsync(long.MaxValue, TimeSpan.FromMilliseconds(windowMs / GroupMemory.SamplesPerWindow))
+            != WaitOutcome.Closed
+        )
+        {
+            if (await groups.ListGroupsAsync(new()) is { ErrorCode: ErrorCode.None } listed)
+                await JudgeAsync(listed.Groups.ConvertAll(group => group.GroupId), sampler);
+        }
+    }
+
+    public void Stop() => _stop.Close();
+
+    private async Task JudgeAsync(List<string> groupIds, GroupSampler sampler)
+    {
+        lock (_lock)
+            _memories.Keys.Except(groupIds, StringComparer.Ordinal).ToList().ForEach(gone => _memories.Remove(gone));
+        _lags.KeepOnly(groupIds);
+        var verdicts = new List<(string Group, Condition Condition)>();
+        foreach (var some in groupIds.Chunk(GroupsPerStep))
+        {
+            foreach (var sample in await sampler.SampleAsync(some, NeedsRecord))
+            {
+                _lags.Add(sample);
+                verdicts.Add((sample.Group, GroupJudge.Judge(sample, Change(sample.Group, memory => memory.After(sample))).Condition));
+            }
+        }
+
+        sampler.ForgetUnused();
+        Verdicts = [.. verdicts.OrderByDescending(verdict => verdict.Condition).Take(verdictsMax)];
+    }
+
+    /// <summary>A group that has passed the end of its last sample is healthy, so busy groups cost no reads.</summary>
+    private bool NeedsRecord(string groupId, PartitionSample partition) =>
+        MemoryOf(groupId).Tracks.GetValueOrDefault(partition.Id) is not { Marks: [.., var last] } || partition.Position < last.EndOffset;
+
+    private GroupMemory MemoryOf(string groupId)
+    {
+        lock (_lock)
+            return _memories.GetValueOrDefault(groupId) ?? new(windowMs);
+    }
+
+    private GroupMemory Change(string groupId, Func<GroupMemory, GroupMemory> change)
+    {
+        lock (_lock)
+            return _memories[groupId] = change(MemoryOf(groupId));
+    }
+}

@@ -1,0 +1,45 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+using LogCluster.Rules.Diagnosis;
+
+namespace LogCluster.Node.Groups;
+
+/// <summary>Reports on the groups that this node coordinates, for operators and dashboards. Thread-safe.</summary>
+public sealed class GroupReports
+{
+    private readonly GroupCoordinator _groups;
+    private readonly GroupSampler _sampler;
+    private readonly GroupMonitor _monitor;
+
+    public GroupReports(GroupCoordinator groups, GroupSampler sampler, GroupMonitor monitor) =>
+        (_groups, _sampler, _monitor) = (groups, sampler, monitor);
+
+    /// <inheritdoc cref="GroupMonitor.Verdicts"/>
+    public IReadOnlyList<(string Group, Condition Condition)> Verdicts => _monitor.Verdicts;
+
+    public async Task<ListGroupsResponse> ListAsync() => await _groups.ListGroupsAsync(new ListGroupsRequest());
+
+    /// <summary>The lag of a group by partition. It is unknown where the leader does not respond.</summary>
+    public async Task<(ErrorCode Error, IReadOnlyList<PartitionLag> Lags)> LagAsync(string group)
+    {
+        if (await _sampler.SampleAsync([group], (_, _) => true) is [var sample])
+            return (ErrorCode.None, [.. sample.Partitions.Select(partition => partition.Lag)]);
+        var listed = await ListAsync();
+        var isUnknown = listed.ErrorCode == ErrorCode.None && !listed.Groups.Exists(known => known.GroupId == group);
+        return (isUnknown ? ErrorCode.GroupIdNotFound : ErrorCode.CoordinatorLoadInProgress, []);
+    }
+
+    /// <summary>Null while groups are being loaded.</summary>
+    public async Task<GroupFigures?> FiguresAsync(int groupsMax) =>
+        await ListAsync() is { ErrorCode: ErrorCode.None, Groups: var listed }
+            ? new(
+                listed.CountBy(group => (group.GroupState, group.GroupType)).ToDictionary(),
+                await _sampler.SampleAsync(listed.Take(groupsMax).Select(group => group.GroupId), (_, _) => true)
+            )
+            : null;
+}
+
+/// <summary>The number of a node's groups by state and type, and samples of the first ones by name.</summary>
+public sealed record GroupFigures(IReadOnlyDictionary<(string State, string Type), int> States, IReadOnlyList<GroupSample> Samples);

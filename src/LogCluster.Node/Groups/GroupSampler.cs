@@ -1,0 +1,154 @@
+using System.Collections.Concurrent;
+using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Settings;
+using LogCluster.Rules;
+using LogCluster.Rules.Diagnosis;
+
+namespace LogCluster.Node.Groups;
+
+/// <summary>Takes samples of the groups that this node coordinates, with a few requests to each leader. Thread-safe.</summary>
+public sealed class GroupSampler(
+    GroupCoordinator groups,
+    IShareProgress queues,
+    MetadataCache metadata,
+    LiveConfig config,
+    EndOffsets ends,
+    TimeProvider time
+)
+{
+    /// <summary>The first unread records that were asked for lately. A group that stands still costs no further reads.</summary>
+    private volatile ConcurrentDictionary<LogPosition, FirstRecord> _recent = new();
+
+    private volatile ConcurrentDictionary<LogPosition, FirstRecord> _former = new();
+
+    /// <summary>Omits groups that this node cannot serve now. It reads commits before high watermarks, so no lag is negative.</summary>
+    /// <param name="needsRecord">By group id. Without its first unread record, a partition has no age and counts as readable.</param>
+    public async Task<List<GroupSample>> SampleAsync(IEnumerable<string> groupIds, Func<string, PartitionSample, bool> needsRecord)
+    {
+        var (image, found) = (metadata.Current, (await groupIds.Select(ReadAsync).InOrderAsync()).OfType<GroupPositions>().ToList());
+        var logs = await ends.FindAsync(found.SelectMany(group => group.Partitions));
+        var retentions = logs
+            .Keys.Select(id => id.Topic)
+            .Distinct(StringComparer.Ordinal)
+            .ToDictionary(
+                topic => topic,
+                topic => Retention.Of(new TopicConfigs(config.Current, image.ConfigsOf(ConfigResource.Topic(topic))).Text),
+                StringComparer.Ordinal
+            );
+        var nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        var samples = found.ConvertAll(group => group.ToSample(nowMs, logs, retentions));
+        var records = await FindRecordsAsync(
+            samples
+                .SelectMany(group => group.Partitions.Where(partition => needsRecord(group.Group, partition)))
+                .Select(PositionOf)
+                .OfType<LogPosition>()
+        );
+        return samples.ConvertAll(group => group with { Partitions = [.. group.Partitions.Select(WithRecord)] });
+
+        PartitionSample WithRecord(PartitionSample partition) =>
+            PositionOf(partition) is { } position && records.TryGetValue(position, out var first)
+                ? partition.WithFirstRecord(first.Offset < partition.LastStableOffset ? first.TimestampMs : null, nowMs)
+                : partition;
+    }
+
+    public void ForgetUnused() => (_former, _recent) = (_recent, new());
+
+    private static LogPosition? PositionOf(PartitionSample partition) =>
+        partition.Lag.FirstUnreadOffset is { } offset ? new(partition.Id, offset) : null;
+
+    /// <summary>A search that has found nothing goes on where it stopped.</summary>
+    private async Task<Dictionary<LogPosition, FirstRecord>> FindRecordsAsync(IEnumerable<LogPosition> positions)
+    {
+        var records = positions
+            .Distinct()
+            .ToDictionary(
+                position => position,
+                position => _recent.GetValueOrDefault(position) ?? _former.GetValueOrDefault(position) ?? new(position.Offset, -1)
+            );
+        var found = await ends.FindFirstAsync(
+            records.Where(known => known.Value.TimestampMs < 0).Select(known => known.Key with { Offset = known.Value.Offset })
+        );
+        foreach (var (position, known) in records.ToList())
+            _recent[position] = records[position] = found.GetValueOrDefault(position with { Offset = known.Offset }, known);
+        return records;
+    }
+
+    private async Task<GroupPositions?> ReadAsync(string groupId)
+    {
+        if (await groups.SummarizeAsync(groupId) is not { } summary)
+            return null;
+        if (summary.Type == "share")
+        {
+            var (error, states) = await queues.StatesOfAsync(groupId, asked: null);
+            return error == ErrorCode.None ? new(groupId, summary, states.ConvertAll(one => one.Id), states.ToDictionary()) : null;
+        }
+
+        var read = PartitionLag
+            .TopicsOf(summary.Offsets.Keys, summary.Members.SelectMany(member => member.Partitions))
+            .SelectMany(
+                topic => metadata.Current.FindTopic(topic)?.Partitions.Keys ?? [],
+                (topic, index) => new TopicPartition(topic, index)
+            );
+        return new(groupId, summary, [.. read], States: null);
+    }
+
+    /// <param name="States">Null unless it is a share group.</param>
+    private sealed record GroupPositions(
+        string Id,
+        GroupSummary Summary,
+        List<TopicPartition> Partitions,
+        Dictionary<TopicPartition, ShareState>? States
+    )
+    {
+        public GroupSample ToSample(
+            long nowMs,
+            IReadOnlyDictionary<TopicPartition, ReadableOffsets> logs,
+            Dictionary<string, Retention> retentions
+        )
+        {
+            var members = Summary.Members.Select(member => new MemberSample(
+                member.Id,
+                MemberSample.ClientOf(member.Client.ClientId, member.Client.Host),
+                member.Partitions
+            ));
+            return new(Id, nowMs, [.. members], Partitions.ConvertAll(SampleOf))
+            {
+                IsRebalancing = GroupSample.IsRebalance(Summary.State),
+                IsHeld = Summary.IsPaused,
+                ExpectedDelayMs = Summary.ExpectedDelayMs,
+            };
+
+            PartitionSample SampleOf(TopicPartition id)
+            {
+                var (state, log) = (States?[id], logs.GetValueOrDefault(id));
+                var committed = state?.StartOffset ?? Summary.Offsets.GetValueOrDefault(id, -1);
+                return new(
+                    PartitionLag.Of(id, committed < 0 ? null : committed, log?.Start, log?.End).Without(state?.DoneCount ?? 0),
+                    log?.Start ?? -1,
+                    log?.StableEnd ?? -1
+                )
+                {
+                    WaitingCount = state is null ? null : state.Notes?.Waiting ?? 0,
+                    Retention = retentions.GetValueOrDefault(id.Topic, Retention.Forever),
+                };
+            }
+        }
+    }
+}
+
+/// <summary>Tells how far share groups have come. Unlike committed offsets, their positions are not in the group coordinator.</summary>
+public interface IShareProgress
+{
+    /// <summary>The states of a group that this node coordinates. Unknown partitions have <see cref="ShareState.None"/>.</summary>
+    /// <param name="asked">Null for all partitions that have a state.</param>
+    Task<(ErrorCode Error, List<(TopicPartition Id, ShareState State)> States)> StatesOfAsync(
+        string groupId,
+        IEnumerable<TopicPartition>? asked
+    );
+}

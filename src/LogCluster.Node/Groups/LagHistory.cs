@@ -1,0 +1,59 @@
+using LogCluster.Protocol;
+using LogCluster.Rules;
+using LogCluster.Rules.Diagnosis;
+
+namespace LogCluster.Node.Groups;
+
+/// <summary>
+/// The total lag of groups in the last three hours. Older samples are thinned out, so a group takes a few kilobytes. Thread-safe.
+/// </summary>
+internal sealed class LagHistory
+{
+    private const int GroupsMax = 1_000;
+    private const int SamplesMax = 100;
+    private const long KeptMs = 3 * 3_600_000;
+
+    private readonly Dictionary<string, (HashSet<string> Topics, List<GroupNotes.Lag> Samples)> _byGroup = new(StringComparer.Ordinal);
+
+    public void Add(GroupSample sample)
+    {
+        var lags = sample.Partitions.Select(partition => partition.Lag).Where(lag => lag.Committed is not null).ToList();
+        if (lags.Count == 0 || PartitionLag.TotalOf(lags) is not { } records)
+            return;
+        lock (_byGroup)
+        {
+            if (!_byGroup.TryGetValue(sample.Group, out var known) && _byGroup.Count == GroupsMax)
+                return;
+            var topics = lags.Select(lag => lag.Partition.Topic).ToHashSet(StringComparer.Ordinal);
+            // The history starts again when a topic leaves, because the old totals contain it.
+            var samples = known.Topics?.IsSubsetOf(topics) == true ? known.Samples : [];
+            _byGroup[sample.Group] = (topics, samples);
+
+            samples.RemoveAll(old => old.AtMs < sample.AtMs - KeptMs || old.AtMs >= sample.AtMs);
+            samples.Add(
+                new()
+                {
+                    AtMs = sample.AtMs,
+                    Records = records,
+                    AgeMs = (long)(lags.Max(lag => lag.LagSeconds ?? 0) * 1000),
+                }
+            );
+            // Drops the sample whose neighbours are closest together.
+            if (samples.Count > SamplesMax)
+                samples.RemoveAt(Enumerable.Range(1, SamplesMax - 1).MinBy(index => samples[index + 1].AtMs - samples[index - 1].AtMs));
+        }
+    }
+
+    /// <summary>Empty unless the caller may see every topic in the totals.</summary>
+    public List<GroupNotes.Lag> Of(string group, Func<string, bool> isVisible)
+    {
+        lock (_byGroup)
+            return _byGroup.TryGetValue(group, out var known) && known.Topics.All(isVisible) ? [.. known.Samples] : [];
+    }
+
+    public void KeepOnly(IEnumerable<string> groups)
+    {
+        lock (_byGroup)
+            _byGroup.Keys.Except(groups, StringComparer.Ordinal).ToList().ForEach(gone => _byGroup.Remove(gone));
+    }
+}

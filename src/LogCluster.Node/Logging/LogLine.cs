@@ -1,0 +1,70 @@
+using System.Globalization;
+using System.Text;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Logging;
+
+/// <summary>A line of the log as people read it, without its time. The console and the simulator print the same.</summary>
+public static class LogLine
+{
+    /// <summary>The generator of log methods names an event after its method.</summary>
+    private const string MethodPrefix = "Log";
+
+    public static string Of(LogLevel level, string area, EventId id, string message) =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{LogLevels.NameOf(level), -5} [{area}{(id.Id == 0 ? "" : $" {id.Id}")}] {Printable(message)}"
+        );
+
+    /// <summary>The name of an event in <see cref="Core.EventIds"/>.</summary>
+    public static string NameOf(EventId id) =>
+        id.Name is not { } name ? ""
+        : name.StartsWith(MethodPrefix, StringComparison.Ordinal) ? name[MethodPrefix.Length..]
+        : name;
+
+    /// <summary>Without line breaks and other control characters: names that clients choose may have them.</summary>
+    public static string Printable(string text)
+    {
+        if (!text.Any(char.IsControl))
+            return text;
+        var printable = new StringBuilder(text.Length);
+        foreach (var letter in text)
+            printable.Append(char.IsControl(letter) ? ' ' : letter);
+        return printable.ToString();
+    }
+}
+
+/// <summary>A time span in a log line: milliseconds as a number, and a short text for people.</summary>
+public readonly record struct Duration(TimeSpan Value)
+{
+    public long Ms => (long)Value.TotalMilliseconds;
+
+    public override string ToString() =>
+        Value < TimeSpan.FromSeconds(1) ? string.Create(CultureInfo.InvariantCulture, $"{Ms} ms")
+        : Value < TimeSpan.FromMinutes(2) ? string.Create(CultureInfo.InvariantCulture, $"{Value.TotalSeconds:0.#} s")
+        : Value < TimeSpan.FromHours(2) ? string.Create(CultureInfo.InvariantCulture, $"{Value.TotalMinutes:0} min")
+        : string.Create(CultureInfo.InvariantCulture, $"{Value.TotalHours:0} h");
+}
+
+/// <summary>The partitions of an event: their number, and a text that names the first few.</summary>
+public readonly record struct PartitionList(int Count, string Text)
+{
+    private const int NamedMax = 3;
+
+    /// <param name="partitions">At least one, with whatever a reader needs to know of it.</param>
+    public static PartitionList Of<T>(IReadOnlyCollection<T> partitions) =>
+        new(
+            partitions.Count,
+            partitions.Count switch
+            {
+                1 => $"partition {partitions.First()}",
+                <= NamedMax + 1 => $"partitions {string.Join(", ", partitions)}",
+                _ => string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"{partitions.Count} partitions ({string.Join(", ", partitions.Take(NamedMax))} and {partitions.Count - NamedMax} more)"
+                ),
+            }
+        );
+
+    public override string ToString() => Text;
+}

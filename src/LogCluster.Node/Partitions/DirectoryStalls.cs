@@ -1,0 +1,59 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Node.Logging;
+using LogCluster.Storage.Directories;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Partitions;
+
+/// <summary>
+/// Notices a disk that neither fails nor answers (<c>log.dir.failure.timeout.ms</c>), and that it answers again. It takes no lock of a
+/// log or a partition: the threads that wait for the disk hold those. Started and stopped once.
+/// </summary>
+public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpan limit, TimeProvider time, ILogger logger)
+{
+    private const int LooksPerLimit = 10;
+
+    private static readonly TimeSpan IntervalMin = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan IntervalMax = TimeSpan.FromMinutes(1);
+
+    private readonly OffsetMonitor _stop = new(time);
+    private volatile string[] _stalled = [];
+
+    /// <summary>A sentence for each directory whose disk does not answer. From any thread.</summary>
+    public IEnumerable<string> Reasons =>
+        _stalled.Select(path => $"The disk of {path} has not answered for {new Duration(limit)} (log.dir.failure.timeout.ms).");
+
+    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <param name="looked">Called after each look, with whether a disk is stalled. It must not wait for a disk.</param>
+    public async Task RunAsync(Action<bool> looked)
+    {
+        var interval = TimeSpan.FromTicks(Math.Clamp(limit.Ticks / LooksPerLimit, IntervalMin.Ticks, IntervalMax.Ticks));
+        while (await _stop.WaitForAsync(1, interval) == WaitOutcome.TimedOut)
+        {
+            string[] stalled =
+            [
+                .. directories.All.Where(directory => directory.IsStalled(interval, limit)).Select(directory => directory.Path),
+            ];
+            foreach (var path in stalled.Except(_stalled, StringComparer.Ordinal))
+                LogDirectoryStalled(path, new Duration(limit));
+            foreach (var path in _stalled.Except(stalled, StringComparer.Ordinal))
+                LogDirectoryAnswers(path);
+            _stalled = stalled;
+            looked(stalled.Length > 0);
+        }
+    }
+
+    public void Stop() => _stop.Close();
+
+    [LoggerMessage(
+        EventId = EventIds.DirectoryStalled,
+        Level = LogLevel.Error,
+        Message = "The disk of {Directory} has not answered for {Duration} (log.dir.failure.timeout.ms). "
+            + "Other nodes, where there are any, take over until it does"
+    )]
+    private partial void LogDirectoryStalled(string directory, Duration duration);
+
+    [LoggerMessage(EventId = EventIds.DirectoryAnswers, Level = LogLevel.Information, Message = "The disk of {Directory} answers again")]
+    private partial void LogDirectoryAnswers(string directory);
+}

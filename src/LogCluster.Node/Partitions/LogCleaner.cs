@@ -1,0 +1,252 @@
+using System.Globalization;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage.Compaction;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Partitions;
+
+/// <summary>
+/// Compacts the logs of topics with <c>cleanup.policy=compact</c>, those with the largest new part first. A log that cannot be compacted is
+/// reported and tried again later, and does not keep the others waiting. Changes of <c>log.cleaner.*</c> need no restart. Started once;
+/// thread-safe.
+/// </summary>
+public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
+{
+    /// <summary>Bytes to read before other tasks get the thread.</summary>
+    private static int StepBytes => Knob.Of(1 << 20);
+
+    private const long FailureIntervalMs = 600_000;
+
+    /// <summary>No wait is longer, whatever the settings say. The cleaner then looks at them again.</summary>
+    private const double PauseMsMax = 3_600_000;
+
+    private readonly Lock _lock = new();
+    private readonly HashSet<Partition> _busy = [];
+    private readonly Dictionary<Partition, long> _failed = [];
+    private readonly CancellationTokenSource _stop = new();
+    private readonly ILogger _logger = runtime.Logging.Of(LogArea.Storage);
+
+    /// <summary>Advances when the settings change or a compaction ends.</summary>
+    private readonly OffsetMonitor _wakes = new(runtime.Time);
+
+    /// <summary>Belongs to the loop.</summary>
+    private readonly List<Task> _compactions = [];
+
+    /// <summary>
+    /// What the last look at all logs found, the dirtiest first. A look before each compaction would cost the square of their number.
+    /// </summary>
+    private Queue<Partition> _due = new();
+
+    private Task _running = Task.CompletedTask;
+
+    /// <summary>Logs whose last compaction failed.</summary>
+    public int FailedCount
+    {
+        get
+        {
+            lock (_lock)
+                return _failed.Count;
+        }
+    }
+
+    public void Start()
+    {
+        live.Changed += _ => Wake();
+        if (live.Current.Flag("log.cleaner.enable"))
+            _running = runtime.Loops.RunAsync("log cleaner", RunAsync);
+    }
+
+    public Task StopAsync()
+    {
+        _stop.Cancel();
+        _wakes.Close();
+        return _running;
+    }
+
+    public void Dispose() => _stop.Dispose();
+
+    private void Wake()
+    {
+        lock (_lock)
+            _wakes.Advance(_wakes.Current + 1);
+    }
+
+    private ValueTask<WaitOutcome> PauseAsync(long knownWakes, double pauseMs) =>
+        _wakes.WaitForAsync(knownWakes + 1, TimeSpan.FromMilliseconds(Math.Clamp(pauseMs, 1, PauseMsMax)));
+
+    private async Task RunAsync()
+    {
+        while (!_stop.IsCancellationRequested)
+        {
+            var known = _wakes.Current;
+            _compactions.RemoveAll(compaction => compaction.IsCompleted);
+            if (TakeNext() is var (partition, range))
+                _compactions.Add(TryCompactAsync(partition, range));
+            else
+                await PauseAsync(known, live.Current.Long("log.cleaner.backoff.ms"));
+        }
+
+        await Task.WhenAll(_compactions);
+    }
+
+    private (Partition Partition, CompactionRange Range)? TakeNext()
+    {
+        lock (_lock)
+        {
+            var nowMs = runtime.NowMs;
+            foreach (
+                var over in _failed.Where(failed => failed.Value <= nowMs || failed.Key.IsClosed).Select(failed => failed.Key).ToList()
+            )
+                _failed.Remove(over);
+            if (_busy.Count >= live.Current.Int("log.cleaner.threads"))
+                return null;
+            if (TakeDue(nowMs) is { } next)
+                return next;
+            var due =
+                from partition in partitions.All
+                let range = DueRangeOf(partition, nowMs)
+                where range is not null
+                orderby range.Value.IsOverdue descending, range.Value.DirtyRatio descending
+                select partition;
+            _due = new(due);
+            return TakeDue(nowMs);
+        }
+    }
+
+    private (Partition Partition, CompactionRange Range)? TakeDue(long nowMs)
+    {
+        while (_due.TryDequeue(out var partition))
+        {
+            if (DueRangeOf(partition, nowMs) is not { } range)
+                continue;
+            _busy.Add(partition);
+            return (partition, range);
+        }
+
+        return null;
+    }
+
+    /// <summary>Null if the log needs no compaction, or cannot have one now.</summary>
+    private CompactionRange? DueRangeOf(Partition partition, long nowMs) =>
+        partition is { Log.Config.Compacts: true, IsClosed: false, IsOffline: false }
+        && !_busy.Contains(partition)
+        && !_failed.ContainsKey(partition)
+        && FindRange(partition, nowMs) is { } range
+        && (range.IsOverdue || range.DirtyRatio > partition.Log.Config.MinCleanableRatio)
+            ? range
+            : null;
+
+    /// <summary>Null also for a log that cannot be read. The others do not wait for it.</summary>
+    private CompactionRange? FindRange(Partition partition, long nowMs)
+    {
+        try
+        {
+            return CompactionRange.Find(partition.Log, partition.HighWatermark.Current, nowMs);
+        }
+        catch (Exception e)
+        {
+            OnFailed(partition, e);
+            return null;
+        }
+    }
+
+    private void OnFailed(Partition partition, Exception reason)
+    {
+        lock (_lock)
+            _failed[partition] = runtime.NowMs + FailureIntervalMs;
+        // A log that was deleted meanwhile needs nothing.
+        if (!partition.IsClosed)
+            LogCompactionFailed(reason, partition.TopicPartition, reason.Message);
+    }
+
+    private async Task TryCompactAsync(Partition partition, CompactionRange range)
+    {
+        try
+        {
+            // The loop goes on, and may start another one.
+            await Task.Yield();
+            await CompactAsync(partition, range);
+        }
+        catch (OperationCanceledException)
+        {
+            // The node is stopping.
+        }
+        catch (Exception e)
+        {
+            OnFailed(partition, e);
+        }
+        finally
+        {
+            lock (_lock)
+                _busy.Remove(partition);
+            partition.SignalChange();
+            Wake();
+        }
+    }
+
+    private async Task CompactAsync(Partition partition, CompactionRange range)
+    {
+        var startedAt = runtime.Time.GetTimestamp();
+        var config = live.Current;
+        var keysBytesMax = config.Long("log.cleaner.dedupe.buffer.size") / Math.Max(1, config.Int("log.cleaner.threads"));
+        var seeds = ((ulong)runtime.Random.NextInt64(), (ulong)runtime.Random.NextInt64());
+        var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.NowMs)
+        {
+            Damaged = partition.Faults.ReportDamage,
+        };
+        var (bytes, stepStartedAt) = (0, startedAt);
+        foreach (var step in compaction.Run())
+        {
+            bytes += step;
+            if (bytes < StepBytes)
+                continue;
+            // Maintenance deletes the files of the segments that were replaced, and an idle partition has no other reason for it.
+            partition.SignalChange();
+            await ThrottleAsync(bytes, stepStartedAt);
+            (bytes, stepStartedAt) = (0, runtime.Time.GetTimestamp());
+        }
+
+        LogCompacted(
+            partition.TopicPartition,
+            compaction.BytesRead,
+            compaction.BytesWritten,
+            new Duration(runtime.Time.GetElapsedTime(startedAt))
+        );
+    }
+
+    /// <summary>Waits until these bytes fit the rate, which all running compactions share.</summary>
+    private async Task ThrottleAsync(int bytes, long startedAt)
+    {
+        await Task.Yield();
+        while (true)
+        {
+            _stop.Token.ThrowIfCancellationRequested();
+            var known = _wakes.Current;
+            var bytesPerSecond = double.Parse(live.Current.Text("log.cleaner.io.max.bytes.per.second")!, CultureInfo.InvariantCulture);
+            lock (_lock)
+                bytesPerSecond /= _busy.Count;
+            if ((bytes / bytesPerSecond * 1_000) - runtime.Time.GetElapsedTime(startedAt).TotalMilliseconds is not (>= 1 and var aheadMs))
+                return;
+            await PauseAsync(known, aheadMs);
+        }
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.Compacted,
+        Level = LogLevel.Debug,
+        Message = "Compacted {Partition} from {Bytes} to {Remaining} bytes in {Duration}"
+    )]
+    private partial void LogCompacted(TopicPartition partition, long bytes, long remaining, Duration duration);
+
+    [LoggerMessage(
+        EventId = EventIds.CompactionFailed,
+        Level = LogLevel.Error,
+        Message = "{Partition} cannot be compacted now, and keeps all its records: {Reason}"
+    )]
+    private partial void LogCompactionFailed(Exception exception, TopicPartition partition, string reason);
+}

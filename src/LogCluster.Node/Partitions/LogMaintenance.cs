@@ -1,0 +1,282 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Runtime;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+using LogCluster.Storage.Directories;
+using LogCluster.Storage.Disk;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Partitions;
+
+/// <summary>
+/// Retention, flushes, checkpoints and the deletion of old files: one loop with a queue of deadlines. A partition is in the queue when it
+/// changed, or when its log will need something. Idle partitions cost nothing.
+/// </summary>
+public sealed partial class LogMaintenance : IDisposable
+{
+    /// <summary>Partitions to maintain before other tasks get the thread.</summary>
+    private static int PartitionsPerTurnMax => Knob.Of(256);
+
+    private static readonly TimeSpan TurnInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>The time until the next attempt for a log whose maintenance failed.</summary>
+    private static readonly TimeSpan FailureInterval = TimeSpan.FromMinutes(1);
+
+    private readonly PartitionTable _partitions;
+    private readonly ChangedPartitions _changed;
+    private readonly LogDirectorySet _directories;
+    private readonly TimeProvider _time;
+    private readonly NodeFailures _failures;
+    private readonly ILogger _logger;
+    private readonly TimeSpan _initialDelay;
+    private readonly long _retentionIntervalMs;
+    private readonly Checkpoint _recoveryPoints;
+    private readonly Checkpoint _highWatermarks;
+    private readonly Dictionary<Partition, PartitionUpkeep> _upkeeps = [];
+
+    /// <summary>
+    /// Each partition is here at most once: a deadline of next week must not stay behind when an earlier one takes its place.
+    /// </summary>
+    private readonly SortedSet<PartitionUpkeep> _queue = new(Comparer<PartitionUpkeep>.Create((a, b) => a.Place.CompareTo(b.Place)));
+    private readonly CancellationTokenSource _stop = new();
+    private RetentionRounds _retentionRounds;
+    private long _order;
+    private Task? _loop;
+
+    public LogMaintenance(
+        PartitionTable partitions,
+        ChangedPartitions changed,
+        LogDirectorySet directories,
+        NodeConfig config,
+        NodeRuntime runtime
+    )
+    {
+        _partitions = partitions;
+        _changed = changed;
+        _directories = directories;
+        _time = runtime.Time;
+        _failures = runtime.Failures;
+        _logger = runtime.Logging.Of(LogArea.Storage);
+        _initialDelay = config.Milliseconds("log.initial.task.delay.ms");
+        _retentionIntervalMs = (long)config.Milliseconds("log.retention.check.interval.ms").TotalMilliseconds;
+        // Recovery points and log start offsets are written together.
+        var intervalMs = Math.Min(
+            config.Int("log.flush.offset.checkpoint.interval.ms"),
+            config.Int("log.flush.start.offset.checkpoint.interval.ms")
+        );
+        _recoveryPoints = new Checkpoint(TimeSpan.FromMilliseconds(intervalMs), _directories.WriteCheckpoints);
+        _highWatermarks = new Checkpoint(config.Milliseconds("replica.high.watermark.checkpoint.interval.ms"), WriteHighWatermarks);
+    }
+
+    private long NowMs => _time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    public void Start(BackgroundLoops loops) => _loop = loops.RunAsync("log maintenance", RunAsync);
+
+    /// <summary>
+    /// Ends the loop, and writes the high watermarks so that the next start begins with them. Does nothing if it never started.
+    /// </summary>
+    public Task StopAsync()
+    {
+        _stop.Cancel();
+        return _loop is null ? Task.CompletedTask : EndAsync(_loop);
+    }
+
+    private async Task EndAsync(Task loop)
+    {
+        await loop;
+        Try("high watermarks", WriteHighWatermarks);
+    }
+
+    public void Dispose() => _stop.Dispose();
+
+    private async Task RunAsync()
+    {
+        try
+        {
+            await WaitInitiallyAsync();
+            _retentionRounds = new RetentionRounds(NowMs, _retentionIntervalMs);
+            for (var nowMs = _retentionRounds.FirstMs; ; nowMs = NowMs)
+            {
+                foreach (var partition in _changed.Drain())
+                    Schedule(partition, nowMs);
+                while (!TryCatchUp())
+                    await Task.Yield();
+                Try("deletion of directories", () => _directories.PurgeDeleted(NowMs));
+                foreach (var directory in _directories.Online.Where(directory => !directory.HasFreeSpace).ToList())
+                    Free(directory);
+                Try("recovery points", () => _recoveryPoints.WriteIfDue(NowMs));
+                Try("high watermarks", () => _highWatermarks.WriteIfDue(NowMs));
+                await Task.Delay(TurnInterval, _time, _stop.Token);
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // The node is stopping.
+        }
+    }
+
+    /// <summary>Compaction does not wait for log.initial.task.delay.ms, and it needs durable segments.</summary>
+    private async Task WaitInitiallyAsync()
+    {
+        var startedAt = _time.GetTimestamp();
+        for (var left = _initialDelay; left >= TimeSpan.FromMilliseconds(1); left = _initialDelay - _time.GetElapsedTime(startedAt))
+        {
+            foreach (var partition in _partitions.All.Where(partition => partition.Log.Config.Compacts && !partition.IsOffline))
+                Try(partition.TopicPartition.ToString(), () => partition.Log.FlushIfDue(NowMs));
+            await Task.Delay(left < TurnInterval ? left : TurnInterval, _time, _stop.Token);
+        }
+    }
+
+    /// <summary>A changed partition is due at once.</summary>
+    private void Schedule(Partition partition, long nowMs)
+    {
+        _recoveryPoints.IsStale = _highWatermarks.IsStale = true;
+        if (!_upkeeps.TryGetValue(partition, out var upkeep))
+            _upkeeps[partition] = upkeep = new PartitionUpkeep(partition, _retentionRounds, nowMs);
+        _queue.Remove(upkeep);
+        Enqueue(upkeep, nowMs);
+    }
+
+    private void Enqueue(PartitionUpkeep upkeep, long dueMs)
+    {
+        upkeep.Place = (dueMs, _order++);
+        if (dueMs != LogUpkeep.Never)
+            _queue.Add(upkeep);
+    }
+
+    /// <summary>False when more partitions are due than one turn handles.</summary>
+    private bool TryCatchUp()
+    {
+        var nowMs = NowMs;
+        for (var done = 0; done < PartitionsPerTurnMax; done++)
+        {
+            if (_stop.IsCancellationRequested || _queue.Min is not { } upkeep || upkeep.Place.DueMs > nowMs)
+                return true;
+            _queue.Remove(upkeep);
+            Maintain(upkeep, nowMs);
+        }
+
+        return false;
+    }
+
+    private void Maintain(PartitionUpkeep upkeep, long nowMs)
+    {
+        if (upkeep.Partition.IsClosed || upkeep.Partition.IsOffline)
+        {
+            _upkeeps.Remove(upkeep.Partition);
+            return;
+        }
+
+        var dueMs = nowMs + (long)FailureInterval.TotalMilliseconds;
+        Try(upkeep.Partition.TopicPartition.ToString(), () => _recoveryPoints.IsUrgent |= upkeep.Run(nowMs, out dueMs));
+        Enqueue(upkeep, dueMs);
+    }
+
+    /// <summary>
+    /// The disk is full: deletes at once what may be deleted, without waiting for the next round of retention or file.delete.delay.ms.
+    /// </summary>
+    private void Free(LogDirectory directory)
+    {
+        foreach (var partition in _partitions.All.Where(partition => !partition.IsClosed && _directories.Of(partition.Log) == directory))
+        {
+            Try(partition.TopicPartition.ToString(), () =>
+            {
+                if (!partition.Log.IsFailed)
+                    partition.Log.Retention.DeleteOldSegments(partition.HighWatermark.Current, NowMs);
+                partition.Log.Retention.PurgeDeleted(long.MaxValue);
+            });
+        }
+
+        Try("deletion of directories", () => directory.PurgeDeleted(long.MaxValue));
+    }
+
+    /// <summary>
+    /// Returns false if the action failed. Nothing escapes, so a failure in one log or file does not delay the others. A log that was
+    /// deleted meanwhile needs nothing.
+    /// </summary>
+    /// <param name="unit">The log or file, for the report.</param>
+    private bool Try(string unit, Action action)
+    {
+        try
+        {
+            action();
+            return true;
+        }
+        catch (IOException e)
+        {
+            if (!DiskFull.Is(e))
+                LogMaintenanceFailed(e, unit, e.Message);
+            return false;
+        }
+        catch (ObjectDisposedException)
+        {
+            return true;
+        }
+        catch (Exception e)
+        {
+            _failures.Report(FailureDomain.Partition, unit, e);
+            return false;
+        }
+    }
+
+    private void WriteHighWatermarks() =>
+        _directories.WriteHighWatermarks([.. _partitions.All.Select(partition => (partition.Log, partition.HighWatermark.Current))]);
+
+    [LoggerMessage(
+        EventId = EventIds.MaintenanceFailed,
+        Level = LogLevel.Error,
+        Message = "Maintenance of {Unit} failed and will be retried: {Reason}"
+    )]
+    private partial void LogMaintenanceFailed(IOException exception, string unit, string reason);
+
+    /// <summary>A file that is written when it is stale and its interval is over, or at once when that is urgent.</summary>
+    private sealed class Checkpoint(TimeSpan interval, Action write)
+    {
+        private long _lastMs;
+
+        public bool IsStale { get; set; }
+
+        public bool IsUrgent { get; set; }
+
+        public void WriteIfDue(long nowMs)
+        {
+            if (!IsUrgent && (!IsStale || nowMs - _lastMs < (long)interval.TotalMilliseconds))
+                return;
+            IsUrgent = false;
+            _lastMs = nowMs;
+            write();
+            IsStale = false;
+        }
+    }
+}
+
+/// <summary>Partitions whose log or settings changed since the last look. Each partition is here at most once. Thread-safe.</summary>
+public sealed class ChangedPartitions
+{
+    private readonly Lock _lock = new();
+    private List<Partition> _changed = [];
+
+    public void Note(Partition partition)
+    {
+        lock (_lock)
+            _changed.Add(partition);
+    }
+
+    /// <summary>Removes and returns all of them, in the order of their changes. Their next change is noted again.</summary>
+    public IReadOnlyList<Partition> Drain()
+    {
+        List<Partition> drained;
+        lock (_lock)
+        {
+            if (_changed.Count == 0)
+                return [];
+            (drained, _changed) = (_changed, []);
+        }
+
+        foreach (var partition in drained)
+            partition.Acknowledge();
+        return drained;
+    }
+}

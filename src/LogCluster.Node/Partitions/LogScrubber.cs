@@ -1,0 +1,106 @@
+using LogCluster.Core;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+
+namespace LogCluster.Node.Partitions;
+
+/// <summary>
+/// Reads the sealed segments of all logs again and again, slowly, and reports damage while other replicas still have the records.
+/// <c>logcluster.scrub.bytes.per.second</c> limits it, and 0 stops it. Started and stopped once.
+/// </summary>
+public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
+{
+    /// <summary>Bytes to read before a pause.</summary>
+    private static int StepBytes => Knob.Of(1 << 20);
+
+    /// <summary>How soon a change of the settings has an effect.</summary>
+    private static readonly TimeSpan SettingsInterval = TimeSpan.FromSeconds(30);
+
+    /// <summary>A shorter delay would return at once, and the loop would keep its thread.</summary>
+    private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(1);
+
+    private readonly CancellationTokenSource _stop = new();
+    private Task _running = Task.CompletedTask;
+
+    /// <summary>Read since the last pause.</summary>
+    private int _unpausedBytes;
+
+    private long BytesPerSecond => live.Current.Long("logcluster.scrub.bytes.per.second");
+
+    public void Start() => _running = runtime.Loops.RunAsync("log scrubber", RunAsync);
+
+    public Task StopAsync()
+    {
+        _stop.Cancel();
+        return _running;
+    }
+
+    public void Dispose() => _stop.Dispose();
+
+    private async Task RunAsync()
+    {
+        try
+        {
+            await Task.Delay(live.Current.Delay("log.initial.task.delay.ms"), runtime.Time, _stop.Token);
+            while (true)
+            {
+                var startedAt = runtime.Time.GetTimestamp();
+                // Each start begins with another log, so that a node that restarts often reaches all of them, too.
+                var all = partitions.All;
+                var first = (int)(runtime.NowMs % Math.Max(1, all.Count));
+                foreach (var partition in all.Skip(first).Concat(all.Take(first)))
+                    await ScrubAsync(partition);
+                do await Task.Delay(ClampDelay(live.Current.Milliseconds("logcluster.scrub.interval.ms")), runtime.Time, _stop.Token);
+                while (runtime.Time.GetElapsedTime(startedAt) < live.Current.Milliseconds("logcluster.scrub.interval.ms"));
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // The node is stopping.
+        }
+    }
+
+    private static TimeSpan ClampDelay(TimeSpan pause) =>
+        TimeSpan.FromTicks(Math.Clamp(pause.Ticks, PauseMin.Ticks, SettingsInterval.Ticks));
+
+    private async Task ScrubAsync(Partition partition)
+    {
+        while (BytesPerSecond == 0)
+            await Task.Delay(SettingsInterval, runtime.Time, _stop.Token);
+        if (partition.IsClosed || partition.IsOffline)
+            return;
+        try
+        {
+            foreach (var bytes in LogScrub.Run(partition.Log, partition.Faults.ReportDamage))
+            {
+                _unpausedBytes += bytes;
+                if (_unpausedBytes < StepBytes)
+                    continue;
+                await PauseAsync();
+                // A stopped scrubber must not keep the segment from being deleted.
+                if (BytesPerSecond == 0)
+                    return;
+            }
+        }
+        catch (Exception e) when (e is IOException or ObjectDisposedException)
+        {
+            // The log was deleted, or too many files are open. The next round reads it again.
+        }
+    }
+
+    /// <summary>Waits until the bytes since the last pause fit the rate, which may change meanwhile.</summary>
+    private async Task PauseAsync()
+    {
+        var startedAt = runtime.Time.GetTimestamp();
+        do await Task.Delay(ClampDelay(Left()), runtime.Time, _stop.Token);
+        while (Left() >= PauseMin);
+        _unpausedBytes = 0;
+
+        TimeSpan Left() =>
+            BytesPerSecond is > 0 and var rate
+                ? TimeSpan.FromSeconds((double)_unpausedBytes / rate) - runtime.Time.GetElapsedTime(startedAt)
+                : TimeSpan.Zero;
+    }
+}

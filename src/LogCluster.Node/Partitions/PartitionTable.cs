@@ -1,0 +1,497 @@
+using System.Collections.Concurrent;
+using System.Collections.Immutable;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Settings;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Directories;
+
+namespace LogCluster.Node.Partitions;
+
+/// <summary>
+/// The partitions that have a replica on this node. It creates, changes and removes them as the metadata says. Thread-safe; look-ups take
+/// no lock. A partition that cannot be applied, such as one whose log cannot be created, answers with errors until
+/// <see cref="RetryMissing"/> succeeds.
+/// </summary>
+public sealed class PartitionTable(LiveConfig config, LogDirectorySet directories, ReplicationContext context, RecordRuleOf ruleOf)
+{
+    /// <summary>Held while partitions are created, changed and removed.</summary>
+    private readonly Lock _changes = new();
+
+    // Not to be iterated where order matters: the order of hashes differs from run to run.
+    private readonly ConcurrentDictionary<(Uuid TopicId, int Partition), Partition> _byId = new();
+    private readonly ConcurrentDictionary<TopicPartition, Partition> _byName = new();
+
+    /// <summary>The partitions of each topic on this node. This and the sets below are guarded by the lock.</summary>
+    private readonly SortedDictionary<Uuid, List<int>> _indexes = [];
+
+    /// <summary>
+    /// Replicas whose log could not be opened, or may be in a log directory that could not. No new log is created for them.
+    /// </summary>
+    private readonly ConcurrentDictionary<(Uuid TopicId, int Partition), bool> _unavailable = new();
+
+    /// <summary>
+    /// Replicas that do not have what the metadata says yet: their log could not be created, or something unexpected failed.
+    /// </summary>
+    private readonly SortedSet<(Uuid TopicId, int Partition)> _missing = [];
+
+    /// <summary>Replicas whose log began empty since this node started.</summary>
+    private readonly HashSet<(Uuid TopicId, int Partition)> _empty = [];
+
+    /// <summary>Replicas that are copied again. Their former log stays aside until they are back in the ISR.</summary>
+    private readonly SortedSet<(Uuid TopicId, int Partition)> _copying = [];
+
+    /// <summary>Where an operator wants replicas that are not here yet (KIP-113).</summary>
+    private readonly SortedDictionary<TopicPartition, Uuid> _preferredDirectories = [];
+
+    private MetadataImage _image = MetadataImage.Empty;
+
+    public LogDirectorySet Directories => directories;
+
+    /// <summary>
+    /// Called under the lock for a partition whose log is not in the directory that the metadata names, with the id of its directory.
+    /// </summary>
+    public Action<Partition, Uuid>? Misplaced { get; set; }
+
+    /// <summary>Called under the lock for each partition whose role may have changed, and for each that was closed.</summary>
+    public Action<Partition>? RoleChanged { get; set; }
+
+    /// <summary>Called under the lock for each partition that this node leads when its ISR changed, with the ISR before.</summary>
+    public Action<Partition, ImmutableArray<NodeId>>? IsrChanged { get; set; }
+
+    /// <summary>Called for each change of a partition that fails. The other partitions are changed all the same.</summary>
+    public Action<TopicPartition, Exception>? Failed { get; set; }
+
+    /// <summary>Called under the lock when an outdated log of the partition was found here, which is now kept under another name.</summary>
+    public Action<TopicPartition>? SetAside { get; set; }
+
+    /// <summary>Called with a partition that stays offline, and the id of the missing directory that had its only replica.</summary>
+    public Action<TopicPartition, Uuid>? DirectoryMissing { get; init; }
+
+    private long NowMs => context.Time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>In order of topic and partition.</summary>
+    public IReadOnlyList<Partition> All => [.. _byName.Values.OrderBy(partition => partition.TopicPartition)];
+
+    public int Count => _byName.Count;
+
+    /// <summary>For counts and sums: sorting 10,000 partitions takes milliseconds.</summary>
+    public IEnumerable<Partition> Unordered => _byName.Select(entry => entry.Value);
+
+    public Partition? Find(Uuid topicId, int partition) => _byId.TryGetValue((topicId, partition), out var found) ? found : null;
+
+    public Partition? Find(string topic, int partition) =>
+        _byName.TryGetValue(new TopicPartition(topic, partition), out var found) ? found : null;
+
+    /// <summary>Applies the topics that changed; all topics when the dynamic configuration of this node changed.</summary>
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        lock (_changes)
+            ApplyAll(image, touched);
+    }
+
+    /// <summary>Applies the partitions again that failed. Returns those that fail again.</summary>
+    public IReadOnlyList<(Uuid TopicId, int Partition, PartitionImage Placed)> RetryMissing()
+    {
+        lock (_changes)
+        {
+            foreach (var topic in _missing.Select(missing => missing.TopicId).Distinct().ToList())
+                ApplyTopic(_image.FindTopic(topic)!);
+            return
+            [
+                .. _missing.Select(missing =>
+                    (missing.TopicId, missing.Partition, _image.FindTopic(missing.TopicId)!.Partitions[missing.Partition])
+                ),
+            ];
+        }
+    }
+
+    /// <summary>
+    /// Replaces the log of a follower by an empty one, which the leader then fills. Returns false when that is no longer right. At most one
+    /// former log stays aside: a log that fails before its copy is complete is deleted.
+    /// </summary>
+    public bool TryCopyAgain(Partition partition)
+    {
+        var key = (partition.TopicId, partition.TopicPartition.Partition);
+        lock (_changes)
+        {
+            if (
+                _byId.GetValueOrDefault(key) != partition
+                || partition.IsLeader
+                || partition.IsOffline
+                || _image.FindTopic(partition.TopicId) is not { } topic
+            )
+                return false;
+            // Back in the ISR: the leader relies on the records in its log.
+            if (
+                topic.Partitions[key.Partition].InSyncReplicas.Contains(context.Self)
+                || partition.Leadership.InSyncReplicas.Contains(context.Self)
+            )
+                return false;
+            Detach(partition);
+            TryChange(partition.TopicPartition, () =>
+            {
+                if (_copying.Add(key))
+                    directories.MarkStray(partition.TopicPartition, NowMs);
+                else
+                    directories.Delete(partition.TopicPartition, NowMs);
+            });
+            ApplyTopic(topic);
+            return true;
+        }
+    }
+
+    /// <summary>Has the replica fetch again after its log was repaired, or no more before that.</summary>
+    public void RefreshRole(Partition partition)
+    {
+        lock (_changes)
+        {
+            // The topic may have been deleted, and another one of its name created.
+            if (_byId.GetValueOrDefault((partition.TopicId, partition.TopicPartition.Partition)) == partition)
+                RoleChanged?.Invoke(partition);
+        }
+    }
+
+    /// <summary>
+    /// If the replica comes to this node, its log is created in the log directory with this id. Lasts as long as the topic, or until the
+    /// node stops.
+    /// </summary>
+    public void PreferDirectory(TopicPartition partition, Uuid directory)
+    {
+        lock (_changes)
+            _preferredDirectories[partition] = directory;
+    }
+
+    private void ApplyAll(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        _image = image;
+        foreach (var gone in _preferredDirectories.Keys.Where(partition => image.FindTopic(partition.Topic) is null).ToList())
+            _preferredDirectories.Remove(gone);
+        _missing.RemoveWhere(missing => image.FindTopic(missing.TopicId) is null);
+        foreach (var topicId in touched.Where(id => image.FindTopic(id) is null))
+            RemoveAll(topicId);
+        var affected = config.Apply(image) ? image.Topics.Values : touched.Select(image.FindTopic).OfType<TopicImage>();
+        foreach (var topic in affected)
+            ApplyTopic(topic);
+    }
+
+    private void ApplyTopic(TopicImage topic)
+    {
+        PartitionSettings? settings = null;
+        foreach (var (index, placed) in topic.Partitions)
+        {
+            var (name, key) = (new TopicPartition(topic.Name, index), (topic.Id, index));
+            if (TryChange(name, () => ApplyPartition(name, topic.Id, settings ??= SettingsOf(topic), placed)))
+            {
+                _missing.Remove(key);
+                continue;
+            }
+
+            _missing.Add(key);
+            if (!_byId.ContainsKey(key))
+                _unavailable[key] = true;
+        }
+    }
+
+    private PartitionSettings SettingsOf(TopicImage topic) => TopicSettings.From(topic, _image, config.Current, context.Self, ruleOf);
+
+    /// <summary>Changes one partition. A failure is reported, and does not stop the others.</summary>
+    private bool TryChange(TopicPartition name, Action change)
+    {
+        try
+        {
+            change();
+            return true;
+        }
+        catch (Exception e)
+        {
+            Failed?.Invoke(name, e);
+            return false;
+        }
+    }
+
+    private void ApplyPartition(TopicPartition name, Uuid topicId, PartitionSettings settings, PartitionImage placed)
+    {
+        Invariant.Check(_changes.IsHeldByCurrentThread);
+        _byId.TryGetValue((topicId, name.Partition), out var partition);
+        if (!placed.Replicas.Contains(context.Self))
+        {
+            // A reassignment moved it to another broker.
+            if (partition is not null)
+                Remove(partition);
+            return;
+        }
+
+        partition ??= Add(name, topicId, settings, placed);
+        if (partition is null)
+            return;
+        if (partition.Settings != settings)
+            partition.Configure(settings);
+        context.InterleaveChange?.Invoke(partition);
+        var formerIsr = partition.Leadership.InSyncReplicas;
+        partition.Apply(LeadershipOf(placed));
+        if (partition.IsLeader && !formerIsr.SequenceEqual(partition.Leadership.InSyncReplicas))
+            IsrChanged?.Invoke(partition, formerIsr);
+        ReportDirectory(partition, placed);
+        if (placed.InSyncReplicas.Contains(context.Self))
+        {
+            var wasCopying = _copying.Remove((topicId, name.Partition));
+            if (wasCopying)
+                TryChange(name, () => directories.DeleteStrays(name, topicId, NowMs));
+        }
+
+        RoleChanged?.Invoke(partition);
+    }
+
+    private static PartitionLeadership LeadershipOf(PartitionImage placed) =>
+        new(placed.Leader, placed.LeaderEpoch, placed.PartitionEpoch, placed.Replicas, placed.InSyncReplicas)
+        {
+            AddingReplicas = placed.AddingReplicas,
+            RemovingReplicas = placed.RemovingReplicas,
+            LeaderRecoveryState = placed.LeaderRecoveryState,
+        };
+
+    /// <summary>Null when its log may be in a directory that is offline.</summary>
+    private Partition? Add(TopicPartition name, Uuid topicId, PartitionSettings settings, PartitionImage placed)
+    {
+        if (directories.SetDuplicatesAside(name, topicId, placed.DirectoryOf(context.Self), NowMs))
+            SetAside?.Invoke(name);
+        if (directories.Find(name) is { } found)
+        {
+            var isAdopted = TryAdopt(found, topicId, placed);
+            if (!isAdopted)
+            {
+                directories.MarkStray(name, NowMs);
+                SetAside?.Invoke(name);
+            }
+        }
+
+        var assigned = placed.DirectoryOf(context.Self);
+        if (directories.OpenFailureOf(name) is { } reason)
+        {
+            var isReplaced = TryReplace(name, placed, reason);
+            if (!isReplaced)
+            {
+                _unavailable[(topicId, name.Partition)] = true;
+                return null;
+            }
+        }
+
+        // The controller learns the directory of a future log before the log moves there, see DirectoryMoves.
+        if (
+            directories.HasOffline
+            && !DirectoryIds.IsReserved(assigned)
+            && directories.Find(name) is null
+            && (directories.Online.All(online => online.Id != assigned) || directories.HasFuture(name))
+        )
+        {
+            _unavailable[(topicId, name.Partition)] = true;
+            return null;
+        }
+
+        if (directories.Find(name) is null)
+            directories.RecoverFuture(name, topicId, assigned, NowMs);
+        if (directories.Find(name) is null && IsOnlyReplicaMissing(placed))
+        {
+            if (_unavailable.TryAdd((topicId, name.Partition), true))
+                DirectoryMissing?.Invoke(name, assigned);
+            return null;
+        }
+
+        if (directories.Find(name) is null)
+            _empty.Add((topicId, name.Partition));
+        var log = directories.GetOrCreate(
+            name,
+            topicId,
+            settings.Log,
+            NowMs,
+            _preferredDirectories.Remove(name, out var preferred) ? preferred : assigned
+        );
+        _unavailable.TryRemove((topicId, name.Partition), out _);
+        log.Config = settings.Log;
+        log.RemoveExpiredProducers(NowMs);
+        var partition = new Partition(topicId, log, settings, LeadershipOf(placed), context, directories.HighWatermarkOf(log));
+        if (directories.Of(log).IsOffline)
+            partition.TakeOffline();
+        // The log may need maintenance already: retention, or the removal of idle producers.
+        partition.Configure(settings);
+        if (!_indexes.TryGetValue(topicId, out var indexes))
+            _indexes[topicId] = indexes = [];
+        indexes.Add(name.Partition);
+        _byId[(topicId, name.Partition)] = partition;
+        _byName[name] = partition;
+        return partition;
+    }
+
+    /// <summary>
+    /// True if the only replica was in a directory that this node no longer has. Its disk may just not be mounted, and an empty log would
+    /// reuse its offsets. An unclean election gives it another directory. A node without any log creates empty logs instead.
+    /// </summary>
+    private bool IsOnlyReplicaMissing(PartitionImage placed) =>
+        placed.Replicas.Length == 1 && !directories.IsFirstStart && IsDirectoryAbsent(placed);
+
+    private bool IsDirectoryAbsent(PartitionImage placed) =>
+        placed.DirectoryOf(context.Self) is var known && !DirectoryIds.IsReserved(known) && directories.All.All(other => other.Id != known);
+
+    /// <summary>
+    /// False for the log of a former topic of this name. A log that lost its <c>partition.metadata</c> belongs to the current topic, as in
+    /// Kafka, unless it has a leader epoch that this topic has not reached.
+    /// </summary>
+    private bool TryAdopt(PartitionLog log, Uuid topicId, PartitionImage placed)
+    {
+        if (log.TopicId == topicId)
+            return true;
+        if (log.TopicId is { } known && !PartitionMetadata.IsDamaged(known, topicId))
+            return false;
+        if (log.LeaderEpochs.Latest > placed.LeaderEpoch)
+            return false;
+        directories.Of(log).AssignTopicId(log, topicId);
+        return true;
+    }
+
+    /// <summary>
+    /// True when the damaged log was set aside, to be copied again from the leader. A replica in the ISR keeps its log, because others may
+    /// rely on it. So does one whose file the system refused to open: it may open at the next start.
+    /// </summary>
+    private bool TryReplace(TopicPartition name, PartitionImage placed, Exception reason)
+    {
+        if (reason is IOException || placed.Leader == NodeId.None || placed.InSyncReplicas.Contains(context.Self))
+            return false;
+        directories.MarkStray(name, NowMs);
+        return true;
+    }
+
+    /// <summary>
+    /// Corrects the metadata when the log is in another directory. A replica that gave up its place stays without one until it is back in
+    /// the ISR: its log may be half a copy.
+    /// </summary>
+    private void ReportDirectory(Partition partition, PartitionImage placed)
+    {
+        if (placed.DirectoryOf(context.Self) == DirectoryIds.Lost && !placed.InSyncReplicas.Contains(context.Self))
+            return;
+        var (directory, known) = (directories.Of(partition.Log), placed.DirectoryOf(context.Self));
+        if (WasReplaced(placed))
+        {
+            // The controller elects no leader in a lost directory. But a log that was moved to this one is complete, and only this broker
+            // knows that. A restart forgets which logs were created empty, so an empty one never claims to be better than the other
+            // replicas.
+            var mayBeNew = _empty.Contains((partition.TopicId, partition.TopicPartition.Partition)) || partition.Log.LogEndOffset == 0;
+            // The leader now fills it. After a restart only the marker distinguishes half a copy from a log that was moved.
+            if (placed.Leader != NodeId.None && mayBeNew && !directory.IsOffline)
+                directory.MarkReplacement(partition.Log, known);
+            if (placed.Leader == NodeId.None && !mayBeNew && !directory.IsReplacement(partition.Log, known))
+                Misplaced?.Invoke(partition, DirectoryIds.Unassigned);
+            return;
+        }
+
+        if (known == directory.Id)
+            return;
+        if (!directory.IsOffline)
+        {
+            if (directories.FindMove(partition.Log)?.Target is not { IsOffline: false } target || target.Id != known)
+                Misplaced?.Invoke(partition, directory.Id);
+        }
+        else if (!DirectoryIds.IsReserved(known))
+        {
+            // The log was to move to the known directory, and failed before. Another replica has to take over.
+            Misplaced?.Invoke(partition, DirectoryIds.Lost);
+        }
+    }
+
+    /// <summary>
+    /// True for a replica outside the ISR whose directory this broker no longer has: the disk was replaced, or its logs were moved.
+    /// </summary>
+    private bool WasReplaced(PartitionImage placed) =>
+        placed.Replicas.Length > 1 && !placed.InSyncReplicas.Contains(context.Self) && IsDirectoryAbsent(placed);
+
+    /// <summary>
+    /// Stops serving the partitions of a log directory that failed. The controller may know another directory of those that move from or to
+    /// it. From any thread.
+    /// </summary>
+    public void TakeOffline(LogDirectory directory)
+    {
+        // The lock waits for a partition that is being created.
+        lock (_changes)
+        {
+            foreach (var partition in All)
+            {
+                TryChange(partition.TopicPartition, () =>
+                {
+                    var isHere = directories.Of(partition.Log) == directory;
+                    if (isHere)
+                        partition.TakeOffline();
+                    if (
+                        _image.FindTopic(partition.TopicId)?.Partitions.GetValueOrDefault(partition.TopicPartition.Partition) is { } placed
+                        && (isHere || placed.DirectoryOf(context.Self) == directory.Id)
+                    )
+                        ReportDirectory(partition, placed);
+                    if (isHere)
+                        RoleChanged?.Invoke(partition);
+                });
+            }
+        }
+    }
+
+    /// <summary>True for a replica of this node that is not served because its log or log directory could not be opened.</summary>
+    public bool IsUnavailable(Uuid topicId, int partition) => _unavailable.ContainsKey((topicId, partition));
+
+    private void Remove(Partition partition) => TryChange(partition.TopicPartition, () =>
+        {
+            _empty.Remove((partition.TopicId, partition.TopicPartition.Partition));
+            Detach(partition);
+            _copying.Remove((partition.TopicId, partition.TopicPartition.Partition));
+            context.InterleaveChange?.Invoke(partition);
+            directories.Delete(partition.TopicPartition, NowMs);
+        });
+
+    private void Detach(Partition partition)
+    {
+        context.InterleaveChange?.Invoke(partition);
+        _indexes[partition.TopicId].Remove(partition.TopicPartition.Partition);
+        _byId.TryRemove((partition.TopicId, partition.TopicPartition.Partition), out _);
+        _byName.TryRemove(partition.TopicPartition, out _);
+        partition.Close();
+        RoleChanged?.Invoke(partition);
+    }
+
+    private void RemoveAll(Uuid topicId)
+    {
+        if (!_indexes.TryGetValue(topicId, out var indexes))
+            return;
+        foreach (var index in indexes.ToList())
+            Remove(_byId[(topicId, index)]);
+        _indexes.Remove(topicId);
+    }
+
+    /// <summary>Renames the directories of logs that the metadata does not know, and keeps them for the operator.</summary>
+    public IReadOnlyList<TopicPartition> SetStraysAside()
+    {
+        // The lock waits for a partition that is being created.
+        lock (_changes)
+        {
+            var strays = directories.Logs.Select(log => log.Partition).Distinct().Where(name => !_byName.ContainsKey(name)).ToList();
+            foreach (var stray in strays)
+                directories.MarkStray(stray, NowMs);
+            // The log of an unavailable replica may never come back.
+            foreach (
+                var future in directories
+                    .All.SelectMany(directory => directory.Futures.All)
+                    .Where(future =>
+                        !_byName.ContainsKey(future.Partition)
+                        && !_unavailable.ContainsKey((future.TopicId ?? Uuid.Zero, future.Partition.Partition))
+                    )
+            )
+                directories.Delete(future.Partition, NowMs);
+            return strays;
+        }
+    }
+
+    /// <summary>Ends all waits. The logs are closed with their directory.</summary>
+    public void Close()
+    {
+        foreach (var partition in All)
+            partition.Close();
+    }
+}

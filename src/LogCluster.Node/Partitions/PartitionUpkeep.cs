@@ -1,0 +1,81 @@
+using System.Runtime.InteropServices;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+
+namespace LogCluster.Node.Partitions;
+
+/// <summary>
+/// What the log of one partition needs, and when: flushes by age, retention, deletion of files, removal of idle producers. Belongs to the
+/// maintenance loop.
+/// </summary>
+internal sealed class PartitionUpkeep(Partition partition, RetentionRounds retentionRounds, long nowMs)
+{
+    /// <summary>The shortest time between two flushes by age.</summary>
+    private const long FlushIntervalMs = 1_000;
+
+    /// <summary>The time between attempts to delete files that somebody still reads.</summary>
+    private const long UnlinkIntervalMs = 5_000;
+
+    private const long ProducersIntervalMs = 600_000;
+
+    private long _retentionFromMs = retentionRounds.AtOrAfter(nowMs);
+    private long _producersFromMs;
+
+    public Partition Partition => partition;
+
+    /// <summary>Its key in the loop's queue: the deadline, and a unique number that orders equal deadlines.</summary>
+    public (long DueMs, long Order) Place { get; set; } = (LogUpkeep.Never, -1);
+
+    /// <summary>Does what is due. Returns true when it deleted segments. Throws IOException.</summary>
+    /// <param name="dueMs">
+    /// The next deadline, in milliseconds since 1970; <see cref="LogUpkeep.Never"/> when there is nothing to do.
+    /// </param>
+    public bool Run(long nowMs, out long dueMs)
+    {
+        var log = partition.Log;
+        var due = log.NextUpkeep(nowMs);
+        var deleted = 0;
+        if (due.RetentionMs <= nowMs && _retentionFromMs <= nowMs)
+        {
+            _retentionFromMs = retentionRounds.AtOrAfter(nowMs + 1);
+            deleted = log.Retention.DeleteOldSegments(partition.HighWatermark.Current, nowMs);
+        }
+
+        if (due.FlushMs <= nowMs)
+            log.FlushIfDue(nowMs);
+        if (due.UnlinkMs <= nowMs)
+            log.Retention.PurgeDeleted(nowMs);
+        if (due.HasProducers && _producersFromMs <= nowMs)
+        {
+            _producersFromMs = nowMs + ProducersIntervalMs;
+            log.RemoveExpiredProducers(nowMs);
+        }
+
+        dueMs = Next(log.NextUpkeep(nowMs), nowMs);
+        return deleted > 0;
+    }
+
+    /// <summary>Work that is due but could not be done waits for its interval, so the loop never spins.</summary>
+    private long Next(LogUpkeep next, long nowMs)
+    {
+        var dueMs = NotBefore(next.FlushMs, nowMs + FlushIntervalMs);
+        dueMs = Math.Min(dueMs, NotBefore(next.RetentionMs, _retentionFromMs));
+        dueMs = Math.Min(dueMs, NotBefore(next.UnlinkMs, nowMs + UnlinkIntervalMs));
+        return next.HasProducers ? Math.Min(dueMs, Math.Max(_producersFromMs, nowMs + FlushIntervalMs)) : dueMs;
+    }
+
+    private static long NotBefore(long dueMs, long earliestMs) => dueMs == LogUpkeep.Never ? dueMs : Math.Max(dueMs, earliestMs);
+}
+
+/// <summary>
+/// The times at which retention checks the logs, as in Kafka: after <c>log.initial.task.delay.ms</c>, then every
+/// <c>log.retention.check.interval.ms</c>. Records that are too old when they arrive stay until the next round, so consumers have time to
+/// read them.
+/// </summary>
+[StructLayout(LayoutKind.Auto)]
+internal readonly record struct RetentionRounds(long FirstMs, long IntervalMs)
+{
+    /// <summary>The first round that begins at <paramref name="timeMs"/> or later; both in milliseconds since 1970.</summary>
+    public long AtOrAfter(long timeMs) =>
+        timeMs <= FirstMs ? FirstMs : FirstMs + ((timeMs - FirstMs + IntervalMs - 1) / IntervalMs * IntervalMs);
+}

@@ -1,0 +1,208 @@
+using System.Collections.Concurrent;
+using LogCluster.Core;
+using LogCluster.Networking;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol;
+using LogCluster.Replication.Quorum;
+using LogCluster.Replication.Voters;
+
+namespace LogCluster.Node.Quorum;
+
+/// <summary>
+/// Sends a replica's requests to the other nodes of the quorum. Fetches have their own connections: the leader may hold a fetch, and a vote
+/// must not wait for it.
+/// </summary>
+internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSettings settings, IDialer dialer, TimeProvider time)
+    : IRaftTransport,
+        IDisposable
+{
+    private readonly PeerClients<(NodeId Node, bool IsFetch)> _clients = new(dialer, "raft-client-" + wire.Self.Id, time);
+    private readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(settings.Timers.RequestTimeoutMs);
+    private readonly ConcurrentDictionary<NodeId, bool> _silent = new();
+
+    /// <summary>Called for responses to votes and fetches, with the sender's address and the error of the whole response.</summary>
+    public Action<PeerAddress, ErrorCode>? Answered { get; set; }
+
+    /// <summary>True if the last request to this node got no response.</summary>
+    public bool IsSilent(NodeId node) => _silent.ContainsKey(node);
+
+    public async Task<RaftResponse> SendAsync(RaftRequest request)
+    {
+        var node = request.To.Id;
+        if ((node == NodeId.None ? peers.AnyController() : peers.AddressOf(node)) is not { } address)
+            throw new IOException(node == NodeId.None ? "No other controller is known." : $"The address of controller {node} is unknown.");
+        switch (request)
+        {
+            case RaftVoteRequest vote:
+                using (var answer = await CallAsync(vote, address, wire.ToWire(vote)))
+                {
+                    Answered?.Invoke(address, answer.Body.ErrorCode);
+                    Learn(answer.Body.NodeEndpoints.Select(endpoint => (endpoint.NodeId, endpoint.Host, (int)endpoint.Port)));
+                    return RaftWire.FromWire(answer.Body, vote);
+                }
+
+            case BeginEpochRequest begin:
+                using (var answer = await CallAsync(begin, address, wire.ToWire(begin)))
+                    return RaftWire.FromWire(answer.Body, begin);
+            case EndEpochRequest end:
+                using (var answer = await CallAsync(end, address, wire.ToWire(end)))
+                    return RaftWire.FromWire(answer.Body, end);
+            case RaftFetchRequest fetch:
+                using (var answer = await CallAsync(fetch, address, wire.ToWire(fetch, settings.FetchBytesMax)))
+                {
+                    Answered?.Invoke(address, answer.Body.ErrorCode);
+                    Learn(answer.Body.NodeEndpoints.Select(endpoint => (endpoint.NodeId, endpoint.Host, endpoint.Port)));
+                    return wire.FromWire(answer.Body, fetch);
+                }
+
+            default:
+                Invariant.Fail($"a request of type {request.GetType().Name}");
+                throw new InvalidOperationException();
+        }
+    }
+
+    public async Task<SnapshotChunk> FetchSnapshotAsync(
+        NodeId leader,
+        LeaderEpoch epoch,
+        OffsetAndEpoch snapshot,
+        long position,
+        int bytesMax
+    )
+    {
+        if (peers.AddressOf(leader) is not { } address)
+            throw new IOException($"The address of controller {leader} is unknown.");
+        using var answer = await CallAsync((leader, true), address, wire.ToWire(epoch, snapshot, position, bytesMax));
+        Learn(answer.Body.NodeEndpoints.Select(endpoint => (endpoint.NodeId, endpoint.Host, (int)endpoint.Port)));
+        return RaftWire.FromWire(answer.Body);
+    }
+
+    private Task<BrokerResponse<TResponse>> CallAsync<TRequest, TResponse>(
+        RaftRequest raft,
+        PeerAddress address,
+        IRequest<TRequest, TResponse> request
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse> => CallAsync((raft.To.Id, raft is RaftFetchRequest), address, request);
+
+    private async Task<BrokerResponse<TResponse>> CallAsync<TRequest, TResponse>(
+        (NodeId Node, bool IsFetch) connection,
+        PeerAddress address,
+        IRequest<TRequest, TResponse> request
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        try
+        {
+            var response = await _clients
+                .For(connection)
+                .SendAsync(address, request, ApiVersions.Get(TRequest.Key).HighestStableVersion, _timeout);
+            _silent.TryRemove(connection.Node, out _);
+            return response;
+        }
+        catch (IOException)
+        {
+            _silent[connection.Node] = true;
+            throw;
+        }
+    }
+
+    /// <summary>Keeps an address that a message contained.</summary>
+    private void Learn(IEnumerable<(int Node, string Host, int Port)> endpoints)
+    {
+        foreach (var (node, host, port) in endpoints)
+            peers.Learn(new NodeId(node), host, port);
+    }
+
+    public void Dispose() => _clients.Dispose();
+}
+
+/// <summary>
+/// The addresses of the other controllers. They come from the voters in force, or from messages, for a leader whose voters are not known
+/// here yet. Thread-safe.
+/// </summary>
+public sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random random)
+{
+    private readonly ConcurrentDictionary<NodeId, PeerAddress> _learned = new();
+    private readonly Lock _lock = new();
+
+    /// <summary>The voters in force. Set after the log is open.</summary>
+    public Func<VoterSet> Voters { get; set; } = settings.StaticVoterSet;
+
+    /// <summary>The listener that this node dials. The others may have another security protocol.</summary>
+    public string? DialedListener => settings.ListenerNames is [var first, ..] ? first : null;
+
+    /// <summary>Where this node reaches a controller; null if that is unknown.</summary>
+    public PeerAddress? AddressOf(NodeId node) =>
+        EndpointOf(node, DialedListener)
+        ?? (
+            _learned.TryGetValue(node, out var told)
+                ? told
+                : settings.ListenerNames.Select(name => EndpointOf(node, name)).FirstOrDefault(address => address is not null)
+        );
+
+    /// <summary>Where the clients of a listener reach a controller; null if that is unknown.</summary>
+    public PeerAddress? AddressOf(NodeId node, string listener) =>
+        listener == DialedListener ? AddressOf(node) : EndpointOf(node, listener);
+
+    private PeerAddress? EndpointOf(NodeId node, string? listener) =>
+        Voters()
+            .Find(node)
+            ?.Endpoints.Where(endpoint => endpoint.Listener.Equals(listener, StringComparison.OrdinalIgnoreCase))
+            .Select(endpoint => (PeerAddress?)new PeerAddress(endpoint.Host, endpoint.Port))
+            .FirstOrDefault();
+
+    /// <summary>Keeps an address that a message contained.</summary>
+    public void Learn(NodeId node, string host, int port)
+    {
+        if (node != NodeId.None && host.Length > 0 && port > 0)
+            _learned[node] = new PeerAddress(host, port);
+    }
+
+    /// <summary>A random controller that may know the leader; null if there is none.</summary>
+    public PeerAddress? AnyController()
+    {
+        List<PeerAddress> known =
+        [
+            .. settings.BootstrapServers,
+            .. Voters().Voters.Where(voter => voter.Key.Id != self).Select(voter => AddressOf(voter.Key.Id)).OfType<PeerAddress>(),
+        ];
+        lock (_lock)
+            return known.Count == 0 ? null : known[random.Next(known.Count)];
+    }
+}
+
+/// <summary>
+/// Notices that this node belongs to another cluster than its controllers: most of them reject its cluster id, and none ever accepted it. A
+/// single controller of a wrong cluster has no effect. Thread-safe.
+/// </summary>
+/// <param name="controllerCount">The number of other controllers in the configuration.</param>
+/// <param name="fail">Called at most once, with one plain sentence.</param>
+internal sealed class ClusterIdCheck(string clusterId, int controllerCount, Action<Exception> fail)
+{
+    private readonly Lock _lock = new();
+    private readonly HashSet<PeerAddress> _rejecting = [];
+    private bool _isOver;
+
+    public void OnAnswer(PeerAddress controller, ErrorCode error)
+    {
+        lock (_lock)
+        {
+            _isOver |= error != ErrorCode.InconsistentClusterId;
+            if (_isOver)
+                return;
+            var isNew = _rejecting.Add(controller);
+            if (!isNew || _rejecting.Count * 2 <= controllerCount)
+                return;
+            _isOver = true;
+        }
+
+        fail(Rejection(clusterId));
+    }
+
+    public static InvalidDataException Rejection(string clusterId) =>
+        new(
+            $"This node's log directories belong to cluster {clusterId}, but its controllers belong to another. "
+                + "Correct the addresses of the controllers, or give this node the directories of their cluster."
+        );
+}

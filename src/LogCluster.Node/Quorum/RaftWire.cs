@@ -1,0 +1,416 @@
+using LogCluster.Core;
+using LogCluster.Core.Wire;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
+using LogCluster.Replication.Quorum;
+using LogCluster.Replication.Snapshots;
+using LogCluster.Replication.Voters;
+
+namespace LogCluster.Node.Quorum;
+
+/// <summary>
+/// Converts the messages between replicas of the metadata log to Kafka's and back: Vote 2, BeginQuorumEpoch 1, EndQuorumEpoch 1, Fetch 17
+/// and later (KIP-595, KIP-853, KIP-996, KIP-1166). A response is converted together with its request, which names the replica that sent
+/// it.
+/// </summary>
+/// <param name="clusterId">Part of every request. A request with another one is rejected.</param>
+/// <param name="listeners">The listeners of this node's controller, for its followers.</param>
+public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<VoterEndpoint> listeners, IQuorumRecordFormat format)
+{
+    /// <summary>The time for which the leader holds a fetch without new records; Kafka has the same value.</summary>
+    private const int FetchWaitMs = 500;
+
+    public IReadOnlyList<VoterEndpoint> Listeners => listeners;
+
+    public ReplicaKey Self => self;
+
+    /// <summary>A client that does not know the cluster id sends none.</summary>
+    public bool IsOurs(string? cluster) => cluster is null || cluster == clusterId;
+
+    public VoteRequest ToWire(RaftVoteRequest request) =>
+        new()
+        {
+            ClusterId = clusterId,
+            VoterId = request.To.Id.Value,
+            Topics =
+            [
+                new()
+                {
+                    TopicName = TopicNames.Metadata,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            ReplicaEpoch = request.Epoch.Value,
+                            ReplicaId = request.From.Id.Value,
+                            ReplicaDirectoryId = request.From.DirectoryId,
+                            VoterDirectoryId = request.To.DirectoryId,
+                            LastOffsetEpoch = EpochToWire(request.End),
+                            LastOffset = request.End.Offset,
+                            PreVote = request.IsPreVote,
+                        },
+                    ],
+                },
+            ],
+        };
+
+    public RaftVoteRequest FromWire(VoteRequest.PartitionData request, int voterId) =>
+        new(
+            new ReplicaKey(new NodeId(request.ReplicaId), request.ReplicaDirectoryId),
+            Addressee(voterId, request.VoterDirectoryId),
+            0,
+            new LeaderEpoch(request.ReplicaEpoch),
+            EndFromWire(request.LastOffset, request.LastOffsetEpoch),
+            request.PreVote
+        );
+
+    public static VoteResponse ToWire(RaftVoteResponse response) =>
+        new()
+        {
+            Topics =
+            [
+                new()
+                {
+                    TopicName = TopicNames.Metadata,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            ErrorCode = response.Error,
+                            LeaderId = response.Leader.Value,
+                            LeaderEpoch = response.Epoch.Value,
+                            VoteGranted = response.IsGranted,
+                        },
+                    ],
+                },
+            ],
+        };
+
+    public static RaftVoteResponse FromWire(VoteResponse response, RaftVoteRequest request)
+    {
+        var answer = Only(response.ErrorCode, response.Topics.SelectMany(topic => topic.Partitions));
+        return new(
+            request.To,
+            request.From,
+            request.RequestId,
+            answer.ErrorCode,
+            new LeaderEpoch(answer.LeaderEpoch),
+            new NodeId(answer.LeaderId),
+            answer.VoteGranted,
+            request.IsPreVote
+        );
+    }
+
+    public BeginQuorumEpochRequest ToWire(BeginEpochRequest request) =>
+        new()
+        {
+            ClusterId = clusterId,
+            VoterId = request.To.Id.Value,
+            Topics =
+            [
+                new()
+                {
+                    TopicName = TopicNames.Metadata,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            VoterDirectoryId = request.To.DirectoryId,
+                            LeaderId = request.From.Id.Value,
+                            LeaderEpoch = request.Epoch.Value,
+                        },
+                    ],
+                },
+            ],
+            LeaderEndpoints =
+            [
+                .. listeners.Select(endpoint => new BeginQuorumEpochRequest.LeaderEndpoint
+                {
+                    Name = endpoint.Listener,
+                    Host = endpoint.Host,
+                    Port = endpoint.Port,
+                }),
+            ],
+        };
+
+    public BeginEpochRequest FromWire(BeginQuorumEpochRequest.PartitionData request, int voterId) =>
+        new(
+            new ReplicaKey(new NodeId(request.LeaderId), Uuid.Zero),
+            Addressee(voterId, request.VoterDirectoryId),
+            0,
+            new LeaderEpoch(request.LeaderEpoch)
+        );
+
+    public static BeginQuorumEpochResponse ToWire(BeginEpochResponse response) =>
+        new()
+        {
+            Topics =
+            [
+                new()
+                {
+                    TopicName = TopicNames.Metadata,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            ErrorCode = response.Error,
+                            LeaderId = response.Leader.Value,
+                            LeaderEpoch = response.Epoch.Value,
+                        },
+                    ],
+                },
+            ],
+        };
+
+    public static BeginEpochResponse FromWire(BeginQuorumEpochResponse response, BeginEpochRequest request)
+    {
+        var answer = Only(response.ErrorCode, response.Topics.SelectMany(topic => topic.Partitions));
+        return new(
+            request.To,
+            request.From,
+            request.RequestId,
+            answer.ErrorCode,
+            new LeaderEpoch(answer.LeaderEpoch),
+            new NodeId(answer.LeaderId)
+        );
+    }
+
+    public EndQuorumEpochRequest ToWire(EndEpochRequest request) =>
+        new()
+        {
+            ClusterId = clusterId,
+            Topics =
+            [
+                new()
+                {
+                    TopicName = TopicNames.Metadata,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            LeaderId = request.From.Id.Value,
+                            LeaderEpoch = request.Epoch.Value,
+                            PreferredCandidates =
+                            [
+                                .. request.Successors.Select(successor => new EndQuorumEpochRequest.ReplicaInfo
+                                {
+                                    CandidateId = successor.Id.Value,
+                                    CandidateDirectoryId = successor.DirectoryId,
+                                }),
+                            ],
+                        },
+                    ],
+                },
+            ],
+            LeaderEndpoints =
+            [
+                .. listeners.Select(endpoint => new EndQuorumEpochRequest.LeaderEndpoint
+                {
+                    Name = endpoint.Listener,
+                    Host = endpoint.Host,
+                    Port = endpoint.Port,
+                }),
+            ],
+        };
+
+    public EndEpochRequest FromWire(EndQuorumEpochRequest.PartitionData request) =>
+        new(
+            new ReplicaKey(new NodeId(request.LeaderId), Uuid.Zero),
+            self,
+            0,
+            new LeaderEpoch(request.LeaderEpoch),
+            [
+                .. request.PreferredCandidates.Select(candidate => new ReplicaKey(
+                    new NodeId(candidate.CandidateId),
+                    candidate.CandidateDirectoryId
+                )),
+                .. request.PreferredSuccessors.Select(successor => new ReplicaKey(new NodeId(successor), Uuid.Zero)),
+            ]
+        );
+
+    public static EndQuorumEpochResponse ToWire(EndEpochResponse response) =>
+        new()
+        {
+            Topics =
+            [
+                new()
+                {
+                    TopicName = TopicNames.Metadata,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            ErrorCode = response.Error,
+                            LeaderId = response.Leader.Value,
+                            LeaderEpoch = response.Epoch.Value,
+                        },
+                    ],
+                },
+            ],
+        };
+
+    public static EndEpochResponse FromWire(EndQuorumEpochResponse response, EndEpochRequest request)
+    {
+        var answer = Only(response.ErrorCode, response.Topics.SelectMany(topic => topic.Partitions));
+        return new(
+            request.To,
+            request.From,
+            request.RequestId,
+            answer.ErrorCode,
+            new LeaderEpoch(answer.LeaderEpoch),
+            new NodeId(answer.LeaderId)
+        );
+    }
+
+    public FetchRequest ToWire(RaftFetchRequest request, int bytesMax) =>
+        new()
+        {
+            ClusterId = clusterId,
+            ReplicaState = new() { ReplicaId = request.From.Id.Value },
+            MaxWaitMs = FetchWaitMs,
+            MaxBytes = bytesMax,
+            Topics =
+            [
+                new()
+                {
+                    TopicId = Uuid.MetadataTopic,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            CurrentLeaderEpoch = request.Epoch.Value,
+                            FetchOffset = request.End.Offset,
+                            LastFetchedEpoch = EpochToWire(request.End),
+                            ReplicaDirectoryId = request.From.DirectoryId,
+                            HighWatermark = request.HighWatermark,
+                            PartitionMaxBytes = bytesMax,
+                        },
+                    ],
+                },
+            ],
+        };
+
+    public RaftFetchRequest FromWire(FetchRequest.FetchPartition request, NodeId replica) =>
+        new(
+            new ReplicaKey(replica, request.ReplicaDirectoryId),
+            self,
+            0,
+            new LeaderEpoch(request.CurrentLeaderEpoch),
+            EndFromWire(request.FetchOffset, request.LastFetchedEpoch),
+            request.HighWatermark
+        );
+
+    public static FetchResponse.PartitionData ToWire(RaftFetchResponse response, IByteRegion? records, long logStartOffset)
+    {
+        var data = new FetchResponse.PartitionData
+        {
+            ErrorCode = response.Error,
+            HighWatermark = response.HighWatermark,
+            LogStartOffset = logStartOffset,
+            CurrentLeader = new() { LeaderId = response.Leader.Value, LeaderEpoch = response.Epoch.Value },
+            Records = records is null ? RecordData.Empty : new RecordData(records),
+        };
+        if (response.Diverging is { } diverging)
+            data.DivergingEpoch = new() { Epoch = EpochToWire(diverging), EndOffset = diverging.Offset };
+        if (response.Snapshot is { } snapshot)
+            data.SnapshotId = new() { Epoch = EpochToWire(snapshot), EndOffset = snapshot.Offset };
+        return data;
+    }
+
+    /// <summary>Copies the batches, because their frame is released. Throws <see cref="InvalidDataException"/> if one is damaged.</summary>
+    public RaftFetchResponse FromWire(FetchResponse response, RaftFetchRequest request)
+    {
+        var answer = Only(response.ErrorCode, response.Responses.SelectMany(topic => topic.Partitions));
+        var leader = answer.CurrentLeader ?? new();
+        return new(
+            request.To,
+            request.From,
+            request.RequestId,
+            answer.ErrorCode,
+            new LeaderEpoch(leader.LeaderEpoch),
+            new NodeId(leader.LeaderId)
+        )
+        {
+            HighWatermark = answer.HighWatermark,
+            Diverging = answer.DivergingEpoch is { EndOffset: >= 0 } diverging ? EndFromWire(diverging.EndOffset, diverging.Epoch) : null,
+            Snapshot = answer.SnapshotId is { EndOffset: >= 0 } snapshot ? EndFromWire(snapshot.EndOffset, snapshot.Epoch) : null,
+            Batches = answer.Records.IsNull ? [] : QuorumBatches.Parse(answer.Records.Memory.ToArray(), format),
+        };
+    }
+
+    /// <summary>Requests a part of a snapshot (KIP-630).</summary>
+    public FetchSnapshotRequest ToWire(LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax) =>
+        new()
+        {
+            ClusterId = clusterId,
+            ReplicaId = self.Id.Value,
+            MaxBytes = bytesMax,
+            Topics =
+            [
+                new()
+                {
+                    Name = TopicNames.Metadata,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            CurrentLeaderEpoch = epoch.Value,
+                            SnapshotId = new() { EndOffset = snapshot.Offset, Epoch = EpochToWire(snapshot) },
+                            Position = position,
+                            ReplicaDirectoryId = self.DirectoryId,
+                        },
+                    ],
+                },
+            ],
+        };
+
+    /// <summary>Copies the bytes, because their frame is released.</summary>
+    public static SnapshotChunk FromWire(FetchSnapshotResponse response)
+    {
+        var answer = Only(response.ErrorCode, response.Topics.SelectMany(topic => topic.Partitions));
+        var leader = answer.CurrentLeader ?? new();
+        return new(
+            answer.ErrorCode,
+            new LeaderEpoch(leader.LeaderEpoch),
+            new NodeId(leader.LeaderId),
+            EndFromWire(answer.SnapshotId?.EndOffset ?? 0, answer.SnapshotId?.Epoch ?? 0),
+            answer.Size,
+            answer.Position,
+            answer.UnalignedRecords.IsNull ? default : answer.UnalignedRecords.Memory.ToArray()
+        );
+    }
+
+    /// <summary>The part of a response for the metadata log. Throws if the whole request failed or that part is missing.</summary>
+    private static TPartition Only<TPartition>(ErrorCode error, IEnumerable<TPartition> partitions)
+        where TPartition : class =>
+        error == ErrorCode.None && partitions.FirstOrDefault() is { } only
+            ? only
+            : throw new InvalidDataException($"The response has no part for the metadata log: {error}.");
+
+    /// <summary>Old versions do not name the replica that a request is for.</summary>
+    private ReplicaKey Addressee(int voterId, Uuid directoryId) => voterId < 0 ? self : new ReplicaKey(new NodeId(voterId), directoryId);
+
+    /// <summary>For a log without records Kafka sends epoch 0, where this code has none.</summary>
+    private static int EpochToWire(OffsetAndEpoch end) => Math.Max(0, end.Epoch.Value);
+
+    private static OffsetAndEpoch EndFromWire(long offset, int epoch) =>
+        new(offset, offset == 0 ? LeaderEpoch.None : new LeaderEpoch(epoch));
+}
+
+/// <summary>What the handlers of the quorum's APIs share: this node's replica, its wire format, and the addresses of the others.</summary>
+public sealed record RaftEndpoint(RaftDriver Raft, RaftWire Wire, QuorumPeers Peers)
+{
+    /// <summary>Lets this replica answer at once. Null after it has stopped.</summary>
+    public async ValueTask<TResponse?> AnswerAsync<TResponse>(RaftRequest request)
+        where TResponse : RaftResponse => (TResponse?)(await Raft.HandleAsync(request, TimeSpan.Zero, 0))?.Response;
+
+    /// <summary>The address of a leader on a listener; null if there is no leader, or its address is unknown.</summary>
+    public (int NodeId, string Host, ushort Port)? LeaderEndpoint(NodeId leader, string listener)
+    {
+        if (leader == NodeId.None)
+            return null;
+        if (leader == Raft.Self.Id && Wire.Listeners.Where(one => one.Listener == listener).ToList() is [var own])
+            return (leader.Value, own.Host, own.Port);
+        return Peers.AddressOf(leader, listener) is { } address ? (leader.Value, address.Host, (ushort)address.Port) : null;
+    }
+}

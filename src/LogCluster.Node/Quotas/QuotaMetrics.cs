@@ -1,0 +1,28 @@
+using System.Diagnostics.Metrics;
+using LogCluster.Core.Security;
+
+namespace LogCluster.Node.Quotas;
+
+/// <summary>
+/// How often and how long quotas slow clients down. No label names a client, since clients choose their ids. Thread-safe.
+/// </summary>
+public sealed class QuotaMetrics
+{
+    private readonly Counter<long> _throttles;
+    private readonly Counter<double> _time;
+
+    public QuotaMetrics(Meter meter)
+    {
+        _throttles = meter.CreateCounter<long>("logcluster.quota.throttles", null, "Requests and new connections that exceeded a quota.");
+        _time = meter.CreateCounter<double>("logcluster.quota.throttle.time", "s", "The sum of the pauses that quotas imposed on clients.");
+        foreach (var key in QuotaKeys.All)
+            Throttled(key, pauseMs: 0, count: 0);
+    }
+
+    public void Throttled(string key, double pauseMs, int count = 1)
+    {
+        var label = new KeyValuePair<string, object?>("quota", key);
+        _throttles.Add(count, label);
+        _time.Add(pauseMs / 1_000, label);
+    }
+}

@@ -1,0 +1,139 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Node.Replication;
+
+/// <summary>
+/// Reports to the controller in which log directory each replica of this node is, where the metadata says otherwise (AssignReplicasToDirs,
+/// KIP-858). One request at a time carries all that is waiting. <see cref="Assign"/> may be called from any thread; started and stopped
+/// once.
+/// </summary>
+public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, TimeProvider time)
+{
+    /// <summary>Replicas in one request: the limit of Kafka's brokers.</summary>
+    private static int ReplicasPerRequestMax => Knob.Of(2_250);
+
+    /// <summary>The pause after a failed request: the controller may be changing.</summary>
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
+
+    private readonly Lock _lock = new();
+    private readonly SortedDictionary<(Uuid TopicId, int Partition), Uuid> _wanted = [];
+    private readonly OffsetMonitor _wakes = new(time);
+
+    /// <param name="directory">
+    /// The replica's directory. <see cref="DirectoryIds.Lost"/> makes the controller remove the replica from leadership and ISR.
+    /// </param>
+    public void Assign(Uuid topicId, int partition, Uuid directory)
+    {
+        // A registration under an older metadata.version has no directories, so the controller would take each one for lost.
+        if (brokers.Image.Brokers.GetValueOrDefault(self) is { LogDirectories.IsEmpty: true })
+            return;
+        lock (_lock)
+            _wanted[(topicId, partition)] = directory;
+        _wakes.Advance(_wakes.Current + 1);
+    }
+
+    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    public async Task RunAsync(ControllerClient controller)
+    {
+        while (!_wakes.IsClosed)
+        {
+            var wakes = _wakes.Current;
+            var batch = NextBatch();
+            if (batch.Count == 0)
+                await _wakes.WaitForAsync(wakes + 1, Timeout.InfiniteTimeSpan);
+            else if (!await SendAsync(controller, batch))
+                await _wakes.WaitForAsync(long.MaxValue, RetryInterval);
+        }
+    }
+
+    public void Stop() => _wakes.Close();
+
+    private List<KeyValuePair<(Uuid TopicId, int Partition), Uuid>> NextBatch()
+    {
+        lock (_lock)
+            return [.. _wanted.Take(ReplicasPerRequestMax)];
+    }
+
+    /// <summary>Returns false when something must be sent again.</summary>
+    private async Task<bool> SendAsync(ControllerClient controller, List<KeyValuePair<(Uuid TopicId, int Partition), Uuid>> batch)
+    {
+        var request = new AssignReplicasToDirsRequest
+        {
+            BrokerId = self.Value,
+            BrokerEpoch = brokers.OwnEpoch,
+            Directories =
+            [
+                .. batch
+                    .GroupBy(entry => entry.Value)
+                    .Select(directory => new AssignReplicasToDirsRequest.DirectoryData
+                    {
+                        Id = directory.Key,
+                        Topics =
+                        [
+                            .. directory
+                                .GroupBy(entry => entry.Key.TopicId)
+                                .Select(topic => new AssignReplicasToDirsRequest.TopicData
+                                {
+                                    TopicId = topic.Key,
+                                    Partitions =
+                                    [
+                                        .. topic.Select(entry => new AssignReplicasToDirsRequest.PartitionData
+                                        {
+                                            PartitionIndex = entry.Key.Partition,
+                                        }),
+                                    ],
+                                }),
+                        ],
+                    }),
+            ],
+        };
+        try
+        {
+            var response = await controller.AssignReplicasToDirsAsync(request);
+            return response.ErrorCode == ErrorCode.None && RemoveDone(response);
+        }
+        catch (LeaderUnavailableException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>
+    /// Removes what the controller has stored, and what it will never store: the topic is gone, the replica moved away, or no other replica
+    /// is in sync.
+    /// </summary>
+    private bool RemoveDone(AssignReplicasToDirsResponse response)
+    {
+        var isDone = true;
+        lock (_lock)
+        {
+            foreach (var directory in response.Directories)
+            {
+                foreach (var topic in directory.Topics)
+                {
+                    foreach (var partition in topic.Partitions)
+                    {
+                        var key = (topic.TopicId, partition.PartitionIndex);
+                        var isFinal =
+                            partition.ErrorCode
+                            is ErrorCode.None
+                                or ErrorCode.UnknownTopicId
+                                or ErrorCode.UnknownTopicOrPartition
+                                or ErrorCode.NotLeaderOrFollower
+                                or ErrorCode.NotEnoughReplicas;
+                        isDone &= isFinal;
+                        if (isFinal && _wanted.TryGetValue(key, out var wanted) && wanted == directory.Id)
+                            _wanted.Remove(key);
+                    }
+                }
+            }
+        }
+
+        return isDone;
+    }
+}

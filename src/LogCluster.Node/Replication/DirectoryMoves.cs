@@ -1,0 +1,168 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Node.Partitions;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+using LogCluster.Storage.Directories;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Replication;
+
+/// <summary>
+/// Moves replicas between the log directories of this node while they are in use (KIP-113), one after the other. The controller learns the
+/// new directory before a replica moves there (KIP-858): if that directory fails afterwards, it knows what is lost. A restart continues the
+/// moves. <see cref="Begin"/> may be called from any thread; started and stopped once.
+/// </summary>
+public sealed partial class DirectoryMoves(
+    NodeId self,
+    LogDirectorySet directories,
+    DirectoryAssignments assignments,
+    ImageBrokers brokers,
+    ReplicationQuota quota,
+    TimeProvider time,
+    ILogger logger
+)
+{
+    /// <summary>The time between looks at replicas that are nearly copied, and at those that have to wait.</summary>
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The time until a new directory that the controller did not store is reported again.</summary>
+    private static readonly TimeSpan AssignmentInterval = TimeSpan.FromSeconds(5);
+
+    private readonly OffsetMonitor _wakes = new(time);
+
+    /// <summary>When the controller was last notified of the new directory of a replica. Used by the loop only.</summary>
+    private readonly Dictionary<(PartitionLog Log, LogDirectory Target), long> _assignedAt = [];
+
+    private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>
+    /// Begins a move, which replaces one that is under way. A move to the replica's own directory only ends that one. Throws
+    /// <see cref="IOException"/>.
+    /// </summary>
+    public void Begin(Partition partition, LogDirectory target)
+    {
+        var replaced = directories.FindMove(partition.Log);
+        try
+        {
+            directories.BeginMove(partition.Log, target, partition.TopicId, NowMs);
+        }
+        finally
+        {
+            if (replaced is not null && replaced.Target != target)
+                AssignCurrent(partition);
+        }
+
+        _wakes.Advance(_wakes.Current + 1);
+    }
+
+    /// <summary>Corrects the metadata, which may already name the target of a cancelled move.</summary>
+    private void AssignCurrent(Partition partition) => Assign(partition, directories.Of(partition.Log));
+
+    private void Assign(Partition partition, LogDirectory directory) =>
+        assignments.Assign(partition.TopicId, partition.TopicPartition.Partition, directory.Id);
+
+    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    public async Task RunAsync(PartitionTable partitions)
+    {
+        while (!_wakes.IsClosed)
+        {
+            var wakes = _wakes.Current;
+            var moves = directories.Moves;
+            if (moves.Count == 0)
+                _assignedAt.Clear();
+            // Stops at the first replica that lacks many records, and continues with it in the next turn.
+            var hasAdvanced = !quota.IsExceeded && moves.Any(move => Advance(move, partitions));
+            if (hasAdvanced)
+                await Task.Yield();
+            else
+                await _wakes.WaitForAsync(wakes + 1, moves.Count > 0 ? CheckInterval : Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    public void Stop() => _wakes.Close();
+
+    /// <summary>Copies the next records of a replica. True if it lacks many more.</summary>
+    private bool Advance(LogMove move, PartitionTable partitions)
+    {
+        var name = move.Log.Partition;
+        if (
+            partitions.Find(name.Topic, name.Partition) is not { IsClosed: false, IsOffline: false, Log.IsFailed: false } partition
+            || partition.Log != move.Log
+        )
+            return false;
+        // Nothing may be left to copy, so no write would notice it, and the controller would take the replica for lost.
+        if (move.Target.Fault is { } broken)
+        {
+            End(partition, move, broken);
+            return false;
+        }
+
+        try
+        {
+            var error = move.CopyNext(NowMs, out var bytes);
+            quota.Record(bytes);
+            if (error == ErrorCode.CorruptMessage)
+                partition.Faults.ReportDamage(move.NextOffset);
+            if (error != ErrorCode.None)
+                return false;
+            if (bytes >= LogMove.StepBytes)
+                return true;
+            Finish(partition, move);
+        }
+        catch (ObjectDisposedException)
+        {
+            // The replica was deleted meanwhile.
+        }
+        catch (Exception fault)
+        {
+            // Also an unexpected one: the other moves must go on.
+            End(partition, move, fault);
+        }
+
+        return false;
+    }
+
+    private void Finish(Partition partition, LogMove move)
+    {
+        var known = brokers
+            .Image.FindTopic(partition.TopicId)
+            ?.Partitions.GetValueOrDefault(partition.TopicPartition.Partition)
+            ?.DirectoryOf(self);
+        if (known == move.Target.Id)
+        {
+            if (directories.TryFinish(move, NowMs))
+                LogReplicaMoved(partition.TopicPartition, move.Target.Path);
+        }
+        else if (!_assignedAt.TryGetValue((move.Log, move.Target), out var at) || time.GetElapsedTime(at) > AssignmentInterval)
+        {
+            _assignedAt[(move.Log, move.Target)] = time.GetTimestamp();
+            Assign(partition, move.Target);
+        }
+    }
+
+    /// <summary>Also when the disk is full: the other partitions there need the space.</summary>
+    private void End(Partition partition, LogMove move, Exception fault)
+    {
+        // The replica may have been deleted meanwhile, or has another target now.
+        if (directories.FindMove(move.Log)?.Target != move.Target && !move.Log.IsFailed)
+            return;
+        LogReplicaMoveFailed(partition.TopicPartition, move.Target.Path, fault.Message);
+        AssignCurrent(partition);
+        directories.EndMove(move.Log, NowMs);
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.ReplicaMoved,
+        Level = LogLevel.Information,
+        Message = "The log of {Partition} has moved to the log directory {Directory}"
+    )]
+    private partial void LogReplicaMoved(TopicPartition partition, string directory);
+
+    [LoggerMessage(
+        EventId = EventIds.ReplicaMoveFailed,
+        Level = LogLevel.Error,
+        Message = "The log of {Partition} stays where it is, because it could not move to the log directory {Directory}: {Reason}"
+    )]
+    private partial void LogReplicaMoveFailed(TopicPartition partition, string directory, string reason);
+}

@@ -1,0 +1,213 @@
+using System.Collections.Immutable;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Networking;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Runtime;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage.Directories;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Replication;
+
+/// <summary>
+/// Replication on one node: fetchers for partitions that it follows, ISR changes for those that it leads, moves between its log
+/// directories, and reports to the controller about these. Created before the partitions, started after the broker's registration, stopped
+/// once.
+/// </summary>
+public sealed class NodeReplication : IDisposable
+{
+    private readonly ImageBrokers _brokers;
+    private readonly string _listener;
+    private readonly ReplicaFetchers _fetchers;
+    private readonly DirectoryAssignments _assignments;
+    private readonly ReplicaRecovery _recovery;
+    private readonly TimeSpan _lagMax;
+    private readonly NodeId _self;
+    private readonly TimeProvider _time;
+    private readonly BackgroundLoops _loops;
+    private readonly IsrEvents _isrEvents;
+    private readonly ILogger _logger;
+    private readonly List<Task> _running = [];
+    private readonly Lock _lock = new();
+    private ControllerClient? _controller;
+    private volatile InSyncChangeQueue? _changes;
+    private InSyncUpkeep? _upkeep;
+    private bool _mayStart;
+    private bool _leadsOthers;
+
+    public NodeReplication(NodeId self, NodeConfig config, NodeRuntime runtime, LogDirectorySet directories)
+    {
+        _self = self;
+        _time = runtime.Time;
+        _loops = runtime.Loops;
+        _logger = runtime.Logging.Of(LogArea.Replication);
+        _lagMax = config.Delay("replica.lag.time.max.ms");
+        _brokers = new ImageBrokers(self);
+        _assignments = new DirectoryAssignments(self, _brokers, _time);
+        _isrEvents = new IsrEvents(_brokers, _time, _logger);
+        Quotas = new ReplicationQuotas(config, _time);
+        Moves = new DirectoryMoves(self, directories, _assignments, _brokers, Quotas.Moves, _time, runtime.Logging.Of(LogArea.Storage));
+        var fetching = FetcherSettings.From(config);
+        _listener = fetching.Listener;
+        _recovery = new ReplicaRecovery(
+            self,
+            _assignments,
+            new DamageRepair(self, _brokers, fetching, runtime.ToBrokers, _time),
+            runtime.Failures,
+            _time,
+            _logger
+        );
+        _fetchers = new ReplicaFetchers(
+            self,
+            _brokers,
+            runtime.ToBrokers,
+            fetching,
+            Quotas.Follower,
+            _recovery.ReportFailure,
+            _time,
+            _logger,
+            _loops
+        );
+    }
+
+    /// <summary>What all partitions of the node share. <paramref name="changed"/> is called for each partition whose log changed.</summary>
+    public ReplicationContext ContextFor(Action<Partition> changed) =>
+        new(_self, _time, _brokers)
+        {
+            ReplicaLagMsMax = (long)_lagMax.TotalMilliseconds,
+            Changed = changed,
+            Proposed = partition => _changes?.Submit(partition),
+            ReplicaFailed = _recovery.ReportFailure,
+        };
+
+    public ReplicationQuotas Quotas { get; }
+
+    public DirectoryMoves Moves { get; }
+
+    /// <summary>Applies a change of the dynamic configuration. Called by the metadata loader.</summary>
+    public void Reconfigure(NodeConfig current)
+    {
+        Quotas.Apply(current);
+        _fetchers.Resize(current.Int("num.replica.fetchers"));
+    }
+
+    /// <summary>The newest image.</summary>
+    public MetadataImage Image => _brokers.Image;
+
+    /// <summary>The epoch of this broker's registration.</summary>
+    public long OwnEpoch => _brokers.OwnEpoch;
+
+    /// <summary>Where this node reaches another broker; null when the metadata does not say.</summary>
+    public PeerAddress? AddressOf(NodeId broker) => _brokers.AddressOf(broker, _listener);
+
+    /// <summary>Must be called before the partitions apply the image: they ask which brokers may join the ISR.</summary>
+    public void Apply(MetadataImage image) => _brokers.Image = image;
+
+    /// <summary>Reports the replica's directory to the controller.</summary>
+    public void OnMisplaced(Partition partition, Uuid directory) =>
+        _assignments.Assign(partition.TopicId, partition.TopicPartition.Partition, directory);
+
+    public void OnIsrChanged(Partition partition, ImmutableArray<NodeId> formerIsr) => _isrEvents.OnChanged(partition, formerIsr);
+
+    public void OnRoleChanged(Partition partition)
+    {
+        _fetchers.OnRoleChanged(partition);
+        lock (_lock)
+        {
+            _leadsOthers |= partition.LeadsOthers;
+            StartLoops();
+        }
+    }
+
+    private void StartLoops()
+    {
+        if (!_mayStart || !_leadsOthers || _changes is not { } changes || _upkeep is not { } upkeep)
+            return;
+        _mayStart = false;
+        _running.Add(_loops.RunAsync("in-sync changes", changes.RunAsync));
+        _running.Add(_loops.RunAsync("in-sync upkeep", upkeep.RunAsync));
+    }
+
+    /// <summary>Begins to replicate. This broker must be registered: each fetch carries its epoch.</summary>
+    /// <param name="recovered">Called after a log was created that could not be created before.</param>
+    public void Start(PartitionTable partitions, ControllerClient controller, Action recovered)
+    {
+        _controller = controller;
+        lock (_lock)
+        {
+            _changes = new InSyncChangeQueue(new ControllerInSyncChanges(_self, _brokers, controller), _time);
+            _upkeep = new InSyncUpkeep(partitions, _lagMax, _time);
+            _mayStart = true;
+            StartLoops();
+        }
+
+        _ = _loops.RunAsync("isr events", _isrEvents.RunAsync);
+        _ = _loops.RunAsync("directory assignments", () => _assignments.RunAsync(controller));
+        var recovery = _loops.RunAsync("replica recovery", () =>
+        {
+            // It locks the partition table, which calls OnRoleChanged under its lock.
+            Invariant.Check(!_lock.IsHeldByCurrentThread);
+            return _recovery.RunAsync(partitions, recovered);
+        });
+        var repair = _loops.RunAsync("replica repair", () => _recovery.RepairAsync(partitions));
+        var moves = _loops.RunAsync("directory moves", () => Moves.RunAsync(partitions));
+        lock (_lock)
+            _running.AddRange([recovery, repair, moves]);
+        _fetchers.Start();
+    }
+
+    public async Task StopAsync()
+    {
+        _assignments.Stop();
+        _isrEvents.Stop();
+        _recovery.Stop();
+        Moves.Stop();
+        await _fetchers.StopAsync();
+        _upkeep?.Stop();
+        _changes?.Stop();
+        // A change of an ISR may be waiting for a controller that never comes back.
+        _controller?.Dispose();
+        Task[] running;
+        lock (_lock)
+        {
+            _mayStart = false;
+            running = [.. _running];
+        }
+
+        await Task.WhenAll(running);
+    }
+
+    public void Dispose()
+    {
+        _upkeep?.Dispose();
+        _changes?.Dispose();
+    }
+}
+
+/// <summary>
+/// The brokers of the newest image. The metadata loader sets it before partitions apply the image; any thread may read it.
+/// </summary>
+public sealed class ImageBrokers(NodeId self) : IReplicaBrokers
+{
+    private volatile MetadataImage _image = MetadataImage.Empty;
+
+    public MetadataImage Image
+    {
+        get => _image;
+        set => _image = value;
+    }
+
+    /// <summary>The address of a broker on one of its listeners; null when the metadata has none.</summary>
+    public PeerAddress? AddressOf(NodeId broker, string listener) =>
+        _image.Brokers.GetValueOrDefault(broker)?.Endpoints.FirstOrDefault(one => one.Listener == listener) is { } endpoint
+            ? new PeerAddress(endpoint.Host, endpoint.Port)
+            : null;
+
+    public long OwnEpoch => _image.Brokers.TryGetValue(self, out var own) ? own.Epoch : InSyncMember.UnknownEpoch;
+
+    public long? EligibleEpochOf(NodeId broker) => _image.Brokers.TryGetValue(broker, out var known) && known.IsActive ? known.Epoch : null;
+}

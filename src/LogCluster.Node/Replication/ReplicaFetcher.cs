@@ -1,0 +1,514 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Networking;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Replication;
+
+/// <summary>
+/// Follows partitions of one leader. A loop fetches, appends the records, and fetches again. A partition that is added during a long poll
+/// does not wait for its end: a second request of the session names it, and ends the first. Problems of one partition do not delay the
+/// others. Throttled replicas outside the ISR wait while the quota is exceeded (KIP-73). <see cref="Follow"/> and <see cref="Forget"/> may
+/// be called from any thread; started and stopped once.
+/// </summary>
+/// <param name="failed">Receives the unexpected failure of a single partition.</param>
+internal sealed partial class ReplicaFetcher(
+    ReplicaSource source,
+    FetcherSettings settings,
+    ReplicationQuota quota,
+    Action<Partition, Exception> failed,
+    TimeProvider time,
+    ILogger logger
+) : IDisposable
+{
+    /// <summary>Partitions to append to before other tasks get the thread.</summary>
+    private static int PartitionsPerTurnMax => Knob.Of(64);
+
+    /// <summary>How often the log repeats that a partition cannot be copied.</summary>
+    private static readonly TimeSpan FailureLogInterval = TimeSpan.FromMinutes(10);
+
+    /// <summary>Shorter than a sample of the quota, so throttled partitions resume soon after they may.</summary>
+    private static readonly TimeSpan ThrottlePause = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>
+    /// How long a fetch waits until what the last one brought is durable (flush.policy=group). Partitions that take longer wait without the
+    /// others.
+    /// </summary>
+    private static readonly TimeSpan SyncMax = TimeSpan.FromMilliseconds(100);
+
+    private readonly Lock _lock = new();
+    private readonly List<(Partition Partition, LeaderEpoch? Epoch)> _assignments = [];
+    private readonly OffsetMonitor _wakes = new(time);
+    private readonly Dictionary<TopicIdPartition, FollowedPartition> _followed = [];
+    private readonly PartitionQueue _outdated = new();
+    private readonly List<Partition> _unsynced = [];
+    private readonly FetcherSession _session = new();
+    private readonly Backoff _backoff = new(time, settings.BackoffMax);
+    private volatile bool _isStopping;
+
+    /// <summary>Set from the first failed fetch to the next response.</summary>
+    private long? _unreachableSince;
+    private Task? _loop;
+
+    public void Start(BackgroundLoops loops, IDialer dialer) =>
+        _loop ??= dialer.RunOnLoopAsync(() => loops.RunAsync("replica fetcher", RunAsync));
+
+    public async Task StopAsync()
+    {
+        _isStopping = true;
+        _wakes.Close();
+        source.Dispose();
+        if (_loop is not null)
+            await _loop;
+    }
+
+    public void Dispose() => source.Dispose();
+
+    /// <summary>Follows the partition under this leader epoch from the next fetch on.</summary>
+    public void Follow(Partition partition, LeaderEpoch epoch) => Assign(partition, epoch);
+
+    public void Forget(Partition partition) => Assign(partition, null);
+
+    private void Assign(Partition partition, LeaderEpoch? epoch)
+    {
+        lock (_lock)
+            _assignments.Add((partition, epoch));
+        _wakes.Advance(_wakes.Current + 1);
+    }
+
+    private async Task RunAsync()
+    {
+        while (!_isStopping)
+        {
+            var wakes = _wakes.Current;
+            ApplyAssignments();
+            // Without partitions nothing shows when the source is back.
+            if (_followed.Count == 0)
+                _unreachableSince = null;
+            var pause = UpdateSession();
+            // Read once: if it passed between two looks, the fetcher would wait without an end.
+            var left = _backoff.Left;
+            if (_session.Count == 0 || left > TimeSpan.Zero)
+                await _wakes.WaitForAsync(wakes + 1, left > TimeSpan.Zero ? left : pause);
+            else
+                await FetchAsync(wakes, pause);
+        }
+    }
+
+    private void ApplyAssignments()
+    {
+        lock (_lock)
+        {
+            foreach (var (partition, epoch) in _assignments)
+            {
+                var key = new TopicIdPartition(partition.TopicId, partition.TopicPartition.Partition);
+                if (epoch is { } known)
+                    _followed[key] = new FollowedPartition(partition, known, new Backoff(time, settings.BackoffMax));
+                else
+                    _followed.Remove(key);
+                _outdated.Add(key);
+            }
+
+            _assignments.Clear();
+        }
+    }
+
+    /// <summary>
+    /// Puts partitions that are due into the session with their current offsets. Returns the time until the next one is due.
+    /// </summary>
+    /// <param name="onlyNew">For use during a fetch: partitions of the session wait for its response.</param>
+    private TimeSpan UpdateSession(bool onlyNew = false)
+    {
+        var pause = Timeout.InfiniteTimeSpan;
+        for (var count = _outdated.Count; count > 0; count--)
+        {
+            var key = _outdated.Take();
+            if (onlyNew && _session.Contains(key))
+            {
+                _outdated.Add(key);
+                continue;
+            }
+
+            _followed.TryGetValue(key, out var followed);
+            if (followed is not null && PauseOf(followed) is var left && left > TimeSpan.Zero)
+            {
+                pause = pause == Timeout.InfiniteTimeSpan || left < pause ? left : pause;
+                _session.Forget(key);
+                _outdated.Add(key);
+                continue;
+            }
+
+            // Another leader epoch comes with another assignment.
+            if (
+                followed is { HasFailed: false }
+                && followed.Partition.Following.Position is { } position
+                && position.Epoch == followed.Epoch
+            )
+            {
+                followed.FetchOffset = position.Offset;
+                var wanted = source.Describe(key.Partition, position);
+                if (followed.Partition.Faults.LacksSpace)
+                {
+                    // The leader keeps a replica that asks for nothing out of the ISR. It still learns which records it may delete.
+                    wanted.PartitionMaxBytes = 0;
+                    _outdated.Add(key);
+                }
+
+                _session.Set(key, wanted);
+            }
+            else
+            {
+                _session.Forget(key);
+            }
+        }
+
+        return pause;
+    }
+
+    private TimeSpan PauseOf(FollowedPartition followed)
+    {
+        if (!followed.Partition.IsSynced)
+            return SyncMax;
+        var left = followed.Backoff.Left;
+        return left < ThrottlePause && IsThrottled(followed.Partition) && !followed.IsCaughtUp && quota.IsExceeded ? ThrottlePause : left;
+    }
+
+    /// <summary>
+    /// Waits for what the response brought. One flush covers all partitions of a log directory, so they hardly wait longer than one.
+    /// </summary>
+    private async Task WaitUntilSyncedAsync()
+    {
+        var startedAt = time.GetTimestamp();
+        foreach (var partition in _unsynced)
+        {
+            var left = SyncMax - time.GetElapsedTime(startedAt);
+            await partition.WaitUntilSyncedAsync(partition.Log.LogEndOffset, left > TimeSpan.Zero ? left : TimeSpan.Zero);
+        }
+
+        _unsynced.ForEach(partition => partition.Faults.ReportJournalShortage());
+        _unsynced.Clear();
+    }
+
+    private static bool IsThrottled(Partition partition) =>
+        partition.Settings.ThrottledAsFollower.Contains(partition.TopicPartition.Partition);
+
+    private async Task FetchAsync(long wakes, TimeSpan pause)
+    {
+        // A new partition sends the next fetch early; responses are still handled in order.
+        for (Fetch? next = Send(); next is { } fetch; )
+        {
+            (next, wakes, pause) = await WaitForResponseOrNewPartitionsAsync(fetch, wakes, pause);
+            await HandleAsync(fetch);
+        }
+    }
+
+    private Fetch Send() => new(this);
+
+    private async Task<BrokerResponse<FetchResponse>> RequestAsync(Fetch fetch)
+    {
+        try
+        {
+            return await source.FetchAsync(_session);
+        }
+        finally
+        {
+            fetch.IsAnswered = true;
+            _wakes.Advance(_wakes.Current + 1);
+        }
+    }
+
+    /// <summary>
+    /// Waits for the response of a fetch. If partitions must join the session before it arrives, sends and returns another fetch, which
+    /// ends the first one.
+    /// </summary>
+    private async Task<(Fetch? Next, long Wakes, TimeSpan Pause)> WaitForResponseOrNewPartitionsAsync(
+        Fetch underWay,
+        long wakes,
+        TimeSpan pause
+    )
+    {
+        while (!_session.IsFull)
+        {
+            await _wakes.WaitForAsync(wakes + 1, pause);
+            if (_isStopping || underWay.IsAnswered)
+                break;
+            wakes = _wakes.Current;
+            ApplyAssignments();
+            pause = UpdateSession(onlyNew: true);
+            if (_session.HasChanges)
+                return (Send(), wakes, pause);
+        }
+
+        return (null, wakes, pause);
+    }
+
+    private async Task HandleAsync(Fetch fetch)
+    {
+        try
+        {
+            using var response = await fetch.Answer;
+            if (response.Body.ErrorCode != ErrorCode.None)
+            {
+                _session.OnRejected(response.Body.ErrorCode);
+                if (response.Body.ErrorCode is not (ErrorCode.FetchSessionIdNotFound or ErrorCode.InvalidFetchSessionEpoch))
+                    _backoff.OnFailure();
+                return;
+            }
+
+            if (fetch.IsFull)
+                _session.OnStarted(response.Body.SessionId);
+            _backoff.OnSuccess();
+            if (_unreachableSince is { } since)
+                LogLeaderReachable(source.Source, new Duration(time.GetElapsedTime(since)));
+            _unreachableSince = null;
+            await HandleAsync(response.Body);
+            if (_unsynced.Count > 0)
+                await WaitUntilSyncedAsync();
+        }
+        catch (IOException e)
+        {
+            _session.OnLost();
+            _backoff.OnFailure();
+            if (_isStopping || _unreachableSince is not null)
+                return;
+            _unreachableSince = time.GetTimestamp();
+            LogLeaderUnreachable(source.Source, e.Message);
+        }
+    }
+
+    private async Task HandleAsync(FetchResponse response)
+    {
+        var taken = 0;
+        foreach (var topic in response.Responses)
+        {
+            foreach (var answer in topic.Partitions)
+            {
+                var key = new TopicIdPartition(topic.TopicId, answer.PartitionIndex);
+                if (_isStopping || !_followed.TryGetValue(key, out var followed))
+                    continue;
+                _outdated.Add(key);
+                await TryAppendAsync(followed, answer);
+                if (!followed.Partition.IsSynced)
+                    _unsynced.Add(followed.Partition);
+                if (++taken % PartitionsPerTurnMax == 0)
+                    await Task.Yield();
+            }
+        }
+    }
+
+    /// <summary>
+    /// An unexpected failure delays only this partition. Throws <see cref="IOException"/> when the leader cannot be reached.
+    /// </summary>
+    private async ValueTask TryAppendAsync(FollowedPartition followed, FetchResponse.PartitionData answer)
+    {
+        try
+        {
+            if (Append(followed, answer) == ErrorCode.OffsetOutOfRange)
+                await ReconcileAsync(followed);
+        }
+        catch (Exception e) when (e is not IOException)
+        {
+            followed.Backoff.OnFailure();
+            failed(followed.Partition, e);
+        }
+    }
+
+    /// <summary>OFFSET_OUT_OF_RANGE means that the bounds of the leader's log are needed.</summary>
+    private ErrorCode Append(FollowedPartition followed, FetchResponse.PartitionData answer)
+    {
+        if (answer.ErrorCode == ErrorCode.OffsetOutOfRange)
+            return answer.ErrorCode;
+        if (answer.ErrorCode != ErrorCode.None)
+        {
+            // The leader is changing, or does not know the partition yet. A later fetch may succeed.
+            followed.Backoff.OnFailure();
+            return answer.ErrorCode;
+        }
+
+        var diverging = answer.DivergingEpoch is { EndOffset: >= 0 } part
+            ? new OffsetAndEpoch(part.EndOffset, new LeaderEpoch(part.Epoch))
+            : (OffsetAndEpoch?)null;
+        var outcome = followed.Partition.Following.ApplyFetchResponse(
+            followed.Epoch,
+            new FetchedPartition(followed.FetchOffset, answer.Records.Memory, answer.HighWatermark, answer.LogStartOffset, diverging)
+        );
+        if (outcome.Error == ErrorCode.None && IsThrottled(followed.Partition))
+            quota.Record(answer.Records.Length);
+        followed.IsCaughtUp = diverging is null && followed.Partition.Log.LogEndOffset >= answer.HighWatermark;
+        return Report(followed, outcome);
+    }
+
+    private ErrorCode Report(FollowedPartition followed, in FollowOutcome outcome)
+    {
+        var name = followed.Partition.TopicPartition;
+        if (outcome.TruncatedFrom is { } end && end > followed.Partition.Log.LogEndOffset)
+            LogTruncated(name, end, followed.Partition.Log.LogEndOffset, source.Source, followed.Epoch);
+        if (outcome.IsSaved)
+            LogTruncatedRecordsSaved(name, source.Source, followed.Partition.Log.Directory);
+        if (outcome.LostBelowHighWatermark > 0)
+            LogCommittedRecordsLost(name, outcome.LostBelowHighWatermark, source.Source);
+        switch (outcome.Error)
+        {
+            case ErrorCode.None:
+                followed.Backoff.OnSuccess();
+                followed.FailureLoggedAt = null;
+                break;
+            case ErrorCode.OffsetOutOfRange or ErrorCode.FencedLeaderEpoch:
+                break;
+            default:
+                followed.Backoff.OnFailure();
+                followed.HasFailed = followed.Partition.Log.IsFailed;
+                if (followed.FailureLoggedAt is not { } loggedAt || time.GetElapsedTime(loggedAt) >= FailureLogInterval)
+                    LogFailure(followed, outcome.Error);
+                break;
+        }
+
+        return outcome.Error;
+    }
+
+    private void LogFailure(FollowedPartition followed, ErrorCode error)
+    {
+        followed.FailureLoggedAt = time.GetTimestamp();
+        if (error == ErrorCode.CorruptMessage)
+            LogLeaderDamaged(followed.Partition.TopicPartition, followed.Partition.Log.LogEndOffset, source.Source);
+        else
+            LogAppendFailed(followed.Partition.TopicPartition, source.Source, error);
+    }
+
+    /// <summary>The follower's log ends outside the leader's log: one of them lost records, or this node was away for long.</summary>
+    private async Task ReconcileAsync(FollowedPartition followed)
+    {
+        if (await source.FindBoundsAsync(followed.Partition.TopicPartition, followed.Epoch) is var (start, end))
+        {
+            var outcome = followed.Partition.Following.FollowFromBounds(followed.Epoch, start, end);
+            if (Report(followed, outcome) == ErrorCode.None && outcome.TruncatedFrom is not null)
+                return;
+            var log = followed.Partition.Log;
+            LogUnreconciled(
+                followed.Partition.TopicPartition,
+                log.LogEndOffset,
+                log.LeaderEpochs.Latest,
+                source.Source,
+                start,
+                end,
+                followed.Epoch
+            );
+        }
+
+        // The leader is changing, or its log changed meanwhile.
+        followed.Backoff.OnFailure();
+    }
+
+    /// <summary>A request in progress. A full one starts a session.</summary>
+    private sealed class Fetch
+    {
+        private volatile bool _isAnswered;
+
+        public Fetch(ReplicaFetcher fetcher)
+        {
+            IsFull = fetcher._session.IsFull;
+            Answer = fetcher.RequestAsync(this);
+        }
+
+        public bool IsFull { get; }
+
+        /// <summary>The response has arrived, or the request has failed.</summary>
+        public bool IsAnswered
+        {
+            get => _isAnswered;
+            set => _isAnswered = value;
+        }
+
+        public Task<BrokerResponse<FetchResponse>> Answer { get; }
+    }
+
+    [LoggerMessage(EventId = EventIds.LeaderUnreachable, Level = LogLevel.Warning, Message = "Cannot fetch from leader {Leader}: {Reason}")]
+    private partial void LogLeaderUnreachable(NodeId leader, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.LeaderReachable,
+        Level = LogLevel.Information,
+        Message = "Fetches from leader {Leader} again after {Duration}"
+    )]
+    private partial void LogLeaderReachable(NodeId leader, Duration duration);
+
+    [LoggerMessage(
+        EventId = EventIds.Truncated,
+        Level = LogLevel.Information,
+        Message = "Truncated {Partition} from offset {From} to {Offset} to match leader {Leader} in epoch {Epoch}"
+    )]
+    private partial void LogTruncated(TopicPartition partition, long from, long offset, NodeId leader, LeaderEpoch epoch);
+
+    [LoggerMessage(
+        EventId = EventIds.Unreconciled,
+        Level = LogLevel.Warning,
+        Message = "Could not reconcile {Partition}, which ends at offset {Offset} in epoch {Latest}, with leader {Leader}, "
+            + "which has offsets {First} to {Last} in epoch {Epoch}"
+    )]
+    private partial void LogUnreconciled(
+        TopicPartition partition,
+        long offset,
+        LeaderEpoch latest,
+        NodeId leader,
+        long first,
+        long last,
+        LeaderEpoch epoch
+    );
+
+    [LoggerMessage(
+        EventId = EventIds.CommittedRecordsLost,
+        Level = LogLevel.Error,
+        Message = "{Partition} lost {Count} committed offsets: leader {Leader} does not have them"
+    )]
+    private partial void LogCommittedRecordsLost(TopicPartition partition, long count, NodeId leader);
+
+    [LoggerMessage(
+        EventId = EventIds.TruncatedRecordsSaved,
+        Level = LogLevel.Warning,
+        Message = "{Partition} had records from before the metadata was recovered that leader {Leader} lacks. "
+            + "They may have been acknowledged, and are kept as *.log.truncated in {Directory}"
+    )]
+    private partial void LogTruncatedRecordsSaved(TopicPartition partition, NodeId leader, string directory);
+
+    [LoggerMessage(
+        EventId = EventIds.AppendFailed,
+        Level = LogLevel.Error,
+        Message = "Could not append records fetched from leader {Leader} to {Partition}: {Reason}"
+    )]
+    private partial void LogAppendFailed(TopicPartition partition, NodeId leader, ErrorCode reason);
+
+    [LoggerMessage(
+        EventId = EventIds.LeaderDamaged,
+        Level = LogLevel.Error,
+        Message = "The batch of {Partition} at offset {Offset} is damaged on leader {Leader}, "
+            + "so this replica cannot copy it and stays out of the ISR. Run \"logctl log verify\" on the data of that node"
+    )]
+    private partial void LogLeaderDamaged(TopicPartition partition, long offset, NodeId leader);
+}
+
+/// <summary>A partition that a fetcher follows under one leader epoch. Belongs to the fetcher.</summary>
+internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, Backoff backoff)
+{
+    public Partition Partition => partition;
+
+    /// <summary>Under another epoch the partition gets another assignment, maybe to another fetcher.</summary>
+    public LeaderEpoch Epoch => epoch;
+
+    public Backoff Backoff => backoff;
+
+    /// <summary>Of the last fetch, answered or not.</summary>
+    public long FetchOffset { get; set; } = -1;
+
+    /// <summary>After the last response it had every committed record.</summary>
+    public bool IsCaughtUp { get; set; }
+
+    /// <summary>Its log accepts no more records. The next leader epoch or a restart brings a new assignment.</summary>
+    public bool HasFailed { get; set; }
+
+    /// <summary>When the log last named the failure that goes on; null after a success.</summary>
+    public long? FailureLoggedAt { get; set; }
+}

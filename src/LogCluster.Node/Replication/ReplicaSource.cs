@@ -1,0 +1,152 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Networking;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.Node.Replication;
+
+/// <summary>The broker that a fetcher copies from, over one connection. The fetcher disposes it.</summary>
+internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers brokers, FetcherSettings settings, PeerClient client)
+    : IDisposable
+{
+    /// <summary>Has topic ids, sessions, broker epochs and diverging epochs. Kafka's brokers use it since 4.1.</summary>
+    private const short FetchVersion = 18;
+
+    private const short ListOffsetsVersion = 9;
+
+    public NodeId Source => source;
+
+    /// <summary>Throws <see cref="IOException"/>. The caller disposes the response.</summary>
+    public Task<BrokerResponse<FetchResponse>> FetchAsync(FetcherSession session)
+    {
+        var request = new FetchRequest
+        {
+            ReplicaState = new() { ReplicaId = self.Value, ReplicaEpoch = brokers.OwnEpoch },
+            MaxWaitMs = session.IsStarting ? 0 : (int)settings.WaitMax.TotalMilliseconds,
+            MinBytes = settings.MinBytes,
+            MaxBytes = settings.ResponseBytesMax,
+        };
+        session.Write(request);
+        return client.SendAsync(Address, request, FetchVersion, settings.WaitMax + settings.Timeout);
+    }
+
+    /// <summary>
+    /// Fetches committed records of one partition as a consumer does, which tells the leader nothing of this replica's progress. Throws
+    /// <see cref="IOException"/>. The caller disposes the response.
+    /// </summary>
+    public async Task<BrokerResponse<FetchResponse>> FetchCommittedAsync(Uuid topicId, int index, LeaderEpoch epoch, long offset)
+    {
+        var request = new FetchRequest
+        {
+            MaxWaitMs = (int)settings.WaitMax.TotalMilliseconds,
+            MinBytes = 1,
+            MaxBytes = settings.ResponseBytesMax,
+            Topics =
+            [
+                new()
+                {
+                    TopicId = topicId,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            Partition = index,
+                            CurrentLeaderEpoch = epoch.Value,
+                            FetchOffset = offset,
+                            PartitionMaxBytes = settings.PartitionBytesMax,
+                        },
+                    ],
+                },
+            ],
+        };
+        return await client.SendAsync(Address, request, FetchVersion, settings.WaitMax + settings.Timeout);
+    }
+
+    /// <summary>The part of a fetch request for one partition.</summary>
+    public FetchRequest.FetchPartition Describe(int index, in FollowerPosition position) =>
+        new()
+        {
+            Partition = index,
+            CurrentLeaderEpoch = position.Epoch.Value,
+            FetchOffset = position.Offset,
+            LastFetchedEpoch = position.LastFetchedEpoch.Value,
+            LogStartOffset = position.LogStartOffset,
+            // 0 would say that the disk is full.
+            PartitionMaxBytes = Math.Max(1, settings.PartitionBytesMax),
+            HighWatermark = position.HighWatermark,
+        };
+
+    /// <summary>
+    /// The first and the last offset of the leader's log; null when that broker no longer leads. Throws <see cref="IOException"/>.
+    /// </summary>
+    public async Task<(long StartOffset, long EndOffset)?> FindBoundsAsync(TopicPartition partition, LeaderEpoch epoch)
+    {
+        var (first, last) = (FindAsync(partition, epoch, OffsetQuery.Earliest), FindAsync(partition, epoch, OffsetQuery.Latest));
+        await Task.WhenAll(first, last);
+        return (await first, await last) is ({ } start, { } end) ? (start, end) : null;
+    }
+
+    private async Task<long?> FindAsync(TopicPartition partition, LeaderEpoch epoch, long query)
+    {
+        var request = new ListOffsetsRequest
+        {
+            ReplicaId = self.Value,
+            Topics =
+            [
+                new()
+                {
+                    Name = partition.Topic,
+                    Partitions =
+                    [
+                        new()
+                        {
+                            PartitionIndex = partition.Partition,
+                            CurrentLeaderEpoch = epoch.Value,
+                            Timestamp = query,
+                        },
+                    ],
+                },
+            ],
+        };
+        using var response = await client.SendAsync(Address, request, ListOffsetsVersion, settings.Timeout);
+        var found = response.Body.Topics is [{ Partitions: [var only] }] ? only : null;
+        return found is { ErrorCode: ErrorCode.None } ? found.Offset : null;
+    }
+
+    private PeerAddress Address =>
+        brokers.AddressOf(source, settings.Listener) ?? throw new IOException($"Broker {source} has no listener {settings.Listener}.");
+
+    public void Dispose() => client.Dispose();
+}
+
+/// <summary>The configuration of replica fetchers, read at the start. Immutable.</summary>
+/// <param name="Listener">The listener by which brokers reach each other.</param>
+/// <param name="FetchersPerSource"><c>num.replica.fetchers</c>.</param>
+/// <param name="MinBytes">A leader waits for this many bytes before it responds, but at most for <paramref name="WaitMax"/>.</param>
+/// <param name="PartitionBytesMax">For one partition in one response, unless its first batch is larger.</param>
+/// <param name="BackoffMax">The longest pause between failed attempts; the first pauses are shorter.</param>
+/// <param name="Timeout">The time for a response, on top of <paramref name="WaitMax"/>.</param>
+internal sealed record FetcherSettings(
+    string Listener,
+    int FetchersPerSource,
+    int MinBytes,
+    int PartitionBytesMax,
+    int ResponseBytesMax,
+    TimeSpan WaitMax,
+    TimeSpan BackoffMax,
+    TimeSpan Timeout
+)
+{
+    public static FetcherSettings From(NodeConfig config) =>
+        new(
+            (config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT").ToUpperInvariant(),
+            config.Int("num.replica.fetchers"),
+            config.Int("replica.fetch.min.bytes"),
+            config.Int("replica.fetch.max.bytes"),
+            config.Int("replica.fetch.response.max.bytes"),
+            config.Milliseconds("replica.fetch.wait.max.ms"),
+            config.Milliseconds("replica.fetch.backoff.ms"),
+            config.Milliseconds("replica.socket.timeout.ms")
+        );
+}

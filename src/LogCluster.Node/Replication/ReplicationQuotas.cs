@@ -1,0 +1,92 @@
+using System.Globalization;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Runtime;
+
+namespace LogCluster.Node.Replication;
+
+/// <summary>
+/// The limits on replication of throttled replicas, as leader and as follower (KIP-73), and on moves between log directories (KIP-113),
+/// from the dynamic configuration. Thread-safe.
+/// </summary>
+public sealed class ReplicationQuotas
+{
+    private const string LeaderRate = "leader.replication.throttled.rate";
+    private const string FollowerRate = "follower.replication.throttled.rate";
+    private const string MoveRate = "replica.alter.log.dirs.io.max.bytes.per.second";
+
+    public ReplicationQuotas(NodeConfig config, TimeProvider time)
+    {
+        var (samples, length) = (
+            config.Int("replication.quota.window.num"),
+            TimeSpan.FromSeconds(config.Int("replication.quota.window.size.seconds"))
+        );
+        (Leader, Follower) = (new ReplicationQuota(time, samples, length), new ReplicationQuota(time, samples, length));
+        Moves = new ReplicationQuota(
+            time,
+            config.Int("alter.log.dirs.replication.quota.window.num"),
+            TimeSpan.FromSeconds(config.Int("alter.log.dirs.replication.quota.window.size.seconds"))
+        );
+    }
+
+    public ReplicationQuota Leader { get; }
+
+    public ReplicationQuota Follower { get; }
+
+    public ReplicationQuota Moves { get; }
+
+    public void Apply(NodeConfig current) =>
+        (Leader.Limit, Follower.Limit, Moves.Limit) = (
+            RateOf(current, LeaderRate),
+            RateOf(current, FollowerRate),
+            RateOf(current, MoveRate)
+        );
+
+    /// <summary>The configuration table lacks these keys, as Kafka's does: they have no value at the start.</summary>
+    private static long RateOf(NodeConfig config, string key) =>
+        config.Chain(key) is [{ Value: { } text }, ..] && long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var rate)
+            ? rate
+            : ReplicationQuota.Unlimited;
+}
+
+/// <summary>
+/// The limit in one direction. Like Kafka it measures the rate over the last samples. Replicas in the ISR are never slowed down, so the
+/// rate may exceed the limit. Thread-safe.
+/// </summary>
+/// <param name="samples"><c>replication.quota.window.num</c>, or its counterpart for moves.</param>
+/// <param name="sampleLength"><c>replication.quota.window.size.seconds</c>, or its counterpart for moves.</param>
+public sealed class ReplicationQuota(TimeProvider time, int samples, TimeSpan sampleLength)
+{
+    public const long Unlimited = long.MaxValue;
+
+    private readonly Lock _lock = new();
+    private readonly SampledRate _rate = new(samples, (long)sampleLength.TotalMilliseconds);
+    private long _limit = Unlimited;
+
+    /// <summary>Bytes a second.</summary>
+    public long Limit
+    {
+        get => Volatile.Read(ref _limit);
+        set => Volatile.Write(ref _limit, value);
+    }
+
+    private long NowMs => (long)time.GetElapsedTime(0).TotalMilliseconds;
+
+    public void Record(long bytes)
+    {
+        if (bytes == 0)
+            return;
+        lock (_lock)
+            _rate.Record(bytes, NowMs);
+    }
+
+    public bool IsExceeded
+    {
+        get
+        {
+            if (Limit == Unlimited)
+                return false;
+            lock (_lock)
+                return _rate.ExcessMs(Limit, NowMs) > 0;
+        }
+    }
+}

@@ -1,0 +1,97 @@
+namespace LogCluster.Node.Runtime;
+
+/// <summary>
+/// Watches the loops that run until the node stops. A loop that fails is reported and started again, after a pause that doubles with each
+/// failure. Thread-safe. After <see cref="Stop"/> no loop starts again.
+/// </summary>
+public sealed class BackgroundLoops(NodeFailures failures, TimeProvider time) : IDisposable
+{
+    private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(10);
+
+    /// <summary>A loop that ran this long has recovered: its next pause is short again.</summary>
+    private static readonly TimeSpan Recovered = TimeSpan.FromMinutes(1);
+
+    private readonly CancellationTokenSource _stop = new();
+
+    /// <summary>Completes when <paramref name="loop"/> has returned, or has failed after <see cref="Stop"/>. Never fails.</summary>
+    /// <param name="name">Names the loop in logs and metrics; one of a fixed set.</param>
+    /// <param name="loop">Runs until its owner stops it. It is called again after a failure, so it must begin from any state.</param>
+    public async Task RunAsync(string name, Func<Task> loop)
+    {
+        failures.Expect(FailureDomain.BackgroundLoop, name);
+        var backoff = new Backoff(time, PauseMax);
+        while (true)
+        {
+            var started = time.GetTimestamp();
+            try
+            {
+                await loop();
+                return;
+            }
+            catch (Exception e)
+            {
+                if (_stop.IsCancellationRequested)
+                    return;
+                failures.Report(FailureDomain.BackgroundLoop, name, e);
+            }
+
+            if (time.GetElapsedTime(started) > Recovered)
+                backoff.OnSuccess();
+            backoff.OnFailure();
+            if (!await TryPauseAsync(backoff.Left))
+                return;
+        }
+    }
+
+    private async Task<bool> TryPauseAsync(TimeSpan pause)
+    {
+        try
+        {
+            await Task.Delay(pause, time, _stop.Token);
+            return true;
+        }
+        catch (OperationCanceledException)
+        {
+            return false;
+        }
+    }
+
+    public void Stop() => _stop.Cancel();
+
+    public void Dispose() => _stop.Dispose();
+}
+
+/// <summary>
+/// Pauses that double with each failure. The first retry comes soon, as most failures end with the election of a leader. Belongs to one
+/// loop.
+/// </summary>
+internal sealed class Backoff(TimeProvider time, TimeSpan max)
+{
+    /// <summary>About the time in which a new leader learns that it is one.</summary>
+    private static readonly TimeSpan First = TimeSpan.FromMilliseconds(25);
+
+    private TimeSpan _next = First;
+    private long _since;
+    private TimeSpan _pause;
+
+    /// <summary>The time until the next attempt; zero when it may begin.</summary>
+    public TimeSpan Left
+    {
+        get
+        {
+            if (_pause == TimeSpan.Zero)
+                return TimeSpan.Zero;
+            var left = _pause - time.GetElapsedTime(_since);
+            return left > TimeSpan.Zero ? left : TimeSpan.Zero;
+        }
+    }
+
+    public void OnFailure()
+    {
+        _since = time.GetTimestamp();
+        _pause = _next < max ? _next : max;
+        _next = _pause * 2;
+    }
+
+    public void OnSuccess() => (_next, _pause) = (First, TimeSpan.Zero);
+}

@@ -1,0 +1,102 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Networking;
+
+namespace LogCluster.Node.Runtime;
+
+/// <summary>
+/// The memory for frames that this node receives and sends. Clients, controllers and replication have budgets of their own, so clients that
+/// use up theirs do not stop the others. Sizes that the configuration leaves open follow the memory of the process.
+/// </summary>
+/// <param name="FromLeaders">For the records that this node fetches.</param>
+/// <param name="InterBroker">
+/// For those that others fetch here, and for their requests about transactions. Together with the former, two nodes could each wait until
+/// the other one reads.
+/// </param>
+/// <param name="Waiting">For what requests hold while they wait for long, and once more for the partitions of fetch sessions.</param>
+public sealed record NodeBudgets(
+    MemoryBudget ClientRequests,
+    MemoryBudget ClientResponses,
+    MemoryBudget ControllerRequests,
+    MemoryBudget ControllerResponses,
+    MemoryBudget FromLeaders,
+    MemoryBudget InterBroker,
+    MemoryBudget Waiting
+)
+{
+    private const long RequestBytesMax = 512L << 20;
+    private const long ResponseBytesMax = 256L << 20;
+
+    /// <summary>Metadata batches and parts of snapshots have a few megabytes each.</summary>
+    private const long ControllerBytesMax = 128L << 20;
+
+    public IReadOnlyList<MemoryBudget> All =>
+        [
+            ClientRequests,
+            ClientRequests.Spare!,
+            ClientResponses,
+            ControllerRequests,
+            ControllerResponses,
+            FromLeaders,
+            InterBroker,
+            Waiting,
+        ];
+
+    public static NodeBudgets From(NodeConfig config, long memoryBytes)
+    {
+        var requestBytes = config.Long("queued.max.request.bytes");
+        var responseBytes = config.IsGiven("logcluster.queued.max.response.bytes")
+            ? config.Long("logcluster.queued.max.response.bytes")
+            : Math.Min(ResponseBytesMax, memoryBytes / 8);
+        var controllerBytes = Math.Min(ControllerBytesMax, memoryBytes / 16);
+        requestBytes = requestBytes > 0 ? requestBytes : Math.Min(RequestBytesMax, memoryBytes / 4);
+        return new NodeBudgets(
+            new MemoryBudget("requests in memory", requestBytes) { Spare = new("small requests in memory", requestBytes / 16) },
+            new MemoryBudget("responses not yet sent", responseBytes),
+            new MemoryBudget("requests to the controller", controllerBytes),
+            new MemoryBudget("responses of the controller", controllerBytes),
+            new MemoryBudget("responses of leaders", Math.Min(ResponseBytesMax, memoryBytes / 8)),
+            new MemoryBudget("responses to followers", Math.Min(ResponseBytesMax, memoryBytes / 16)),
+            new MemoryBudget("waiting requests", memoryBytes / 16)
+        );
+    }
+
+    public ConnectionLimits ClientLimits(NodeConfig config) => LimitsOf(config, ClientRequests, ClientResponses);
+
+    public ConnectionLimits ControllerLimits(NodeConfig config) => LimitsOf(config, ControllerRequests, ControllerResponses);
+
+    private static ConnectionLimits LimitsOf(NodeConfig config, MemoryBudget requests, MemoryBudget responses) =>
+        new()
+        {
+            InFlightMax = config.Int("logcluster.connection.in.flight.requests.max"),
+            IdleMax = config.Long("connections.max.idle.ms") < 0 ? TimeSpan.MaxValue : config.Milliseconds("connections.max.idle.ms"),
+            RequestBudget = requests,
+            ResponseBudget = responses,
+        };
+}
+
+/// <summary>
+/// What the operating system or container allows this process. Where the configuration asks for more, the node keeps to these limits.
+/// </summary>
+/// <param name="OpenFilesMax">Files and sockets together.</param>
+public sealed record ProcessLimits(long MemoryBytes, long OpenFilesMax)
+{
+    /// <summary>For HTTP, connections to other nodes, and files that are open for a moment.</summary>
+    private const int OpenFilesReserved = 128;
+
+    /// <summary>Enough for some hundred brokers, each of which has a few connections to each other node.</summary>
+    private const int ConnectionsShareMax = 4_096;
+
+    /// <summary>Logs and connections get half of the open files each, so neither can use up what the other needs.</summary>
+    public int LogFilesMax(int configured) => (int)Math.Min(Half, configured);
+
+    /// <summary>What the three shares below leave to clients.</summary>
+    public int ConnectionsMax(int configured) => (int)Math.Min(Half - (3L * ConnectionsShare), configured);
+
+    /// <summary>
+    /// The connections that a broker reserves for other nodes. A controller has one share for anybody, and one for nodes.
+    /// </summary>
+    public int ConnectionsShare => (int)Math.Min(Half / 8, ConnectionsShareMax);
+
+    private long Half => Math.Max((OpenFilesMax - OpenFilesReserved) / 2, 16);
+}

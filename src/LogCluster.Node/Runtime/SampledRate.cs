@@ -1,0 +1,46 @@
+namespace LogCluster.Node.Runtime;
+
+/// <summary>Measures a rate as Kafka does: over the last samples, and over one sample at least. For one thread at a time.</summary>
+internal sealed class SampledRate(int samples, long sampleMs)
+{
+    private readonly Queue<(long StartMs, long Amount)> _full = new();
+    private (long StartMs, long Amount)? _current;
+    private long _total;
+
+    public void Record(long amount, long nowMs)
+    {
+        if (amount == 0)
+            return;
+        Age(nowMs);
+        _current = _current is var (startMs, counted) ? (startMs, counted + amount) : (nowMs, amount);
+        _total += amount;
+    }
+
+    public bool IsIdle(long nowMs)
+    {
+        Age(nowMs);
+        return _total == 0;
+    }
+
+    /// <summary>The pause after which the rate is down to a limit for one second; zero if it is not above it.</summary>
+    /// <param name="further">Counts as if it had been recorded.</param>
+    public double ExcessMs(double limit, long nowMs, long further = 0)
+    {
+        Age(nowMs);
+        var oldestMs = _full.TryPeek(out var oldest) ? oldest.StartMs : _current?.StartMs ?? nowMs;
+        var neededMs = (_total + further) * 1_000.0 / limit;
+        return neededMs > Math.Max(nowMs - oldestMs, sampleMs) ? neededMs - (nowMs - oldestMs) : 0;
+    }
+
+    private void Age(long nowMs)
+    {
+        if (_current is { } current && nowMs - current.StartMs >= sampleMs)
+        {
+            _full.Enqueue(current);
+            _current = null;
+        }
+
+        while (_full.TryPeek(out var oldest) && (nowMs - oldest.StartMs >= samples * sampleMs || _full.Count >= samples))
+            _total -= _full.Dequeue().Amount;
+    }
+}

@@ -1,0 +1,25 @@
+using LogCluster.Metadata.Configuration;
+using LogCluster.Rules;
+
+namespace LogCluster.Node.Settings;
+
+/// <summary>Reads the settings of Kafka's StandardAuthorizer (KIP-801).</summary>
+public static class AuthorizerSettings
+{
+    /// <summary>Null without an authorizer. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    public static AccessPolicy? PolicyOf(NodeConfig config)
+    {
+        if (config.Text("authorizer.class.name") is not { Length: > 0 } name)
+            return null;
+        if (name != AccessPolicy.ClassName)
+            throw new BrokerConfigurationException(
+                $"authorizer.class.name is {name}, but other authorizers are not supported: use {AccessPolicy.ClassName}."
+            );
+        var users = config.Text("super.users") ?? "";
+        return new AccessPolicy(
+            AccessPolicy.TryParseUsers(users)
+                ?? throw new BrokerConfigurationException($"super.users is {users}, but needs the form User:alice;User:bob."),
+            config.Flag("allow.everyone.if.no.acl.found")
+        );
+    }
+}

@@ -1,0 +1,39 @@
+using LogCluster.Metadata.Configuration;
+
+namespace LogCluster.Node.Settings;
+
+/// <summary>
+/// <c>cordoned.log.dirs</c> (KIP-1066): the log directories that get no new partitions, named as in <c>log.dirs</c>; <c>*</c> alone means
+/// all of them.
+/// </summary>
+public static class CordonedDirectories
+{
+    public const string Key = "cordoned.log.dirs";
+
+    private const string Every = "*";
+
+    private static IEnumerable<string> LogDirectories(NodeConfig config) => Trimmed(config.LogDirectories);
+
+    private static IEnumerable<string> Trimmed(string[] paths) => paths.Select(path => Path.TrimEndingDirectorySeparator(path));
+
+    /// <summary>Null if a node with this configuration may have the value; otherwise one plain sentence.</summary>
+    public static string? FaultOf(string? value, NodeConfig config)
+    {
+        var cordoned = ConfigDefinition.SplitList(value ?? "");
+        if (cordoned is [Every])
+            return null;
+        if (cordoned.Contains(Every, StringComparer.Ordinal))
+            return $"{Key} has {Every} for all log directories, and must not name others beside it.";
+        return Trimmed(cordoned).Except(LogDirectories(config), StringComparer.Ordinal).FirstOrDefault() is { } unknown
+            ? $"{Key} names {unknown}, which is not among log.dirs."
+            : null;
+    }
+
+    /// <summary>The directories as in <c>log.dirs</c>. Ignores other names: a controller accepts any value for another node.</summary>
+    public static IEnumerable<string> Of(NodeConfig config)
+    {
+        var named = Trimmed(config.List(Key)).ToList();
+        return LogDirectories(config)
+            .Where(directory => named.Contains(directory, StringComparer.Ordinal) || named.Contains(Every, StringComparer.Ordinal));
+    }
+}

@@ -1,0 +1,216 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Networking;
+using LogCluster.Replication.Voters;
+using LogCluster.Security.Settings;
+
+namespace LogCluster.Node.Settings;
+
+/// <summary>The configuration of roles, directories and listeners, checked. Immutable.</summary>
+/// <param name="LogDirectories">Absolute paths; the first directory has the metadata log.</param>
+/// <param name="Listeners">For clients and other brokers; none on a node that is only a controller.</param>
+/// <param name="ControllerListeners">For other controllers and for brokers.</param>
+public sealed record NodeSettings(
+    NodeId Self,
+    IReadOnlyList<string> LogDirectories,
+    bool IsBroker,
+    bool IsController,
+    IReadOnlyList<ListenerSpec> Listeners,
+    IReadOnlyList<ListenerSpec> ControllerListeners,
+    IReadOnlyList<ListenerSpec> Advertised,
+    QuorumSettings Quorum
+)
+{
+    private static readonly (string Key, string Promise)[] Protections =
+    [
+        ("create.topic.policy.class.name", "policies are not supported: every client may create any topic"),
+        ("alter.config.policy.class.name", "policies are not supported: every client may change any setting"),
+        ("client.quota.callback.class", "plug-ins for quotas are not supported"),
+    ];
+
+    /// <summary>The directory with the metadata log.</summary>
+    public string DataDirectory => LogDirectories[0];
+
+    /// <summary>The listener on which brokers reach each other.</summary>
+    public string InterBrokerListener { get; private init; } = "";
+
+    /// <summary><c>logcluster.journal.bytes.max</c></summary>
+    public long JournalBytesMax { get; private init; }
+
+    public int RecoveryThreads { get; private init; }
+
+    /// <summary>Relative paths in the configuration are below it.</summary>
+    public string BaseDirectory { get; private init; } = "/";
+
+    /// <summary>
+    /// True if <c>metadata.log.dir</c> is not among <c>log.dirs</c>: <see cref="DataDirectory"/> then gets no partitions.
+    /// </summary>
+    public bool KeepsMetadataApart { get; private init; }
+
+    /// <inheritdoc cref="NodeConfig.HostName"/>
+    private Lazy<string> HostName { get; init; } = NodeConfig.Defaults.HostName;
+
+    /// <inheritdoc cref="NodeConfig.PortForwarders"/>
+    public IReadOnlyList<string> PortForwarders { get; private init; } = [];
+
+    /// <summary><c>listener.security.protocol.map</c></summary>
+    public required IReadOnlyDictionary<string, SecurityProtocol> Protocols { get; init; }
+
+    /// <summary>A listener in use lacks an entry only where Kafka implies PLAINTEXT.</summary>
+    public SecurityProtocol ProtocolOf(string listener) => Protocols.GetValueOrDefault(listener, SecurityProtocol.Plaintext);
+
+    public IEnumerable<ListenerSpec> AllListeners => Listeners.Concat(ControllerListeners);
+
+    /// <summary>The addresses that this broker registers.</summary>
+    public IReadOnlyList<BrokerEndpoint> BrokerEndpoints =>
+        [
+            .. Listeners
+                .Select(AdvertisedOf)
+                .Select(spec => new BrokerEndpoint(spec.Name, spec.Address.Host, spec.Address.Port, ProtocolOf(spec.Name).Code)),
+        ];
+
+    /// <summary>The addresses of this node's controller. A node without controller listeners has only those for clients.</summary>
+    public IReadOnlyList<VoterEndpoint> ControllerEndpoints =>
+        [
+            .. (ControllerListeners.Count > 0 ? ControllerListeners : Listeners)
+                .Select(AdvertisedOf)
+                .Select(spec => new VoterEndpoint(spec.Name, spec.Address.Host, (ushort)spec.Address.Port)),
+        ];
+
+    /// <summary>False if a controller listener accepts any address and no advertised listener names one.</summary>
+    public bool NamesControllerHosts => ControllerListeners.All(listener => Configured(listener).NamesHost);
+
+    /// <summary>True if this node alone decides on the cluster id, so it may format an empty directory itself.</summary>
+    public bool MakesItsOwnCluster =>
+        Quorum.IsAlone || (IsBroker && IsController && (Quorum.StaticVoters is [var only] ? only.Id == Self : IsItsOwnBootstrapServer));
+
+    /// <summary>True if a blank node can ask the controllers for its cluster.</summary>
+    public bool DiscoversItsCluster => Quorum is { StaticVoters: [], BootstrapServers: not [] } && !IsItsOwnBootstrapServer;
+
+    /// <summary>
+    /// True if a blank node may create a cluster with the others. All others of the cluster must then become voters by themselves.
+    /// </summary>
+    public bool MayCreateCluster => IsController && Quorum.JoinsByItself;
+
+    /// <summary>
+    /// True if the controllers are to be found only here, as in Kafka's own server.properties. It must be a loopback address: by any other,
+    /// this node may have created a cluster whose other controllers still have its metadata.
+    /// </summary>
+    public bool IsItsOwnBootstrapServer =>
+        Quorum is { StaticVoters: [], BootstrapServers: [var server] }
+        && ListenerSpec.IsLoopback(server.Host)
+        && ControllerListeners.Any(listener => listener.Address.Port == server.Port);
+
+    /// <summary>The number of controllers on other nodes, by the configuration.</summary>
+    public int OtherControllerCount =>
+        Quorum.StaticVoters.Count > 0
+            ? Quorum.StaticVoters.Count(voter => voter.Id != Self)
+            : Quorum.BootstrapServers.Count(address =>
+                !ControllerEndpoints.Any(own => own.Host == address.Host && own.Port == address.Port)
+            );
+
+    /// <summary>The entry of <c>advertised.listeners</c> for the listener, or else the listener itself.</summary>
+    public ListenerSpec Configured(ListenerSpec listener) =>
+        Advertised.FirstOrDefault(advertised => advertised.Name == listener.Name) ?? listener;
+
+    /// <summary>Without a host it is the name of the machine, as in Kafka, unless <c>controller.quorum.voters</c> knows better.</summary>
+    private ListenerSpec AdvertisedOf(ListenerSpec listener)
+    {
+        var spec = Configured(listener);
+        if (spec.NamesHost)
+            return spec;
+        var asVoter = ControllerListeners.Contains(listener)
+            ? Quorum.StaticVoters.FirstOrDefault(voter => voter.Id == Self).Address.Host
+            : null;
+        return spec with { Address = spec.Address with { Host = asVoter ?? (Quorum.IsAlone ? "localhost" : HostName.Value) } };
+    }
+
+    /// <summary>The host that the certificate of a listener must have, for a client that came to this local address.</summary>
+    public string CertifiedHostOf(string listener, PeerAddress local) =>
+        Configured(AllListeners.First(spec => spec.Name == listener)) is { NamesHost: true } named ? named.Address.Host
+        : ListenerSpec.IsLoopback(local.Host) ? "localhost"
+        : HostName.Value;
+
+    /// <summary>
+    /// Adds the default that depends on these settings: on a developer's machine no other member of a group is on its way.
+    /// </summary>
+    public NodeConfig WithOwnDefaults(NodeConfig config) =>
+        MakesItsOwnCluster && Listeners.All(own => ListenerSpec.IsLoopback(own.Address.Host))
+            ? config.WithDefault("group.initial.rebalance.delay.ms", "0", "default of a lone node on loopback")
+            : config;
+
+    /// <summary>The one spelling of a directory by which the node compares it with others.</summary>
+    public static string FullPathOf(string directory, string baseDirectory) =>
+        Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory, baseDirectory));
+
+    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    public static NodeSettings From(NodeConfig config, string baseDirectory)
+    {
+        var roles = config.List("process.roles");
+        var (isBroker, isController) = (
+            roles.Contains("broker", StringComparer.Ordinal),
+            roles.Contains("controller", StringComparer.Ordinal)
+        );
+        var directories = config.LogDirectories.Select(path => FullPathOf(path, baseDirectory)).ToList();
+        if (directories.Count == 0)
+            throw new BrokerConfigurationException("log.dirs must name at least one directory.");
+        if (directories.GroupBy(path => path, StringComparer.Ordinal).FirstOrDefault(group => group.Skip(1).Any()) is { } twice)
+            throw new BrokerConfigurationException($"log.dirs names {twice.Key} more than once.");
+        var metadata = config.Text("metadata.log.dir") is { Length: > 0 } named ? FullPathOf(named, baseDirectory) : directories[0];
+        var isApart = !directories.Remove(metadata);
+        // A controller has no partitions, so it needs no default directory for them.
+        if (!isBroker && !config.IsGiven("log.dirs") && !config.IsGiven("log.dir"))
+            directories.Clear();
+        var quorum = QuorumSettings.From(config);
+        var all = Parse(config, "listeners");
+        var controllerListeners = all.Where(spec => quorum.ListenerNames.Contains(spec.Name, StringComparer.Ordinal)).ToList();
+        var listeners = all.Except(controllerListeners).ToList();
+        CheckProtection(config);
+        _ = AuthorizerSettings.PolicyOf(config);
+        if (isBroker && CordonedDirectories.FaultOf(config.Text(CordonedDirectories.Key), config) is { } fault)
+            throw new BrokerConfigurationException(fault);
+        var advertised = Parse(config, "advertised.listeners");
+        var settings = new NodeSettings(
+            config.NodeId,
+            [metadata, .. directories],
+            isBroker,
+            isController,
+            listeners,
+            controllerListeners,
+            advertised,
+            quorum
+        )
+        {
+            KeepsMetadataApart = isApart,
+            Protocols = ListenerRules.ReadProtocols(config),
+            HostName = config.HostName,
+            PortForwarders = config.PortForwarders,
+            InterBrokerListener = (
+                config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT"
+            ).ToUpperInvariant(),
+            JournalBytesMax = config.Long("logcluster.journal.bytes.max"),
+            RecoveryThreads = config.Int("num.recovery.threads.per.data.dir"),
+            BaseDirectory = baseDirectory,
+        };
+        return ListenerRules.FaultOf(settings, config) is { } misfit ? throw new BrokerConfigurationException(misfit) : settings;
+    }
+
+    private static IReadOnlyList<ListenerSpec> Parse(NodeConfig config, string key) =>
+        ListenerSpec.TryParseList(key, config.List(key), out var fault) ?? throw new BrokerConfigurationException(fault!);
+
+    /// <summary>A setting that should protect the cluster must not be ignored: its operator relies on it.</summary>
+    private static void CheckProtection(NodeConfig config)
+    {
+        foreach (var (key, promise) in Protections)
+        {
+            if (config.Text(key) is { Length: > 0 } value)
+                throw new BrokerConfigurationException(
+                    $"{key} is {value}, but {promise}. Remove the setting to run without this protection."
+                );
+        }
+    }
+}
+
+/// <summary>The configuration is invalid. The message is one plain sentence for the operator.</summary>
+public sealed class BrokerConfigurationException(string message) : Exception(message);

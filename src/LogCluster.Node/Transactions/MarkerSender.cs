@@ -1,0 +1,151 @@
+using System.Collections.Concurrent;
+using System.Collections.Immutable;
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Core;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Replication;
+
+namespace LogCluster.Node.Transactions;
+
+/// <summary>
+/// Sends the markers of ended transactions to the leaders of their partitions, until each partition has one, and reports that to the
+/// coordinator. Thread-safe.
+/// </summary>
+public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeFailures failures) : IMarkerSender
+{
+    private const short WriteTxnMarkersVersion = 2;
+
+    /// <summary>About the time in which a new leader learns that it is one.</summary>
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(25);
+
+    private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(1);
+
+    /// <summary>
+    /// The transactions whose markers are on their way. A coordinator that has read its log again asks for the same markers, but they must
+    /// not be sent twice: with older clients the second one could end the next transaction.
+    /// </summary>
+    private readonly ConcurrentDictionary<(int Shard, int CoordinatorEpoch, long DecisionEndOffset), bool> _sending = new();
+
+    /// <summary>Never fails. A new coordinator sends the markers again, so it does not matter if this node ends first.</summary>
+    public async void Send(PendingMarkers pending, TransactionCoordinator coordinator)
+    {
+        var key = (pending.Shard, pending.CoordinatorEpoch, pending.DecisionEndOffset);
+        if (!_sending.TryAdd(key, true))
+            return;
+        try
+        {
+            await SendAsync(pending, coordinator);
+        }
+        catch (Exception) when (router.IsStopped)
+        {
+            // The node is stopping.
+        }
+        finally
+        {
+            _sending.TryRemove(key, out _);
+        }
+    }
+
+    private Task SendAsync(PendingMarkers pending, TransactionCoordinator coordinator)
+    {
+        var marked = ImmutableSortedSet<TopicPartition>.Empty;
+        return router.RetryAsync(FirstPause, PauseMax, async () =>
+        {
+            marked = marked.Union(await WriteAsync(pending, pending.Partitions.Except(marked)));
+            // Reports all of them each time: the coordinator may have read its state again. It may also have committed a report that
+            // failed, so no partition gets a second marker.
+            var error = await coordinator.OnMarkersWrittenAsync(pending, marked);
+            // Another coordinator sends the markers again.
+            return error == ErrorCode.NotCoordinator || (error == ErrorCode.None && marked.IsSupersetOf(pending.Partitions));
+        });
+    }
+
+    /// <summary>Returns the partitions that have their marker, or no longer need one.</summary>
+    private async Task<List<TopicPartition>> WriteAsync(PendingMarkers pending, IReadOnlyList<TopicPartition> partitions)
+    {
+        var deleted = partitions.Where(partition => router.LeaderOf(partition) is null).ToList();
+        var results = await router.CallAsync(
+            partitions,
+            led => ReportFailureAsync(WriteHereAsync(pending, led)),
+            (leader, led) => ReportFailureAsync(WriteThereAsync(leader, pending, led))
+        );
+        // With a newer epoch in its log, a partition has nothing left of this transaction.
+        var written = results.Where(result => result.Error is ErrorCode.None or ErrorCode.InvalidProducerEpoch);
+        return [.. deleted, .. written.Select(result => result.Partition)];
+
+        // An unexpected failure at one leader must not hide the markers that the others have written.
+        async Task<List<TResult>> ReportFailureAsync<TResult>(Task<List<TResult>> writing)
+        {
+            try
+            {
+                return await writing;
+            }
+            catch (Exception e) when (e is not IOException && !router.IsStopped)
+            {
+                failures.Report(FailureDomain.Coordinator, $"markers of transaction {Excerpt.Of(pending.Producer.TransactionalId)}", e);
+                return [];
+            }
+        }
+    }
+
+    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> WriteHereAsync(
+        PendingMarkers pending,
+        List<TopicPartition> partitions
+    )
+    {
+        var marker = new TransactionMarker(
+            pending.Producer.ProducerId,
+            pending.Producer.ProducerEpoch,
+            new EndTransactionMarker(pending.IsCommit, pending.CoordinatorEpoch),
+            pending.HasOwnEpoch
+        );
+        var writing = partitions.Select(partition => (Partition: partition, Error: writer.WriteAsync(marker, partition))).ToList();
+        var results = new List<(TopicPartition Partition, ErrorCode Error)>();
+        foreach (var (partition, error) in writing)
+            results.Add((partition, await error));
+        return results;
+    }
+
+    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> WriteThereAsync(
+        NodeId leader,
+        PendingMarkers pending,
+        List<TopicPartition> partitions
+    )
+    {
+        var request = new WriteTxnMarkersRequest
+        {
+            Markers =
+            [
+                new()
+                {
+                    ProducerId = pending.Producer.ProducerId,
+                    ProducerEpoch = pending.Producer.ProducerEpoch,
+                    TransactionResult = pending.IsCommit,
+                    CoordinatorEpoch = pending.CoordinatorEpoch,
+                    TransactionVersion = pending.HasOwnEpoch ? (sbyte)2 : (sbyte)0,
+                    Topics =
+                    [
+                        .. partitions
+                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new WriteTxnMarkersRequest.WritableTxnMarkerTopic
+                            {
+                                Name = topic.Key,
+                                PartitionIndexes = [.. topic.Select(partition => partition.Partition)],
+                            }),
+                    ],
+                },
+            ],
+        };
+        using var response = await router.SendAsync(leader, request, WriteTxnMarkersVersion);
+        return
+        [
+            .. from marker in response.Body.Markers
+            from topic in marker.Topics
+            from partition in topic.Partitions
+            select (new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode),
+        ];
+    }
+}

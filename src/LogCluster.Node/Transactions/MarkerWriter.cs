@@ -1,0 +1,39 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Partitions;
+using LogCluster.Replication;
+
+namespace LogCluster.Node.Transactions;
+
+/// <summary>
+/// Writes the markers that end transactions into partitions that this node leads. The coordinator of groups writes those of its own
+/// partitions, because it also has to publish or drop the offsets of the transaction. Thread-safe.
+/// </summary>
+public sealed class MarkerWriter(PartitionTable partitions, GroupCoordinator groups)
+{
+    private static readonly TimeSpan ReplicationTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>Completes when the marker is committed in the partition, or with an error. Appends before its first wait.</summary>
+    public async Task<ErrorCode> WriteAsync(TransactionMarker marker, TopicPartition target)
+    {
+        if (target.Topic == InternalTopic.Offsets.Name)
+            return await EndGroupOffsetsAsync(marker, target.Partition);
+        // Only its state machine appends to that topic, and no transaction has a part there.
+        if (target.Topic == InternalTopic.Transactions.Name || partitions.Find(target.Topic, target.Partition) is not { } partition)
+            return ErrorCode.UnknownTopicOrPartition;
+        var appended = partition.Producing.Append(marker);
+        return appended.Error == ErrorCode.None
+            ? await partition.Producing.WaitForReplicasAsync(appended, ReplicationTimeout)
+            : appended.Error;
+    }
+
+    /// <summary>Other coordinators only know errors of partitions, and retry these.</summary>
+    private async Task<ErrorCode> EndGroupOffsetsAsync(TransactionMarker marker, int partition) =>
+        await groups.EndTransactionAsync(partition, marker) switch
+        {
+            ErrorCode.NotCoordinator or ErrorCode.CoordinatorLoadInProgress => ErrorCode.NotLeaderOrFollower,
+            ErrorCode.CoordinatorNotAvailable => ErrorCode.NotEnoughReplicas,
+            var error => error,
+        };
+}

@@ -1,0 +1,128 @@
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Protocol;
+
+namespace LogCluster.Node.Transactions;
+
+/// <summary>
+/// Asks the coordinator of a transaction to verify that partitions belong to it, before their leader appends the first batch (KIP-890).
+/// Thread-safe.
+/// </summary>
+public sealed class PartitionVerifier(TransactionCoordinator coordinator, LeaderRouter router, TimeProvider time)
+{
+    private const short AddPartitionsVersion = 5;
+
+    /// <summary>How long a request waits for the end of the producer's previous transaction.</summary>
+    private static readonly TimeSpan EndTimeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>The markers of a transaction need a millisecond or two.</summary>
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(1);
+
+    private static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>
+    /// With <paramref name="adds"/> the partitions become part of the transaction. Otherwise those that are not part of it get
+    /// TRANSACTION_ABORTABLE. The result has an error for each partition.
+    /// </summary>
+    /// <param name="renewGuards">
+    /// Takes new guards, and says whether one of them changed. While the producer's previous transaction ends, its markers arrive, and
+    /// earlier guards would refuse the new transaction.
+    /// </param>
+    public async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> AddOrVerifyAsync(
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool adds,
+        Func<bool> renewGuards
+    )
+    {
+        var startedAt = time.GetTimestamp();
+        var results = All(partitions, ErrorCode.CoordinatorNotAvailable);
+        if (router.ShardOf(InternalTopic.Transactions, producer.TransactionalId) is not { } shard)
+            return results;
+        await router.RetryAsync(FirstPause, PauseMax, async () =>
+        {
+            renewGuards();
+            var verified = await router.CallAsync(
+                [shard],
+                _ => VerifyHereAsync(producer, partitions, adds),
+                (leader, _) => VerifyThereAsync(leader, producer, partitions, adds)
+            );
+            // Without a response the result is unknown, so the producer retries.
+            results = All(partitions, ErrorCode.CoordinatorNotAvailable);
+            foreach (var (partition, error) in verified)
+                results[partition] = error;
+            // A marker that arrived after the request ended the previous transaction, or this one.
+            var hasMarkerArrived = renewGuards();
+            if (hasMarkerArrived)
+                results = All(partitions, ErrorCode.ConcurrentTransactions);
+            return !results.ContainsValue(ErrorCode.ConcurrentTransactions) || time.GetElapsedTime(startedAt) > EndTimeout;
+        });
+        return results;
+    }
+
+    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> VerifyHereAsync(
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool adds
+    )
+    {
+        if (adds)
+        {
+            var result = await coordinator.AddPartitionsAsync(producer, partitions, hasOwnEpoch: true, waits: true);
+            return [.. partitions.Select(partition => (partition, result))];
+        }
+
+        var (error, added) = await coordinator.VerifyPartitionsAsync(producer);
+        return
+        [
+            .. partitions.Select(partition =>
+                (partition, error != ErrorCode.None || added.Contains(partition) ? error : ErrorCode.TransactionAbortable)
+            ),
+        ];
+    }
+
+    private static Dictionary<TopicPartition, ErrorCode> All(IReadOnlyCollection<TopicPartition> partitions, ErrorCode result) =>
+        partitions.ToDictionary(partition => partition, _ => result);
+
+    private async Task<List<(TopicPartition Partition, ErrorCode Error)>> VerifyThereAsync(
+        NodeId leader,
+        TransactionalProducer producer,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool adds
+    )
+    {
+        var request = new AddPartitionsToTxnRequest
+        {
+            Transactions =
+            [
+                new()
+                {
+                    TransactionalId = producer.TransactionalId,
+                    ProducerId = producer.ProducerId,
+                    ProducerEpoch = producer.ProducerEpoch,
+                    VerifyOnly = !adds,
+                    Topics =
+                    [
+                        .. partitions
+                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
+                            .Select(topic => new AddPartitionsToTxnRequest.AddPartitionsToTxnTopic
+                            {
+                                Name = topic.Key,
+                                Partitions = [.. topic.Select(partition => partition.Partition)],
+                            }),
+                    ],
+                },
+            ],
+        };
+        using var response = await router.SendAsync(leader, request, AddPartitionsVersion);
+        return
+        [
+            .. from transaction in response.Body.ResultsByTransaction
+            from topic in transaction.TopicResults
+            from partition in topic.ResultsByPartition
+            select (new TopicPartition(topic.Name, partition.PartitionIndex), partition.PartitionErrorCode),
+        ];
+    }
+}

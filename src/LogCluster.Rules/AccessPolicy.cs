@@ -1,0 +1,59 @@
+using LogCluster.Core.Security;
+
+namespace LogCluster.Rules;
+
+/// <summary>Decides as Kafka's StandardAuthorizer does (KIP-801). Pure and immutable.</summary>
+/// <param name="SuperUsers">No ACL applies to them.</param>
+/// <param name="AllowsWithoutAcl"><c>allow.everyone.if.no.acl.found</c></param>
+public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool AllowsWithoutAcl)
+{
+    /// <summary>The value of <c>authorizer.class.name</c> that turns it on.</summary>
+    public const string ClassName = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+    /// <summary>Added to a prefix, it gives a name that no longer pattern covers.</summary>
+    private const string Unnamed = "\0";
+
+    /// <summary>Reads <c>super.users</c>: principals between semicolons. Null if one of them has no type.</summary>
+    public static IReadOnlySet<Principal>? TryParseUsers(string text)
+    {
+        var users = text.Split(';', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+            .Select(Principal.TryParse)
+            .ToList();
+        return users.Contains(null) ? null : users.OfType<Principal>().ToHashSet();
+    }
+
+    /// <param name="acls">Null until they are loaded.</param>
+    public AccessDecision Decide(AclSet? acls, Caller caller, AclOperation operation, Resource resource)
+    {
+        if (SuperUsers.Contains(caller.Principal))
+            return new(true, "the user is in super.users");
+        if (acls is null)
+            return new(false, "only super.users pass until this node has loaded the ACLs");
+        if (acls.Find(caller, operation, resource) is { } rule)
+            return new(rule.Permission == PermissionType.Allow, "an ACL says so", rule);
+        return AllowsWithoutAcl && !acls.Covers(resource)
+            ? new(true, "the resource has no ACL, and allow.everyone.if.no.acl.found is true")
+            : new(false, "no ACL allows it");
+    }
+
+    /// <summary>Whether the caller may do this to at least one resource of the type, existing or not (KIP-679).</summary>
+    public bool AllowsAny(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
+        SamplesOf(acls?.Of(caller, type)).Any(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
+
+    /// <summary>Whether the caller may do this to every resource of the type. It takes a look-up for each ACL.</summary>
+    public bool AllowsAll(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
+        SamplesOf(acls?.Of(type)).All(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
+
+    /// <summary>A name for each set of names that these rules treat alike.</summary>
+    private static IEnumerable<string> SamplesOf(IEnumerable<Acl>? rules) =>
+        (rules ?? []).Select(rule => rule.Pattern == PatternType.Prefixed ? rule.Name + Unnamed : rule.Name).Prepend(Unnamed);
+}
+
+/// <summary>Whether an operation is allowed, and why.</summary>
+/// <param name="Reason">A clause that can follow "because".</param>
+/// <param name="Rule">The ACL that decides, if one does.</param>
+public readonly record struct AccessDecision(bool IsAllowed, string Reason, Acl? Rule = null)
+{
+    /// <summary>The reason with its rule.</summary>
+    public string Explanation => Rule is null ? Reason : $"{Reason}: {Rule}";
+}

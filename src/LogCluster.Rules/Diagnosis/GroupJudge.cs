@@ -1,0 +1,163 @@
+namespace LogCluster.Rules.Diagnosis;
+
+/// <summary>The rules of a verdict, which the metrics of a node and logctl share. A pure function.</summary>
+public static class GroupJudge
+{
+    private const int LoopJoinsMin = 3;
+
+    /// <summary>A group that gains less than this on its producers will not catch up in any useful time.</summary>
+    private const double GainMin = 1.1;
+
+    /// <summary>A partition is hot if it gets so many times the mean of the others.</summary>
+    private const int SkewMin = 3;
+
+    /// <summary>The part of the retention after which unread records are in danger.</summary>
+    private const double RetentionUsedMax = 0.9;
+
+    /// <summary>A lag counts as growing for so many windows after the last record.</summary>
+    private const int GrowthWindows = 10;
+
+    /// <param name="memory">It includes the sample.</param>
+    public static GroupVerdict Judge(GroupSample group, GroupMemory memory)
+    {
+        var loop = FindLoop(group, memory);
+        var owners = group
+            .Members.SelectMany(member => member.Partitions, (member, id) => (id, member))
+            .DistinctBy(owner => owner.id)
+            .ToDictionary();
+        var sizes = group.Partitions.CountBy(partition => partition.Id.Topic, StringComparer.Ordinal).ToDictionary(StringComparer.Ordinal);
+        var partitions = group
+            .Partitions.Select(partition =>
+                new PartitionCase(
+                    group,
+                    memory,
+                    partition,
+                    owners.GetValueOrDefault(partition.Id),
+                    loop.Count > 0,
+                    sizes[partition.Id.Topic]
+                ).Judge()
+            )
+            .OrderByDescending(verdict => verdict.Condition)
+            .ThenByDescending(verdict => verdict.Sample.Lag.Records)
+            .ToList();
+        // A long deployment rebalances all the time, too, but new members keep coming.
+        var isEndless = group.AtMs - memory.RebalancingSinceMs >= memory.WindowMs && !HasNewMember(group, memory);
+
+        var own = group switch
+        {
+            { IsHeld: true } => Condition.Held,
+            _ when loop.Count > 0 || isEndless => Condition.Rebalancing,
+            { Members: [] } => Condition.Stopped,
+            { IsRebalancing: false } when owners.Count > 0 && group.Members.Any(member => member.Partitions.Count == 0) =>
+                Condition.IdleMembers,
+            _ => Condition.Healthy,
+        };
+        return new(group, partitions.Select(verdict => verdict.Condition).Append(own).Max(), partitions)
+        {
+            Culprit = loop is [var first, ..] ? first.Client : memory.Awaited,
+            JoinCount = loop.Count,
+            SinceMs = loop.Count > 0 ? loop[0].AtMs : memory.RebalancingSinceMs ?? 0,
+        };
+    }
+
+    private static bool HasNewMember(GroupSample group, GroupMemory memory) =>
+        memory.Joins is [.., var last] && group.AtMs - last.AtMs < memory.WindowMs;
+
+    /// <summary>The joins of a client that has joined far more often than it has members, and whose rhythm goes on.</summary>
+    private static List<ClientJoin> FindLoop(GroupSample sample, GroupMemory memory) =>
+        (
+            from joins in memory.Joins.GroupBy(one => one.Client, (_, same) => same.ToList(), StringComparer.Ordinal)
+            where joins.Count >= LoopJoinsMin + Math.Max(0, sample.Members.Count(member => member.Client == joins[0].Client) - 1)
+            where sample.AtMs - joins[^1].AtMs < Math.Max(memory.WindowMs, 2 * (joins[^1].AtMs - joins[^2].AtMs))
+            select joins
+        ).MaxBy(joins => joins.Count) ?? [];
+
+    private sealed class PartitionCase(
+        GroupSample group,
+        GroupMemory memory,
+        PartitionSample partition,
+        MemberSample? member,
+        bool isInLoop,
+        int partitionCount
+    )
+    {
+        private readonly LagTrack _track = memory.Tracks.GetValueOrDefault(partition.Id, LagTrack.Untracked);
+
+        private bool HasReader => member is not null || group.IsRebalancing || isInLoop;
+
+        private bool IsNearDeletion =>
+            partition is { HasReadable: true, Lag.Committed: not null }
+            && (
+                (partition.Retention.Ms >= 0 && partition.Lag.LagSeconds * 1000 > partition.Retention.Ms * RetentionUsedMax)
+                || (
+                    partition is { Retention.HasSizeLimit: true, LogStartOffset: > 0 }
+                    && partition.Lag.Records > (partition.EndOffset - partition.LogStartOffset) * RetentionUsedMax
+                )
+            );
+
+        public PartitionVerdict Judge()
+        {
+            var condition = partition.Lag switch
+            {
+                _ when group.Group.StartsWith(GroupSample.RedrivePrefix, StringComparison.Ordinal) => Condition.Stopped,
+                // The members no longer subscribe to this topic.
+                _ when !HasReader && group is { Members.Count: > 0, IsHeld: false } => Condition.Stopped,
+                { Records: null } => Condition.Unknown,
+                _ when _track.Loss is not null => Condition.LostRecords,
+                { IsBeyondEnd: true } => Condition.BeyondEnd,
+                _ when IsNearDeletion && (group.IsHeld || (_track.Marks is [var first, ..] && IsOld(first))) => Condition.Expiring,
+                _ when group.IsHeld => Condition.Held,
+                _ => OfProgress(),
+            };
+            return new(partition, condition, member)
+            {
+                StillSinceMs = _track.Marks is [.., var last] ? last.AtMs : null,
+                ReadPerSecond = Rate(mark => mark.Position),
+                WrittenPerSecond = Rate(mark => mark.EndOffset),
+                LostCount = _track.Loss?.Count ?? 0,
+            };
+        }
+
+        private Condition OfProgress()
+        {
+            if (_track.Marks is [])
+                return !_track.KeptUp ? Condition.Waiting
+                    : HasReader ? Condition.Healthy
+                    : Condition.Stopped;
+            if (IsOld(_track.Marks[^1]))
+                return OfStandstill();
+            // Consumers that assign partitions themselves commit without being members.
+            if (!HasReader && _track.Marks is [_])
+                return Condition.Stopped;
+            var written = Rate(mark => mark.EndOffset);
+            if (Rate(mark => mark.Position) > written * GainMin)
+                return Condition.CatchingUp;
+            if (IsOld(_track.Marks[0]))
+                return written * (partitionCount - 1) > SkewMin * (Rate(mark => mark.TopicEndOffset) - written)
+                    ? Condition.Skewed
+                    : Condition.TooSlow;
+            return _track.KeptUp || partition.Lag.LagSeconds * 1000 < memory.WindowMs ? Condition.Healthy : Condition.Behind;
+        }
+
+        private Condition OfStandstill()
+        {
+            if (_track.IsBlocked)
+                return HasReader ? Condition.OpenTransaction : Condition.Stopped;
+            // A client may have another id or address after each restart.
+            var restarts = memory.Joins.Where(one => one.AtMs > _track.Marks[^1].AtMs).ToList();
+            if (isInLoop || (restarts.Count >= LoopJoinsMin && restarts[^1].AtMs - restarts[0].AtMs >= memory.WindowMs))
+                return Condition.Crashing;
+            if (HasReader)
+                return HasNewMember(group, memory) ? Condition.Behind : Condition.Stuck;
+            var grows = _track.GrownAtMs > 0 && group.AtMs - _track.GrownAtMs < GrowthWindows * memory.WindowMs;
+            return group.Members.Count == 0 && grows && partition.Lag.Committed is not null ? Condition.NoMembers : Condition.Stopped;
+        }
+
+        private bool IsOld(LagMark mark) => group.AtMs - mark.AtMs >= memory.WindowMs;
+
+        private double? Rate(Func<LagMark, long> of) =>
+            _track.Marks is [var first, .., var last] && !IsOld(last)
+                ? (of(last) - of(first)) * 1000.0 / Math.Max(1, last.AtMs - first.AtMs)
+                : null;
+    }
+}

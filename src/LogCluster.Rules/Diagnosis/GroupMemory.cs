@@ -1,0 +1,133 @@
+using System.Collections.ObjectModel;
+using System.Runtime.InteropServices;
+using LogCluster.Core;
+
+namespace LogCluster.Rules.Diagnosis;
+
+/// <summary>The part of a group's past that a verdict needs. Its size does not grow with time. Immutable.</summary>
+/// <param name="WindowMs">A group may stand still or stay behind for this long before that means anything.</param>
+public sealed record GroupMemory(long WindowMs)
+{
+    public const int SamplesPerWindow = 8;
+
+    /// <summary>Joins and losses count so long. By default, that covers three restarts at Kubernetes' longest back-off.</summary>
+    private const int RememberedWindows = 10;
+
+    private const int JoinsMax = 64;
+
+    public IReadOnlyDictionary<TopicPartition, LagTrack> Tracks { get; init; } = ReadOnlyDictionary<TopicPartition, LagTrack>.Empty;
+
+    /// <summary>Oldest first.</summary>
+    public IReadOnlyList<ClientJoin> Joins { get; init; } = [];
+
+    public long? RebalancingSinceMs { get; init; }
+
+    /// <summary>The members that the current rebalance waits for; empty if that is unknown.</summary>
+    public string Awaited { get; init; } = "";
+
+    /// <summary>Threads of one client that start together count once.</summary>
+    public GroupMemory After(ClientJoin join) =>
+        Joins.Any(earlier => earlier.Client == join.Client && join.AtMs - earlier.AtMs < WindowMs / SamplesPerWindow)
+            ? this
+            : this with
+            {
+                Joins = [.. Joins.TakeLast(JoinsMax - 1), join],
+            };
+
+    public GroupMemory After(GroupSample sample)
+    {
+        var (tracks, forgottenMs) = (
+            new Dictionary<TopicPartition, LagTrack>(sample.Partitions.Count),
+            sample.AtMs - (RememberedWindows * WindowMs)
+        );
+        foreach (
+            var topic in sample
+                .Partitions.Where(partition => partition.Lag.Records is not null)
+                .GroupBy(partition => partition.Id.Topic, StringComparer.Ordinal)
+        )
+        {
+            var topicEnd = topic.Sum(partition => partition.EndOffset);
+            foreach (var partition in topic)
+            {
+                var before = Tracks.GetValueOrDefault(partition.Id, LagTrack.Untracked);
+                var track = (partition.HasReadable || partition.IsBlocked) switch
+                {
+                    false => LagTrack.CaughtUp,
+                    _ when sample.IsHeld || ExpectedDelay.Covers(sample, partition, WindowMs) => LagTrack.Untracked,
+                    _ => before.After(new(sample.AtMs, partition.Position, partition.EndOffset, topicEnd), partition.IsBlocked, WindowMs),
+                };
+                // A consumer that has caught up may stand before the marker of the last transaction.
+                var lost = partition.LogStartOffset - partition.Lag.Committed ?? 0;
+                var loss = lost > 1 || (lost == 1 && before.Marks.Count > 0) ? new RecordLoss(lost, sample.AtMs) : before.Loss;
+                tracks[partition.Id] = loss is null ? track : track with { Loss = loss.AtMs > forgottenMs ? loss : null };
+            }
+        }
+
+        return this with
+        {
+            Tracks = tracks,
+            Joins = [.. Joins.Where(join => join.AtMs > forgottenMs)],
+            RebalancingSinceMs = sample.IsRebalancing ? RebalancingSinceMs ?? sample.AtMs : null,
+            Awaited = sample.IsRebalancing ? Awaited : "",
+        };
+    }
+}
+
+/// <summary>A client has joined its group, or made it rebalance.</summary>
+public sealed record ClientJoin(long AtMs, string Client);
+
+/// <summary>Offsets that were deleted before the group had read them, and when that was last seen.</summary>
+public sealed record RecordLoss(long Count, long AtMs);
+
+/// <summary>How a group has moved through one partition. Immutable.</summary>
+/// <param name="Marks">
+/// The recent samples whose end offset the group has not reached, oldest first. Only the first sample after a commit counts, so rare
+/// commits do not distort the rates.
+/// </param>
+/// <param name="KeptUp">The group had reached the end offset of the sample before the first mark.</param>
+public sealed record LagTrack(IReadOnlyList<LagMark> Marks, bool KeptUp)
+{
+    /// <summary>Before the first sample, and while the group waits on purpose.</summary>
+    public static LagTrack Untracked { get; } = new([], KeptUp: false);
+
+    public static LagTrack CaughtUp { get; } = new([], KeptUp: true);
+
+    /// <inheritdoc cref="PartitionSample.IsBlocked"/>
+    public bool IsBlocked { get; init; }
+
+    public long EndOffset { get; init; }
+
+    /// <summary>When the end offset last grew; 0 if it has not since the track began.</summary>
+    public long GrownAtMs { get; init; }
+
+    public RecordLoss? Loss { get; init; }
+
+    internal LagTrack After(LagMark now, bool isBlocked, long windowMs)
+    {
+        var last = Marks is [.., var newest] ? newest : now;
+        var wentBack = now.Position < last.Position || now.AtMs < last.AtMs;
+        // Without a commit the member may have begun at the end, so time counts only from the next record on.
+        var lacksBaseline = last.Position < 0 && (GrownAtMs == 0 || now.Position >= 0);
+        if (Marks is [] || isBlocked != IsBlocked || wentBack || lacksBaseline)
+            return new([now], KeptUp && Marks.Count == 0)
+            {
+                IsBlocked = isBlocked,
+                EndOffset = now.EndOffset,
+                GrownAtMs = (Marks.Count > 0 ? now.EndOffset > EndOffset : KeptUp) ? now.AtMs : 0,
+            };
+        var grown = now.EndOffset > EndOffset ? this with { EndOffset = now.EndOffset, GrownAtMs = now.AtMs } : this;
+        if (now.Position == last.Position)
+            return grown;
+        // The standstill says nothing about the speed from now on.
+        if (now.AtMs - last.AtMs >= windowMs)
+            return grown with { Marks = [now], KeptUp = false };
+        var ahead = Marks.SkipWhile(mark => mark.EndOffset <= now.Position).ToList();
+        var oldest = Math.Max(0, ahead.FindLastIndex(mark => now.AtMs - mark.AtMs >= windowMs));
+        return grown with { Marks = [.. ahead.Skip(oldest), now], KeptUp = KeptUp || ahead.Count < Marks.Count };
+    }
+}
+
+/// <summary>One sample of a <see cref="LagTrack"/>.</summary>
+/// <param name="TopicEndOffset">The sum over all partitions of the topic.</param>
+[StructLayout(LayoutKind.Auto)]
+public readonly record struct LagMark(long AtMs, long Position, long EndOffset, long TopicEndOffset);

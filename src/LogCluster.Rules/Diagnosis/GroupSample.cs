@@ -1,0 +1,87 @@
+using System.Globalization;
+using LogCluster.Core;
+
+namespace LogCluster.Rules.Diagnosis;
+
+/// <summary>A group at one moment, as a coordinator or any client can see it. Immutable.</summary>
+public sealed record GroupSample(string Group, long AtMs, IReadOnlyList<MemberSample> Members, IReadOnlyList<PartitionSample> Partitions)
+{
+    public const string HeldKey = "consumption.held";
+    public const string ExpectedDelayKey = "consumption.expected.delay.ms";
+
+    /// <summary>The offsets of such a group are the notes of a redrive, which has no consumers.</summary>
+    public const string RedrivePrefix = "redrive.";
+
+    public bool IsRebalancing { get; init; }
+
+    /// <summary>False while a member that hangs keeps its partitions.</summary>
+    public bool IsHeld { get; init; }
+    public long ExpectedDelayMs { get; init; }
+
+    /// <param name="state">As in ListGroups.</param>
+    public static bool IsRebalance(string state) => state is "PreparingRebalance" or "CompletingRebalance" or "Assigning" or "Reconciling";
+}
+
+/// <summary>A member and the partitions that it reads.</summary>
+/// <param name="Client">From <see cref="ClientOf"/>. Unlike the id, it survives a restart.</param>
+public sealed record MemberSample(string Id, string Client, IReadOnlyList<TopicPartition> Partitions)
+{
+    public static string ClientOf(string clientId, string host) => $"{Excerpt.Of(clientId)} at {host.TrimStart('/')}";
+}
+
+/// <summary>The position of a group in one partition, and the log around it. Immutable.</summary>
+public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long LastStableOffset)
+{
+    /// <summary>False if only markers, aborted records or an open transaction come next.</summary>
+    public bool HasReadable { get; private init; } = Lag.Records > 0;
+
+    /// <summary>The records of a share group that wait for their retry; null for other groups.</summary>
+    public long? WaitingCount { get; init; }
+
+    public Retention Retention { get; init; } = Retention.Forever;
+
+    public TopicPartition Id => Lag.Partition;
+
+    public long EndOffset => Lag.EndOffset ?? -1;
+
+    /// <summary>Grows with each record that the group is done with; -1 before its first commit.</summary>
+    public long Position =>
+        Lag.Committed is not { } committed ? -1
+        : WaitingCount is null ? committed
+        : EndOffset - (Lag.Records ?? 0);
+
+    /// <summary>A read_committed consumer has to wait for an open transaction here.</summary>
+    public bool IsBlocked => !HasReadable && Lag.Records > 0 && LastStableOffset < EndOffset;
+
+    /// <param name="timestampMs">
+    /// Of the first committed record that is unread: -1 if it is unknown, and null if there is no such record.
+    /// </param>
+    public PartitionSample WithFirstRecord(long? timestampMs, long nowMs) =>
+        // A group beyond the last stable offset reads uncommitted records.
+        Lag.FirstUnreadOffset <= LastStableOffset
+            ? this with
+            {
+                Lag = Lag.WithAge(timestampMs, nowMs),
+                HasReadable = timestampMs is not null,
+            }
+            : this;
+}
+
+/// <summary>When a topic deletes its records.</summary>
+/// <param name="Ms">Negative for no limit.</param>
+public sealed record Retention(long Ms, bool HasSizeLimit)
+{
+    public static Retention Forever { get; } = new(-1, HasSizeLimit: false);
+
+    public static IReadOnlyList<string> Keys { get; } = ["cleanup.policy", "retention.ms", "retention.bytes"];
+
+    /// <param name="setting">The value of one of the <see cref="Keys"/>; null if it is unknown.</param>
+    public static Retention Of(Func<string, string?> setting)
+    {
+        return setting("cleanup.policy")?.Contains("delete", StringComparison.Ordinal) == true
+            ? new(Limit("retention.ms"), Limit("retention.bytes") >= 0)
+            : Forever;
+
+        long Limit(string key) => long.Parse(setting(key) ?? "-1", CultureInfo.InvariantCulture);
+    }
+}

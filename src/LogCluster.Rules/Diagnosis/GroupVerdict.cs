@@ -1,0 +1,78 @@
+namespace LogCluster.Rules.Diagnosis;
+
+/// <summary>How a group is doing: the worst of its partitions, or a condition of its members. Immutable.</summary>
+/// <param name="Partitions">Worst first.</param>
+public sealed record GroupVerdict(GroupSample Sample, Condition Condition, IReadOnlyList<PartitionVerdict> Partitions)
+{
+    /// <summary>The client that keeps joining, or the members that a rebalance waits for; empty for none.</summary>
+    public string Culprit { get; init; } = "";
+
+    public int JoinCount { get; init; }
+
+    /// <summary>The first of those joins, or the start of that rebalance.</summary>
+    public long SinceMs { get; init; }
+
+    public bool IsProblem => Condition >= Condition.OpenTransaction;
+}
+
+/// <summary>How a group is doing in one partition. Immutable.</summary>
+/// <param name="Member">Null if none reads it.</param>
+public sealed record PartitionVerdict(PartitionSample Sample, Condition Condition, MemberSample? Member)
+{
+    /// <summary>When the group was first seen at its position; null while it is not behind.</summary>
+    public long? StillSinceMs { get; init; }
+
+    /// <summary>Null unless it is behind and moves.</summary>
+    public double? ReadPerSecond { get; init; }
+
+    public double? WrittenPerSecond { get; init; }
+
+    public long LostCount { get; init; }
+
+    /// <summary>Null unless it gains on the producers.</summary>
+    public double? SecondsLeft => ReadPerSecond > WrittenPerSecond ? Sample.Lag.Records / (ReadPerSecond - WrittenPerSecond) : null;
+}
+
+/// <summary>The verdicts, by rising urgency. Their names appear in metrics and in JSON.</summary>
+public enum Condition
+{
+    /// <summary>No member reads, and the lag is not known to grow.</summary>
+    Stopped,
+    Healthy,
+
+    /// <summary>The group has more members than partitions.</summary>
+    IdleMembers,
+
+    /// <summary>On purpose, as in a retry topic.</summary>
+    Waiting,
+
+    /// <summary>Old records are unread, but it is too early to say why.</summary>
+    Behind,
+    CatchingUp,
+
+    /// <summary>A leader does not respond.</summary>
+    Unknown,
+    Held,
+
+    /// <summary>The first condition that is a problem, although not the group's own.</summary>
+    OpenTransaction,
+    TooSlow,
+
+    /// <summary>Too slow in a partition that gets far more records than the others.</summary>
+    Skewed,
+
+    /// <summary>The lag grows, and no member is there.</summary>
+    NoMembers,
+    Stuck,
+
+    /// <summary>Again and again, or without an end.</summary>
+    Rebalancing,
+
+    /// <summary>Members keep joining, and none gets past one offset.</summary>
+    Crashing,
+
+    /// <summary>Retention is about to delete unread records.</summary>
+    Expiring,
+    BeyondEnd,
+    LostRecords,
+}

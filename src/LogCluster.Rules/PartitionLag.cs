@@ -1,0 +1,55 @@
+using LogCluster.Core;
+
+namespace LogCluster.Rules;
+
+/// <summary>How far a group is behind in one partition: the rule that logctl, the HTTP pages and the metrics share. Immutable.</summary>
+/// <param name="Committed">Null if the group has committed no offset there.</param>
+/// <param name="EndOffset">The high watermark; null if the leader does not respond.</param>
+/// <param name="Records">The number of unread offsets; null if the leader does not respond.</param>
+/// <param name="LagSeconds">The age of the first unread record; 0 if there is none, and null if its timestamp is unknown.</param>
+public sealed record PartitionLag(TopicPartition Partition, long? Committed, long? EndOffset, long? Records, double? LagSeconds)
+{
+    /// <summary>Null if nothing is unread, or the lag is unknown.</summary>
+    public long? FirstUnreadOffset => Records > 0 ? EndOffset - Records - DoneCount : null;
+
+    /// <summary>For a share group, which may be done with records above its start offset.</summary>
+    public PartitionLag Without(long doneCount) =>
+        doneCount > 0 && Records is { } records
+            ? this with
+            {
+                Records = Math.Max(0, records - doneCount),
+                LagSeconds = records > doneCount ? LagSeconds : 0,
+                DoneCount = doneCount,
+            }
+            : this;
+
+    /// <summary>The group will skip the next records, or fall back to its <c>auto.offset.reset</c>.</summary>
+    public bool IsBeyondEnd => Committed > EndOffset;
+
+    private long DoneCount { get; init; }
+
+    /// <summary>The topics that a group reads, in order. Every partition of them counts, also one without a commit.</summary>
+    public static IEnumerable<string> TopicsOf(IEnumerable<TopicPartition> committed, IEnumerable<TopicPartition> assigned) =>
+        committed.Concat(assigned).Select(partition => partition.Topic).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
+
+    /// <summary>
+    /// Deleted records do not count, and a commit above the end gives 0. Without a commit every record counts, because only the members
+    /// know their <c>auto.offset.reset</c>. The offsets of the log are null if its leader does not respond.
+    /// </summary>
+    public static PartitionLag Of(TopicPartition partition, long? committed, long? logStartOffset, long? highWatermark)
+    {
+        if (logStartOffset is not { } start || highWatermark is not { } end)
+            return new(partition, committed, highWatermark, Records: null, LagSeconds: null);
+        var records = Math.Max(0, end - Math.Max(committed ?? start, start));
+        return new(partition, committed, end, records, records == 0 ? 0 : null);
+    }
+
+    /// <summary>The sum over the partitions with a commit; null if one lag is unknown, because a partial sum would look healthy.</summary>
+    public static long? TotalOf(IEnumerable<PartitionLag> lags) =>
+        lags.Aggregate((long?)0, (sum, lag) => sum + (lag is { Committed: null, Records: not null } ? 0 : lag.Records));
+
+    /// <summary>Adds the seconds, which are never negative, although clocks differ.</summary>
+    /// <param name="firstUnreadMs">The timestamp of the record at <see cref="FirstUnreadOffset"/>; null or -1 if there is none.</param>
+    public PartitionLag WithAge(long? firstUnreadMs, long nowMs) =>
+        firstUnreadMs is >= 0 ? this with { LagSeconds = Math.Max(0, nowMs - firstUnreadMs.Value) / 1000.0 } : this;
+}

@@ -1,0 +1,45 @@
+using System.Globalization;
+using LogCluster.Core;
+
+namespace LogCluster.Rules;
+
+/// <summary>The record headers that nodes and tools agree on. Their values are UTF-8 text.</summary>
+public static class QueueHeaders
+{
+    /// <summary>Names the dead letter of a record that was sent back, as TOPIC:PARTITION:OFFSET.</summary>
+    public const string RedriveOf = "x-redrive-of";
+
+    /// <summary>An exchange adds it to each record that it delivers; see <see cref="ExchangeHop"/>.</summary>
+    public const string Origin = "x-exchange-origin";
+
+    /// <summary>On the dead letter of an exchange: the target that refused it, or the exchange itself.</summary>
+    public const string DeadTopic = "x-dead-letter-topic";
+
+    public const string DeadReason = "x-dead-letter-reason";
+    public const string RoutingKey = "x-routing-key";
+    public const string DelayMs = "x-delay-ms";
+    public const string DeliverAt = "x-deliver-at";
+    public const string DelayLevel = "x-delay-level";
+    public const string Cron = "x-cron";
+
+    /// <summary>The due time of one occurrence of a schedule, in milliseconds since 1970.</summary>
+    public const string CronTime = "x-cron-time";
+
+    public const string MessageId = "x-message-id";
+    public const string Action = "x-action";
+    public const string CheckAttempt = "x-check-attempt";
+}
+
+/// <summary>One delivery of an exchange, as EXCHANGE:PARTITION:OFFSET:TARGET.</summary>
+public sealed record ExchangeHop(TopicPartition Exchange, long Offset, string Target)
+{
+    /// <summary>Null for any other text.</summary>
+    public static ExchangeHop? Parse(string? text) =>
+        text?.Split(':') is [var exchange, var partition, var offset, var target]
+        && int.TryParse(partition, CultureInfo.InvariantCulture, out var index)
+        && long.TryParse(offset, CultureInfo.InvariantCulture, out var number)
+            ? new(new(exchange, index), number, target)
+            : null;
+
+    public override string ToString() => $"{Exchange.Topic}:{Exchange.Partition}:{Offset}:{Target}";
+}

@@ -1,0 +1,85 @@
+using LogCluster.Core;
+
+namespace LogCluster.Rules;
+
+/// <summary>
+/// Whether a node may stop now: the rule that the node and logctl share. A reason against it goes away with time, when replicas catch up or
+/// nodes return. Waiting does not help a partition that needs all of its replicas, or the only one: if that were a reason, no node of such
+/// a cluster could ever restart. It is an interruption instead. Immutable.
+/// </summary>
+/// <param name="Reasons">Why the node should go on running, a sentence each; empty if it may stop.</param>
+/// <param name="Interruptions">The parts of the cluster that stop working while the node is down, a sentence each.</param>
+public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<string> Interruptions)
+{
+    public bool IsSafe => Reasons.Count == 0;
+
+    /// <summary>
+    /// True if no controller responds, or every other node that runs has announced its stop, too. If that lasts, the whole cluster stops,
+    /// and nodes that wait for each other wait in vain.
+    /// </summary>
+    public bool IsClusterStopping { get; init; }
+
+    /// <param name="partitions">The partitions with a replica on the node.</param>
+    /// <param name="voters">All voters of the metadata quorum.</param>
+    public static StopSafety Of(NodeId node, IEnumerable<PartitionAtStop> partitions, IReadOnlyCollection<VoterAtStop> voters)
+    {
+        var (endangered, only, full) = (new List<TopicPartition>(), new List<TopicPartition>(), new List<TopicPartition>());
+        foreach (var partition in partitions)
+        {
+            var otherCount = partition.ReplicaCount - 1;
+            if (partition.OthersInSync < Math.Min(partition.MinInSync, otherCount))
+                endangered.Add(partition.Id);
+            else if (otherCount == 0)
+                only.Add(partition.Id);
+            else if (otherCount < partition.MinInSync)
+                full.Add(partition.Id);
+        }
+
+        var (reasons, interruptions) = (new List<string>(), new List<string>());
+        if (endangered.Count > 0)
+            reasons.Add($"Without node {node}, {Count(endangered)} would have too few in-sync replicas: {Names(endangered)}.");
+        if (only.Count > 0)
+            interruptions.Add(
+                $"While node {node} is down, {Count(only)} cannot be read or written, because no other node has a replica: {Names(only)}."
+            );
+        if (full.Count > 0)
+            interruptions.Add(
+                $"While node {node} is down, {Count(full)} cannot be written with acks=all, "
+                    + $"because min.insync.replicas requires all replicas: {Names(full)}."
+            );
+        if (voters.Any(voter => voter.Id == node))
+            CheckVoters(node, voters, reasons, interruptions);
+        return new StopSafety(reasons, interruptions);
+    }
+
+    private static void CheckVoters(NodeId node, IReadOnlyCollection<VoterAtStop> voters, List<string> reasons, List<string> interruptions)
+    {
+        var majority = (voters.Count / 2) + 1;
+        var otherCount = voters.Count - 1;
+        var silent = voters.Where(voter => voter.Id != node && !voter.KeepsUp).Select(voter => voter.Id).Order().ToList();
+        if (otherCount - silent.Count < Math.Min(majority, otherCount))
+            reasons.Add(
+                $"Without node {node}, the {voters.Count} controllers would have no majority: "
+                    + $"{string.Join(", ", silent)} {(silent.Count == 1 ? "is" : "are")} down, behind or about to stop."
+            );
+        else if (otherCount < majority)
+            interruptions.Add(
+                $"While node {node} is down, there is no active controller, because "
+                    + $"{(otherCount == 0 ? "no other node is a controller" : "two controllers have no majority without it")}."
+            );
+    }
+
+    private static string Count(List<TopicPartition> partitions) =>
+        partitions.Count == 1 ? "1 partition" : $"{partitions.Count} partitions";
+
+    private static string Names(List<TopicPartition> partitions) => Excerpt.OfNames(partitions.ConvertAll(partition => $"{partition}"));
+}
+
+/// <summary>A partition with a replica on the node that wants to stop.</summary>
+/// <param name="OthersInSync">The in-sync replicas on other nodes that are in service.</param>
+/// <param name="MinInSync"><c>min.insync.replicas</c>, as configured.</param>
+public readonly record struct PartitionAtStop(TopicPartition Id, int ReplicaCount, int OthersInSync, int MinInSync);
+
+/// <summary>A voter of the metadata quorum.</summary>
+/// <param name="KeepsUp">It has lately had the whole metadata log, and does not stop.</param>
+public readonly record struct VoterAtStop(NodeId Id, bool KeepsUp);
