@@ -3,8 +3,6 @@ using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.KafkaApi;
-using LogCluster.KafkaApi.Fetching;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
@@ -14,6 +12,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Partitions;
+using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Rules;
@@ -53,6 +52,7 @@ public sealed class BrokerNode(
     private ClusterDiscovery? _discovery;
     private NodeReplicas? _replicas;
     private MetadataQuorum? _quorum;
+    private NodeServices? _services;
     private ConnectionServer? _controllerServer;
     private BrokerService? _service;
 
@@ -79,6 +79,9 @@ public sealed class BrokerNode(
 
     /// <summary>For the simulator; null until the log directories are open.</summary>
     internal NodeReplicas? Replicas => _replicas;
+
+    /// <summary>For the simulator; null until the metadata log is open.</summary>
+    internal NodeServices? Services => _services;
 
     /// <summary>Exists before the start, because HTTP begins earlier.</summary>
     public NodeAuthentication Authentication =>
@@ -246,8 +249,9 @@ public sealed class BrokerNode(
         Authentication.Credentials = () => metadata.Credentials;
         var quorum = _quorum = MetadataQuorum.Open(runtime, settings, config, storage.Directories, metadata, Probe.ControllerHost);
         _metrics?.Cluster.Observe(metadata, quorum.Raft, storage.Directories);
-        var environment = CreateEnvironment(runtime, settings, storage, replicas, quorum, metadata);
-        _controllerServer = StartControllerServer(settings, runtime, environment, quorum);
+        var services = _services = new NodeServices(runtime, settings, config, replicas, quorum, metadata, Authorizer, _metrics);
+        var apis = new KafkaApis(runtime, settings, config, storage.Meta.ClusterId, replicas, quorum, services);
+        _controllerServer = StartControllerServer(settings, runtime, apis, quorum);
         quorum.Start(Fail);
         var stalls = _stalls = new DirectoryStalls(
             storage.Directories,
@@ -262,7 +266,7 @@ public sealed class BrokerNode(
 
         if (settings.IsBroker)
         {
-            _service = new BrokerService(runtime, identity, environment, replicas, quorum, _metrics);
+            _service = new BrokerService(runtime, identity, config, replicas, quorum, services, apis, _metrics);
             await _service.StartAsync(settings, Limits, stop);
         }
 
@@ -317,49 +321,6 @@ public sealed class BrokerNode(
             config.Milliseconds("broker.heartbeat.interval.ms")
         );
 
-    private BrokerEnvironment CreateEnvironment(
-        NodeRuntime runtime,
-        NodeSettings settings,
-        NodeStorage storage,
-        NodeReplicas replicas,
-        MetadataQuorum quorum,
-        MetadataCache metadata
-    )
-    {
-        var timeout = config.Milliseconds("controller.socket.timeout.ms");
-        return new BrokerEnvironment
-        {
-            Self = Self,
-            ClusterId = storage.Meta.ClusterId,
-            IsOnlyNode = settings.MakesItsOwnCluster,
-            Config = config,
-            Live = replicas.Live,
-            Time = time,
-            Logging = _logging,
-            Metadata = metadata,
-            Authorizer = Authorizer,
-            Raft = quorum.Raft,
-            ControllerClient = quorum.OpenClient("admin", timeout, timeout, waitsUntilApplied: true),
-            Partitions = replicas.Partitions,
-            Quotas = replicas.Replication.Quotas,
-            Moves = replicas.Replication.Moves,
-            InterBrokerBudget = runtime.Budgets.InterBroker,
-            WaitingBudget = runtime.Budgets.Waiting,
-            Groups = replicas.Groups.Coordinator,
-            GroupMonitor = replicas.Groups.Monitor,
-            Traffic = new(time),
-            Queues = replicas.Queues.Parts,
-            Exchanges = replicas.Exchanges.Led,
-            Transactions = replicas.Transactions.Coordinator,
-            Markers = replicas.Transactions.Markers,
-            Verifier = replicas.Transactions.Verifier,
-            ProducerIds = replicas.Transactions.ProducerIds,
-            Advertised = new AdvertisedListeners(settings),
-            SelectsReplicasByRack = RackAwareReplicas.IsConfigured(config),
-            Metrics = _metrics?.Records,
-        };
-    }
-
     private ConnectionLimits ControllerLimits(NodeSettings settings, NodeRuntime runtime) =>
         runtime.Budgets.ControllerLimits(config) with
         {
@@ -369,17 +330,11 @@ public sealed class BrokerNode(
         };
 
     /// <summary>Null on a node without a controller, or without a listener for others to reach it.</summary>
-    private ConnectionServer? StartControllerServer(
-        NodeSettings settings,
-        NodeRuntime runtime,
-        BrokerEnvironment environment,
-        MetadataQuorum quorum
-    )
+    private ConnectionServer? StartControllerServer(NodeSettings settings, NodeRuntime runtime, KafkaApis apis, MetadataQuorum quorum)
     {
         if (quorum.LocalController is not { } controller || settings.ControllerListeners.Count == 0)
             return null;
-        var asController = environment with { AnswersAsController = true, ControllerClient = quorum.LocalClient() };
-        var table = new ApiTable(HandlerSet.ForController(asController, quorum.Endpoint, controller), Authorizer, _metrics?.Requests);
+        var table = new ApiTable(apis.ForController(controller), Authorizer, _metrics?.Requests);
         var server = (runtime with { Network = runtime.Network.ForControllers() }).Serve(table, ControllerLimits(settings, runtime));
         foreach (var listener in settings.ControllerListeners)
             server.Listen(listener.Name, listener.Address);

@@ -1,6 +1,5 @@
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
-using LogCluster.KafkaApi;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
@@ -24,7 +23,9 @@ internal sealed class BrokerService : IDisposable
     private static readonly TimeSpan ControlledShutdownMax = TimeSpan.FromSeconds(30);
 
     private readonly NodeRuntime _runtime;
-    private readonly BrokerEnvironment _environment;
+    private readonly NodeId _self;
+    private readonly NodeConfig _config;
+    private readonly NodeServices _services;
     private readonly NodeReplicas _replicas;
     private readonly MetadataQuorum _quorum;
     private readonly BrokerLifecycle _lifecycle;
@@ -36,42 +37,49 @@ internal sealed class BrokerService : IDisposable
     public BrokerService(
         NodeRuntime runtime,
         BrokerIdentity identity,
-        BrokerEnvironment environment,
+        NodeConfig config,
         NodeReplicas replicas,
         MetadataQuorum quorum,
+        NodeServices services,
+        KafkaApis apis,
         BrokerMetrics? metrics
     )
     {
         _metrics = metrics;
-        (_runtime, _environment, _replicas, _quorum) = (runtime, environment, replicas, quorum);
+        _runtime = runtime;
+        _self = identity.Self;
+        _config = config;
+        _replicas = replicas;
+        _quorum = quorum;
+        _services = services;
         var client = quorum.OpenClient("lifecycle", identity.HeartbeatInterval, identity.HeartbeatInterval, waitsUntilApplied: true);
         _lifecycle = new BrokerLifecycle(
             identity,
             replicas.Partitions.Directories,
             client,
-            environment.Metadata,
+            services.Metadata,
             quorum.Applied,
             quorum.Raft,
             runtime.Time,
             runtime.Logging.Of(LogArea.Node)
         );
-        var table = new ApiTable(HandlerSet.ForBroker(environment, runtime.Random), environment.Authorizer, metrics?.Requests)
+        var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)
         {
             Gate = _lifecycle.Gate,
-            Quotas = new ClientQuotas(environment.Metadata, environment.Live, runtime.Time, metrics?.Quotas),
+            Quotas = services.Quotas,
         };
-        _server = runtime.Serve(table, runtime.Budgets.ClientLimits(environment.Config) with { Rates = table.Quotas });
+        _server = runtime.Serve(table, runtime.Budgets.ClientLimits(config) with { Rates = table.Quotas });
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter);
-        environment.Queues.Services.Topics = environment.TopicCreator;
-        _sampler = new(environment.Groups, environment.Queues, environment.Metadata, environment.Live, ends, runtime.Time);
-        Groups = new GroupReports(environment.Groups, _sampler, environment.GroupMonitor);
+        replicas.Queues.Parts.Services.Topics = services.Topics;
+        _sampler = new(replicas.Groups.Coordinator, replicas.Queues.Parts, services.Metadata, replicas.Live, ends, runtime.Time);
+        Groups = new GroupReports(replicas.Groups.Coordinator, _sampler, replicas.Groups.Monitor);
     }
 
     public GroupReports Groups { get; }
 
     /// <summary>True when the controller lets other brokers lead what this one led. From any thread.</summary>
-    public bool IsFenced => _environment.Metadata.Current.Brokers.GetValueOrDefault(_environment.Self) is { IsFenced: true };
+    public bool IsFenced => _services.Metadata.Current.Brokers.GetValueOrDefault(_self) is { IsFenced: true };
 
     /// <summary>What a start waits for now, as the end of a sentence. From any thread.</summary>
     public string MissingForStart =>
@@ -79,7 +87,7 @@ internal sealed class BrokerService : IDisposable
             ? _quorum.Raft.Leader == NodeId.None
                 ? "it waits until the controllers have elected a leader"
                 : $"it waits until controller {_quorum.Raft.Leader} has registered this broker"
-            : !_environment.Metadata.Registered.IsCompleted
+            : !_services.Metadata.Registered.IsCompleted
                 ? "it waits for the metadata log"
                 : "it waits until the controller has unfenced this broker";
 
@@ -91,8 +99,7 @@ internal sealed class BrokerService : IDisposable
     /// </summary>
     public async Task StartAsync(NodeSettings settings, ProcessLimits limits, CancellationToken stop)
     {
-        var config = _environment.Config;
-        await _lifecycle.RegisterAsync(config.Milliseconds("initial.broker.registration.timeout.ms"), stop);
+        await _lifecycle.RegisterAsync(_config.Milliseconds("initial.broker.registration.timeout.ms"), stop);
         _replicas.SetStraysAside();
         _server.Limits = _server.Limits with
         {
@@ -103,16 +110,19 @@ internal sealed class BrokerService : IDisposable
         SetConnectionsMax(_replicas.Live.Current, limits);
         // A heartbeat says which log directories are cordoned.
         _replicas.Live.Changed += _ => _lifecycle.SendSoon();
-        _metrics?.ObserveThrottling(() => _environment.Quotas.Leader.IsExceeded, () => _environment.Quotas.Follower.IsExceeded);
-        _metrics?.Observe(Groups, config.Int("logcluster.metrics.groups.max"));
+        _metrics?.ObserveThrottling(
+            () => _replicas.Replication.Quotas.Leader.IsExceeded,
+            () => _replicas.Replication.Quotas.Follower.IsExceeded
+        );
+        _metrics?.Observe(Groups, _config.Int("logcluster.metrics.groups.max"));
         _metrics?.Observe(_replicas.Transactions.Coordinator);
         _metrics?.Observe(_replicas.Partitions, _server, _runtime.Budgets.All);
         // Before the listeners open: the first fetch of a follower may change an ISR.
-        var timeout = config.Milliseconds("controller.socket.timeout.ms");
+        var timeout = _config.Milliseconds("controller.socket.timeout.ms");
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
-        _ = _runtime.Loops.RunAsync("verdicts of groups", () => _environment.GroupMonitor.RunAsync(_sampler));
+        _ = _runtime.Loops.RunAsync("verdicts of groups", () => _replicas.Groups.Monitor.RunAsync(_sampler));
     }
 
     /// <summary>Has the controller hear at once what the next heartbeat says. From any thread.</summary>
@@ -126,10 +136,7 @@ internal sealed class BrokerService : IDisposable
     {
         var givesWay =
             isStalled
-            && (
-                _lifecycle.WantsFence
-                || _environment.Metadata.Current.Brokers.Values.Any(other => other.Id != _environment.Self && other.IsActive)
-            );
+            && (_lifecycle.WantsFence || _services.Metadata.Current.Brokers.Values.Any(other => other.Id != _self && other.IsActive));
         if (givesWay == _lifecycle.WantsFence)
             return;
         _lifecycle.WantsFence = givesWay;
@@ -139,13 +146,13 @@ internal sealed class BrokerService : IDisposable
     /// <summary>Hands over what this broker leads, while it still answers its clients. The last broker keeps its partitions.</summary>
     public async Task LeaveAsync()
     {
-        if (_environment.Metadata.Current.Brokers.Count <= 1)
+        if (_services.Metadata.Current.Brokers.Count <= 1)
             return;
         var hasController = _quorum.Raft.View().HasLeaderContact;
-        _environment
+        _runtime
             .Logging.Of(LogArea.Node)
             .LogStopAwaited(
-                _environment.Self,
+                _self,
                 hasController
                     ? "until other brokers have taken over the partitions that it leads"
                     : "for an active controller that could let other brokers take over",
@@ -163,7 +170,7 @@ internal sealed class BrokerService : IDisposable
         var disconnected = _server.StopAsync();
         Dispose();
         // Its clients are gone, so a request that waits for a controller needs no response.
-        _environment.ControllerClient.Dispose();
+        _services.Controller.Dispose();
         await disconnected;
         return _lifecycle.EpochForShutdownMarker;
     }
@@ -172,7 +179,7 @@ internal sealed class BrokerService : IDisposable
     public void Dispose()
     {
         _lifecycle.Dispose();
-        _environment.GroupMonitor.Stop();
+        _replicas.Groups.Monitor.Stop();
         _lagRouter.Dispose();
     }
 

@@ -1,5 +1,5 @@
 using LogCluster.Node.Groups;
-using LogCluster.Node.Traffic;
+using LogCluster.Node.Records;
 using LogCluster.Rules;
 using Microsoft.Extensions.Time.Testing;
 

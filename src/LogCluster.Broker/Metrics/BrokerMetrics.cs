@@ -9,7 +9,7 @@ using LogCluster.Networking;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Quotas;
-using LogCluster.Node.Traffic;
+using LogCluster.Node.Records;
 using LogCluster.Rules;
 using LogCluster.Rules.Diagnosis;
 

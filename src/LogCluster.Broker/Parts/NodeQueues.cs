@@ -48,7 +48,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
         );
         var queues = new SharePartitionTable(node.Partitions, services);
         services.Metrics = node.Metrics?.Observe(queues, node.Config.Int("logcluster.metrics.groups.max"));
-        Parts = new(services, coordinator, queues, new(queues, node.Config.Int("group.share.max.share.sessions")));
+        Parts = new(services, coordinator, queues);
         _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
     }
 

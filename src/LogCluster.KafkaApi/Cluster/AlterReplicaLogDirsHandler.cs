@@ -1,6 +1,9 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Records;
+using LogCluster.Node.Replication;
 using LogCluster.Protocol;
 using LogCluster.Storage.Directories;
 
@@ -10,7 +13,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// AlterReplicaLogDirs 1-2 (KIP-113): moves replicas of this node between its log directories. The response says that a move has begun, and
 /// DescribeLogDirs how far it is. For a replica that is not here yet, this node notes the directory and answers REPLICA_NOT_AVAILABLE.
 /// </summary>
-internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker)
+public sealed class AlterReplicaLogDirsHandler(PartitionFinder finder, PartitionTable partitionTable, DirectoryMoves moves)
     : ApiHandler<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>
 {
     protected override Verdict Authorize(AlterReplicaLogDirsRequest request, RequestContext context) =>
@@ -67,20 +70,20 @@ internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker)
     {
         if (!PartitionDirectoryName.FitsFutureName(name))
             return ErrorCode.InvalidTopicException;
-        var directories = broker.Partitions.Directories;
+        var directories = partitionTable.Directories;
         if (directories.ForPartitions.FirstOrDefault(directory => directory.Path == path) is not { } target)
             return directories.Unopened.Any(offline => offline.Path == path) ? ErrorCode.KafkaStorageError : ErrorCode.LogDirNotFound;
         if (target.IsOffline)
             return ErrorCode.KafkaStorageError;
         if (target.IsCordoned)
             return ErrorCode.InvalidReplicaAssignment;
-        if (broker.Partitions.Find(name.Topic, name.Partition) is not { } partition)
+        if (partitionTable.Find(name.Topic, name.Partition) is not { } partition)
             return PreferDirectory(name, target);
         if (partition.IsOffline)
             return ErrorCode.KafkaStorageError;
         try
         {
-            broker.Moves.Begin(partition, target);
+            moves.Begin(partition, target);
             return ErrorCode.None;
         }
         catch (IOException)
@@ -91,11 +94,11 @@ internal sealed class AlterReplicaLogDirsHandler(BrokerEnvironment broker)
 
     private ErrorCode PreferDirectory(TopicPartition name, LogDirectory target)
     {
-        var error = broker.MissingPartition(byId: false, Uuid.Zero, name.Topic, name.Partition);
+        var error = finder.WhyMissing(TopicKey.Named(name.Topic), name.Partition);
         // NOT_LEADER_OR_FOLLOWER: the partition exists, but has no replica here yet.
         if (error != ErrorCode.NotLeaderOrFollower)
             return error;
-        broker.Partitions.PreferDirectory(name, target.Id);
+        partitionTable.PreferDirectory(name, target.Id);
         return ErrorCode.ReplicaNotAvailable;
     }
 }

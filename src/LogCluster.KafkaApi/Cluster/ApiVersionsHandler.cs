@@ -3,7 +3,9 @@ using LogCluster.Core;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
+using LogCluster.Replication.Quorum;
 using LogCluster.Rules;
 
 namespace LogCluster.KafkaApi.Cluster;
@@ -12,7 +14,8 @@ namespace LogCluster.KafkaApi.Cluster;
 /// ApiVersions 0-5: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on
 /// the client must name its software in a form that suits metrics (KIP-511). From 5 on it may name the node that it expects (KIP-1242).
 /// </summary>
-internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<ApiVersionsRequest, ApiVersionsResponse>
+public sealed class ApiVersionsHandler(MetadataCache metadata, RaftDriver raft, NodeId self, string clusterId, bool isController)
+    : ApiHandler<ApiVersionsRequest, ApiVersionsResponse>
 {
     protected override Verdict Authorize(ApiVersionsRequest request, RequestContext context) => Allowed;
 
@@ -22,13 +25,9 @@ internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<Ap
             return new(new ApiVersionsResponse { ErrorCode = ErrorCode.InvalidRequest });
         if (request.ClusterId is null != (request.NodeId == NodeId.None.Value))
             return new(new ApiVersionsResponse { ErrorCode = ErrorCode.InvalidRequest });
-        if (
-            request.ClusterId is not null
-            && !node.AnswersAsController
-            && (request.ClusterId, request.NodeId) != (node.ClusterId, node.Self.Value)
-        )
+        if (request.ClusterId is not null && !isController && (request.ClusterId, request.NodeId) != (clusterId, self.Value))
             return new(new ApiVersionsResponse { ErrorCode = ErrorCode.RebootstrapRequired });
-        var image = node.Metadata.Current;
+        var image = metadata.Current;
         return new(
             new ApiVersionsResponse
             {
@@ -56,7 +55,7 @@ internal sealed class ApiVersionsHandler(BrokerEnvironment node) : ApiHandler<Ap
 
     /// <summary>The levels in the metadata, and kraft.version, which the voters of the metadata log have.</summary>
     private ImmutableSortedDictionary<string, short> Finalized(MetadataImage image) =>
-        node.Raft.Voters.KRaftVersion is var level and > 0 ? image.Features.SetItem(FeatureLevels.KRaftVersionName, level) : image.Features;
+        raft.Voters.KRaftVersion is var level and > 0 ? image.Features.SetItem(FeatureLevels.KRaftVersionName, level) : image.Features;
 
     private static ApiVersionsResponse.ApiVersion Describe(ApiInfo api) =>
         new()

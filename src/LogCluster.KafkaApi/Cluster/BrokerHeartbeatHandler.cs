@@ -11,7 +11,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// BrokerHeartbeat 0-2 (KIP-631): keeps a broker's session, and unfences it or lets it shut down. The controller learns at once when the
 /// connection that brings the heartbeats breaks: a process that died closes its connections, one that is only slow does not.
 /// </summary>
-internal sealed class BrokerHeartbeatHandler(ControllerClient controller) : ApiHandler<BrokerHeartbeatRequest, BrokerHeartbeatResponse>
+public sealed class BrokerHeartbeatHandler(ControllerClient controller) : ApiHandler<BrokerHeartbeatRequest, BrokerHeartbeatResponse>
 {
     /// <summary>The broker whose heartbeats a connection brings, and its epoch.</summary>
     private readonly ConcurrentDictionary<Connection, (NodeId Broker, long Epoch)> _brokers = new();

@@ -10,7 +10,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// The APIs that the active controller answers, wherever it runs. An API to which this node adds work, such as CreateTopics, has its own
 /// handler.
 /// </summary>
-internal static class ControllerApis
+public static class ControllerApis
 {
     /// <summary>For clients, which ask a broker or (KIP-919) a controller.</summary>
     public static IReadOnlyList<IApiHandler> ForClients(ControllerClient controller) =>
@@ -158,7 +158,7 @@ internal static class ControllerApis
 /// <summary>Sends a request to the active controller and returns its response, or an error if no controller can answer.</summary>
 /// <param name="needs">The operation on the cluster that the caller must be allowed.</param>
 /// <param name="reject">Puts the error where clients of this API look for it.</param>
-internal sealed class ControllerHandler<TRequest, TResponse>(
+public sealed class ControllerHandler<TRequest, TResponse>(
     AclOperation needs,
     Func<TRequest, ClientCall, Task<TResponse>> send,
     Func<TRequest, Fault, TResponse> reject

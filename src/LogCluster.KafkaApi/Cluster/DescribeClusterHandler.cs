@@ -1,7 +1,10 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Records;
 using LogCluster.Protocol;
+using LogCluster.Replication.Quorum;
 
 namespace LogCluster.KafkaApi.Cluster;
 
@@ -9,16 +12,23 @@ namespace LogCluster.KafkaApi.Cluster;
 /// DescribeCluster 0-2 (KIP-700). A broker lists the brokers, from version 2 on also fenced ones if asked. A controller lists the
 /// registered voters and names the active one, for clients of <c>bootstrap.controllers</c> (KIP-919).
 /// </summary>
-internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
+public sealed class DescribeClusterHandler(
+    MetadataCache metadata,
+    RaftDriver raft,
+    AdvertisedListeners advertised,
+    TrafficHistory traffic,
+    string clusterId,
+    bool isController
+) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
 {
     private const sbyte BrokersEndpointType = 1;
     private const sbyte ControllersEndpointType = 2;
 
-    private sbyte OwnEndpointType => node.AnswersAsController ? ControllersEndpointType : BrokersEndpointType;
+    private sbyte OwnEndpointType => isController ? ControllersEndpointType : BrokersEndpointType;
 
     /// <summary>Every client needs the brokers, but only administrators need the controllers.</summary>
     protected override Verdict Authorize(DescribeClusterRequest request, RequestContext context) =>
-        node.AnswersAsController
+        isController
             ? Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault =>
                 new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }
             )
@@ -28,12 +38,12 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
     {
         if (request.EndpointType != OwnEndpointType)
             return new(Reject(request.EndpointType, context.Version));
-        var response = new DescribeClusterResponse { EndpointType = EndpointTypeIn(context.Version), ClusterId = node.ClusterId };
+        var response = new DescribeClusterResponse { EndpointType = EndpointTypeIn(context.Version), ClusterId = clusterId };
         if (request.IncludeClusterAuthorizedOperations)
             response.ClusterAuthorizedOperations = context.Access.OperationsOn(Resource.Cluster);
         if (request.TrafficSinceMs >= 0 && context.Access.Allows(AclOperation.Describe, Resource.Cluster))
-            response.Traffic = VersionPrefix.Encode(node.Traffic.Since(request.TrafficSinceMs));
-        if (node.AnswersAsController)
+            response.Traffic = VersionPrefix.Encode(traffic.Since(request.TrafficSinceMs));
+        if (isController)
             AddControllers(response, context);
         else
             AddBrokers(response, request.IncludeFencedBrokers, context);
@@ -42,9 +52,9 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
 
     private void AddBrokers(DescribeClusterResponse response, bool withFenced, RequestContext context)
     {
-        foreach (var broker in node.Metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced || withFenced))
+        foreach (var broker in metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced || withFenced))
         {
-            if (node.Advertised.AddressOf(broker, context.Connection) is { } address)
+            if (advertised.AddressOf(broker, context.Connection) is { } address)
             {
                 response.Brokers.Add(
                     new()
@@ -59,17 +69,17 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
             }
         }
 
-        response.ControllerId = node.ControllerAmong([
+        response.ControllerId = advertised.ControllerAmong([
             .. response.Brokers.Where(listed => !listed.IsFenced).Select(listed => listed.BrokerId),
         ]);
     }
 
     private void AddControllers(DescribeClusterResponse response, RequestContext context)
     {
-        response.ControllerId = node.Raft.Leader.Value;
+        response.ControllerId = raft.Leader.Value;
         // A controller stays registered after it has left the quorum.
-        var voters = node.Raft.Voters;
-        foreach (var controller in node.Metadata.Current.Controllers.Values.Where(controller => voters.Find(controller.Id) is not null))
+        var voters = raft.Voters;
+        foreach (var controller in metadata.Current.Controllers.Values.Where(controller => voters.Find(controller.Id) is not null))
         {
             foreach (var endpoint in controller.Endpoints.Where(endpoint => endpoint.Listener == context.Connection.Listener))
                 response.Brokers.Add(
@@ -92,7 +102,7 @@ internal sealed class DescribeClusterHandler(BrokerEnvironment node) : ApiHandle
         return new()
         {
             EndpointType = EndpointTypeIn(version),
-            ClusterId = node.ClusterId,
+            ClusterId = clusterId,
             ControllerId = NodeId.None.Value,
             ErrorCode = isKnown ? ErrorCode.MismatchedEndpointType : ErrorCode.UnsupportedEndpointType,
             ErrorMessage = isKnown

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage.Directories;
@@ -12,7 +13,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// partitions that are not here. An offline directory has only an error. A log that moves to another directory is in both, there as a
 /// future log.
 /// </summary>
-internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHandler<DescribeLogDirsRequest, DescribeLogDirsResponse>
+public sealed class DescribeLogDirsHandler(PartitionTable partitionTable) : ApiHandler<DescribeLogDirsRequest, DescribeLogDirsResponse>
 {
     /// <summary>The first version with the size of the disk.</summary>
     private const short CapacityVersion = 4;
@@ -22,7 +23,7 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
 
     protected override ValueTask<DescribeLogDirsResponse?> HandleAsync(DescribeLogDirsRequest request, RequestContext context)
     {
-        var directories = broker.Partitions.Directories;
+        var directories = partitionTable.Directories;
         var moves = directories.Moves.ToLookup(move => move.Log);
         var places = Wanted(request).SelectMany(partition => LogsOf(partition, moves[partition.Log])).ToLookup(log => log.Directory);
         return new(
@@ -66,14 +67,14 @@ internal sealed class DescribeLogDirsHandler(BrokerEnvironment broker) : ApiHand
 
     private IEnumerable<Partition> Wanted(DescribeLogDirsRequest request) =>
         request.Topics is null
-            ? broker.Partitions.All
+            ? partitionTable.All
             : request
-                .Topics.SelectMany(topic => topic.Partitions.Distinct().Select(index => broker.Partitions.Find(topic.Topic, index)))
+                .Topics.SelectMany(topic => topic.Partitions.Distinct().Select(index => partitionTable.Find(topic.Topic, index)))
                 .OfType<Partition>();
 
     private IEnumerable<DescribedLog> LogsOf(Partition partition, IEnumerable<LogMove> moves)
     {
-        var directory = broker.Partitions.Directories.Of(partition.Log);
+        var directory = partitionTable.Directories.Of(partition.Log);
         yield return new DescribedLog(directory, partition.TopicPartition.Topic, Describe(partition));
         // A move may have ended at this moment.
         foreach (var move in moves.Where(move => move.Target != directory))

@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>DescribeQuorum 0-2 (KIP-595, KIP-853): answered by the leader of the metadata quorum.</summary>
-internal sealed class DescribeQuorumHandler(BrokerEnvironment broker) : ApiHandler<DescribeQuorumRequest, DescribeQuorumResponse>
+public sealed class DescribeQuorumHandler(ControllerClient controller) : ApiHandler<DescribeQuorumRequest, DescribeQuorumResponse>
 {
     /// <summary>The first version with directories and nodes.</summary>
     private const short NodesVersion = 2;
@@ -29,7 +29,7 @@ internal sealed class DescribeQuorumHandler(BrokerEnvironment broker) : ApiHandl
     {
         try
         {
-            return InVersion(await broker.ControllerClient.DescribeQuorumAsync(request, context.Call), context.Version);
+            return InVersion(await controller.DescribeQuorumAsync(request, context.Call), context.Version);
         }
         catch (Exception e) when (e.IsControllerFault())
         {

@@ -12,7 +12,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// Envelope 0 (KIP-590): a broker forwards the request of a client to the active controller, which handles it as if that client had come to
 /// this listener. Only the APIs that Kafka's brokers forward are allowed.
 /// </summary>
-internal sealed class EnvelopeHandler(LocalController controller) : ApiHandler<EnvelopeRequest, EnvelopeResponse>
+public sealed class EnvelopeHandler(LocalController controller) : ApiHandler<EnvelopeRequest, EnvelopeResponse>
 {
     protected override Verdict Authorize(EnvelopeRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });

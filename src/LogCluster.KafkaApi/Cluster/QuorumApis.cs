@@ -10,7 +10,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// <summary>
 /// The APIs by which the replicas of the metadata log elect a leader and follow it. All of them are for the partition of that log alone.
 /// </summary>
-internal static class QuorumApis
+public static class QuorumApis
 {
     /// <summary>The first version of Vote, BeginQuorumEpoch and EndQuorumEpoch whose response has the leader's address (KIP-853).</summary>
     public const short NodeEndpointsVersion = 1;
@@ -35,7 +35,7 @@ internal static class QuorumApis
 }
 
 /// <summary>Vote 0-2 (KIP-595), from version 2 on also a pre-vote (KIP-996): a candidate asks a voter.</summary>
-internal sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest, VoteResponse>
+public sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest, VoteResponse>
 {
     protected override Verdict Authorize(VoteRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });
@@ -66,7 +66,7 @@ internal sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest,
 }
 
 /// <summary>BeginQuorumEpoch 0-1 (KIP-595): a new leader announces itself, from version 1 on with its address (KIP-853).</summary>
-internal sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<BeginQuorumEpochRequest, BeginQuorumEpochResponse>
+public sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<BeginQuorumEpochRequest, BeginQuorumEpochResponse>
 {
     protected override Verdict Authorize(BeginQuorumEpochRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });
@@ -102,7 +102,7 @@ internal sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<
 }
 
 /// <summary>EndQuorumEpoch 0-1 (KIP-595): a leader resigns and names its preferred successors.</summary>
-internal sealed class EndQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<EndQuorumEpochRequest, EndQuorumEpochResponse>
+public sealed class EndQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<EndQuorumEpochRequest, EndQuorumEpochResponse>
 {
     protected override Verdict Authorize(EndQuorumEpochRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });

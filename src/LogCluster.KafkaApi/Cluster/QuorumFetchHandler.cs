@@ -13,7 +13,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// Fetch 4-18 on a controller's listener: only the metadata log, for voters, observers and other readers (KIP-595). It waits for new
 /// records until the timeout. There are no sessions: each response is complete.
 /// </summary>
-internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRequest, FetchResponse>
+public sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRequest, FetchResponse>
 {
     private const short LeaderVersion = 12;
     private const short TopicIdVersion = 13;
@@ -105,7 +105,7 @@ internal sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<Fetch
 /// FetchSnapshot 0-1 (KIP-630, KIP-853): a part of a snapshot of the metadata log, only from the leader. It may begin and end within a
 /// batch. The response names the leader, from version 1 on with its address.
 /// </summary>
-internal sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<FetchSnapshotRequest, FetchSnapshotResponse>
+public sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<FetchSnapshotRequest, FetchSnapshotResponse>
 {
     private const short NodeEndpointsVersion = 1;
 

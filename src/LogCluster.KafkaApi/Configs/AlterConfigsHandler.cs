@@ -6,6 +6,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 
@@ -15,13 +16,13 @@ namespace LogCluster.KafkaApi.Configs;
 /// AlterConfigs 0-2 (KIP-133): replaces all values of a resource, and removes those that the request does not name. It does not know
 /// loggers.
 /// </summary>
-internal sealed class AlterConfigsHandler(BrokerEnvironment node)
+public sealed class AlterConfigsHandler(ControllerClient controller, NodeConfig config, NodeId self, bool isController)
     : ConfigHandler<
         AlterConfigsRequest,
         AlterConfigsResponse,
         AlterConfigsRequest.AlterConfigsResource,
         AlterConfigsResponse.AlterConfigsResourceResponse
-    >(node, knowsLoggers: false)
+    >(controller, config, self, isController, knowsLoggers: false)
 {
     protected override List<AlterConfigsRequest.AlterConfigsResource> ResourcesOf(AlterConfigsRequest request) => request.Resources;
 
@@ -59,13 +60,19 @@ internal sealed class AlterConfigsHandler(BrokerEnvironment node)
 }
 
 /// <summary>IncrementalAlterConfigs 0-1 (KIP-339): sets, removes, appends to and subtracts from single values of a resource.</summary>
-internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
+public sealed class IncrementalAlterConfigsHandler(
+    ControllerClient controller,
+    NodeConfig config,
+    NodeLogging logging,
+    NodeId self,
+    bool isController
+)
     : ConfigHandler<
         IncrementalAlterConfigsRequest,
         IncrementalAlterConfigsResponse,
         IncrementalAlterConfigsRequest.AlterConfigsResource,
         IncrementalAlterConfigsResponse.AlterConfigsResourceResponse
-    >(node, knowsLoggers: true)
+    >(controller, config, self, isController, knowsLoggers: true)
 {
     protected override List<IncrementalAlterConfigsRequest.AlterConfigsResource> ResourcesOf(IncrementalAlterConfigsRequest request) =>
         request.Resources;
@@ -103,7 +110,7 @@ internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
     protected override Fault? ChangeLoggers(
         IncrementalAlterConfigsRequest request,
         IncrementalAlterConfigsRequest.AlterConfigsResource resource
-    ) => BrokerLoggers.Change(Node.Logging, resource.Configs, request.ValidateOnly);
+    ) => BrokerLoggers.Change(logging, resource.Configs, request.ValidateOnly);
 
     protected override IEnumerable<string> ChangesOf(IncrementalAlterConfigsRequest request, IncrementalAlterConfigsResponse response) =>
         ChangesOf(
@@ -132,7 +139,7 @@ internal sealed class IncrementalAlterConfigsHandler(BrokerEnvironment node)
 /// <summary>The keys that a request changes of one resource.</summary>
 /// <param name="Cordoned">The new <c>cordoned.log.dirs</c>, or what is added to them. Only the broker itself can check them.</param>
 /// <param name="Written">The keys that are not removed. The value is null if a list is only added to or subtracted from.</param>
-internal readonly record struct RequestedChange(
+public readonly record struct RequestedChange(
     ConfigResource Resource,
     List<string> Keys,
     List<string> KeysWithoutValue,
@@ -150,14 +157,17 @@ internal readonly record struct RequestedChange(
 /// </summary>
 /// <typeparam name="TResource">A resource in the request.</typeparam>
 /// <typeparam name="TResult">The result of a resource in the response.</typeparam>
-internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(BrokerEnvironment node, bool knowsLoggers)
-    : ApiHandler<TRequest, TResponse>
+public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
+    ControllerClient controller,
+    NodeConfig config,
+    NodeId self,
+    bool isController,
+    bool knowsLoggers
+) : ApiHandler<TRequest, TResponse>
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>, new()
 {
     private static readonly Fault RepeatedResource = new(ErrorCode.InvalidRequest, "Each resource must appear at most once.");
-
-    protected BrokerEnvironment Node => node;
 
     protected abstract List<TResource> ResourcesOf(TRequest request);
 
@@ -211,7 +221,7 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
             return response;
         try
         {
-            results.AddRange(ResultsOf(await SendAsync(node.ControllerClient, request, context.Call)));
+            results.AddRange(ResultsOf(await SendAsync(controller, request, context.Call)));
         }
         catch (Exception e) when (e.IsControllerFault())
         {
@@ -254,25 +264,25 @@ internal abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(B
             );
         if (
             type == ConfigResource.BrokerType
-            && name == node.Self.ToString()
-            && CordonedDirectories.FaultOf(change.Cordoned, node.Config) is { } fault
+            && name == self.ToString()
+            && CordonedDirectories.FaultOf(change.Cordoned, config) is { } fault
         )
             return new Fault(ErrorCode.InvalidRequest, fault);
-        if (type == ConfigResource.BrokerType && (name.Length == 0 || name == node.Self.ToString()))
+        if (type == ConfigResource.BrokerType && (name.Length == 0 || name == self.ToString()))
         {
             foreach (var (key, value) in change.Written)
             {
-                if (DynamicBrokerConfigs.ValidateOfListener(key, value, name.Length == 0 ? null : node.Config) is { } refusal)
+                if (DynamicBrokerConfigs.ValidateOfListener(key, value, name.Length == 0 ? null : config) is { } refusal)
                     return new Fault(ErrorCode.InvalidConfig, refusal);
             }
         }
 
         return type switch
         {
-            ConfigResource.BrokerLoggerType => NodeResources.FaultOf(name, node.Self, "Unexpected node id. Expected {0}, but received {1}"),
-            ConfigResource.BrokerType when name.Length > 0 && !node.AnswersAsController => NodeResources.FaultOf(
+            ConfigResource.BrokerLoggerType => NodeResources.FaultOf(name, self, "Unexpected node id. Expected {0}, but received {1}"),
+            ConfigResource.BrokerType when name.Length > 0 && !isController => NodeResources.FaultOf(
                 name,
-                node.Self,
+                self,
                 "Unexpected broker id, expected {0}, but received {1}"
             ),
             ConfigResource.BrokerType or ConfigResource.TopicType or ConfigResource.ClientMetricsType or ConfigResource.GroupType => null,

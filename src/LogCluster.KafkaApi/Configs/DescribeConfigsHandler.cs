@@ -5,6 +5,9 @@ using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Configs;
@@ -13,7 +16,8 @@ namespace LogCluster.KafkaApi.Configs;
 /// DescribeConfigs 1-4 for topics, this broker and its loggers, all brokers, groups and client metrics: each value with its source. On
 /// request also the values that it shadows (KIP-226) and its documentation (KIP-569).
 /// </summary>
-internal sealed class DescribeConfigsHandler(BrokerEnvironment broker) : ApiHandler<DescribeConfigsRequest, DescribeConfigsResponse>
+public sealed class DescribeConfigsHandler(MetadataCache metadata, LiveConfig live, NodeLogging logging, NodeId self)
+    : ApiHandler<DescribeConfigsRequest, DescribeConfigsResponse>
 {
     private static readonly Fault UnknownType = new(
         ErrorCode.InvalidRequest,
@@ -66,21 +70,16 @@ internal sealed class DescribeConfigsHandler(BrokerEnvironment broker) : ApiHand
         type switch
         {
             ConfigResource.TopicType when TopicNames.FaultOf(name) is { } badName => new Fault(ErrorCode.InvalidTopicException, badName),
-            ConfigResource.TopicType => broker.Metadata.Current.FindTopic(name) is null
+            ConfigResource.TopicType => metadata.Current.FindTopic(name) is null
                 ? new Fault(ErrorCode.UnknownTopicOrPartition, null)
                 : null,
             ConfigResource.BrokerType => name.Length == 0
                 ? null
-                : NodeResources.FaultOf(
-                    name,
-                    broker.Self,
-                    "Unexpected broker id, expected {0} or empty string, but received {1}",
-                    "Broker"
-                ),
+                : NodeResources.FaultOf(name, self, "Unexpected broker id, expected {0} or empty string, but received {1}", "Broker"),
             ConfigResource.BrokerLoggerType when name.Length == 0 => new Fault(ErrorCode.InvalidRequest, "Broker id must not be empty"),
             ConfigResource.BrokerLoggerType => NodeResources.FaultOf(
                 name,
-                broker.Self,
+                self,
                 "Unexpected broker id, expected {0} but received {1}",
                 "Broker"
             ),
@@ -93,14 +92,14 @@ internal sealed class DescribeConfigsHandler(BrokerEnvironment broker) : ApiHand
 
     private List<DescribeConfigsResponse.DescribeConfigsResourceResult> EntriesOf(ConfigResource resource, ConfigEntries entries)
     {
-        var values = broker.Metadata.Current.ConfigsOf(resource);
-        var node = broker.Live.Current;
+        var values = metadata.Current.ConfigsOf(resource);
+        var node = live.Current;
         return resource.Type switch
         {
             ConfigResource.TopicType => ConfigDescriptions.OfTopic(entries, new TopicConfigs(node, values)),
             ConfigResource.BrokerType when resource.Name.Length == 0 => ConfigDescriptions.OfAllBrokers(entries, values),
             ConfigResource.BrokerType => ConfigDescriptions.OfBroker(entries, node, values),
-            ConfigResource.BrokerLoggerType => BrokerLoggers.Describe(broker.Logging.Levels, entries),
+            ConfigResource.BrokerLoggerType => BrokerLoggers.Describe(logging.Levels, entries),
             ConfigResource.GroupType => ConfigDescriptions.OfGroup(entries, node, values),
             _ => ConfigDescriptions.OfClientMetrics(entries, values),
         };

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Configs;
@@ -10,8 +11,7 @@ namespace LogCluster.KafkaApi.Configs;
 /// ListConfigResources 0-1 (KIP-1142): all topics and brokers, and the groups and client metrics with their own configuration. Version 0
 /// has only client metrics.
 /// </summary>
-internal sealed class ListConfigResourcesHandler(BrokerEnvironment broker)
-    : ApiHandler<ListConfigResourcesRequest, ListConfigResourcesResponse>
+public sealed class ListConfigResourcesHandler(MetadataCache metadata) : ApiHandler<ListConfigResourcesRequest, ListConfigResourcesResponse>
 {
     private static readonly sbyte[] Types =
     [
@@ -43,7 +43,7 @@ internal sealed class ListConfigResourcesHandler(BrokerEnvironment broker)
 
     private IEnumerable<string> NamesOf(sbyte type)
     {
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         return type switch
         {
             ConfigResource.TopicType => image.Topics.Keys,

@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
@@ -6,19 +7,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
 
-/// <summary>The APIs of consumer groups (KIP-848). They need <c>group.version</c> 1.</summary>
-internal static class ConsumerGroupApis
-{
-    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
-        [new ConsumerGroupHeartbeatHandler(node), new ConsumerGroupDescribeHandler(node)];
-
-    public static Fault? CheckEnabled(BrokerEnvironment node) => GroupApis.CheckEnabled(node, "consumer", FeatureLevels.GroupVersionName);
-}
-
 /// <summary>
 /// ConsumerGroupHeartbeat 0-1: the whole life of a member. Version 1 adds regular expressions and member ids of the client.
 /// </summary>
-internal sealed class ConsumerGroupHeartbeatHandler(BrokerEnvironment node)
+public sealed class ConsumerGroupHeartbeatHandler(GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse>
 {
     protected override Verdict Authorize(ConsumerGroupHeartbeatRequest request, RequestContext context) =>
@@ -31,10 +23,10 @@ internal sealed class ConsumerGroupHeartbeatHandler(BrokerEnvironment node)
         RequestContext context
     )
     {
-        if (ConsumerGroupApis.CheckEnabled(node) is { } fault)
-            return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
+        if (protocol.CheckEnabled() is { } fault)
+            return new() { ErrorCode = fault.Code, ErrorMessage = protocol.Refuse(context, fault) };
         var access = context.Access;
-        return await node.Groups.Consumers.HeartbeatAsync(
+        return await groups.Consumers.HeartbeatAsync(
             request,
             context.Version,
             GroupApis.ClientOf(context),
@@ -45,7 +37,7 @@ internal sealed class ConsumerGroupHeartbeatHandler(BrokerEnvironment node)
 }
 
 /// <summary>ConsumerGroupDescribe 0-1: epochs, members and their assignments. Version 1 says which members are classic ones.</summary>
-internal sealed class ConsumerGroupDescribeHandler(BrokerEnvironment node)
+public sealed class ConsumerGroupDescribeHandler(GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>
 {
     protected override Verdict Authorize(ConsumerGroupDescribeRequest request, RequestContext context) =>
@@ -60,9 +52,9 @@ internal sealed class ConsumerGroupDescribeHandler(BrokerEnvironment node)
         RequestContext context
     )
     {
-        if (ConsumerGroupApis.CheckEnabled(node) is { } disabled)
+        if (protocol.CheckEnabled() is { } disabled)
             return new() { Groups = request.GroupIds.ConvertAll(id => Rejected(id, disabled)) };
-        var response = await node.Groups.Consumers.DescribeAsync(request);
+        var response = await groups.Consumers.DescribeAsync(request);
         response.Groups = response.Groups.ConvertAll(group =>
             GroupApis.CheckVisible(context.Access, TopicsOf(group)) is { } fault ? Rejected(group.GroupId, fault) : group
         );

@@ -4,6 +4,7 @@ using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Networking;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
@@ -17,7 +18,13 @@ namespace LogCluster.KafkaApi.Groups;
 /// the leader of its partition of <c>__transaction_state</c>. The first request creates the topic. From version 4 on it has several keys.
 /// Brokers find the state of a share partition in <c>__share_group_state</c> the same way (KIP-932).
 /// </summary>
-internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHandler<FindCoordinatorRequest, FindCoordinatorResponse>
+public sealed class FindCoordinatorHandler(
+    CoordinatorTopic offsetsTopic,
+    CoordinatorTopic transactionTopic,
+    CoordinatorTopic shareStateTopic,
+    MetadataCache metadata,
+    AdvertisedListeners advertised
+) : ApiHandler<FindCoordinatorRequest, FindCoordinatorResponse>
 {
     private const sbyte GroupType = 0;
     private const sbyte TransactionType = 1;
@@ -28,24 +35,6 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
 
     /// <summary>Kafka's message for no error, in the versions with a single key.</summary>
     private const string NoErrorMessage = "NONE";
-
-    private readonly CoordinatorTopic _offsetsTopic = OffsetsTopicOf(broker);
-    private readonly CoordinatorTopic _transactionTopic = TopicOf(
-        InternalTopic.Transactions,
-        broker,
-        broker.Logging.Of(LogArea.Transactions).LogTransactionTopicMissing
-    );
-
-    private readonly CoordinatorTopic _shareTopic = ShareTopicOf(broker);
-
-    public static CoordinatorTopic ShareTopicOf(BrokerEnvironment broker) =>
-        TopicOf(InternalTopic.ShareState, broker, broker.Logging.Of(LogArea.Groups).LogShareTopicMissing);
-
-    public static CoordinatorTopic OffsetsTopicOf(BrokerEnvironment broker) =>
-        TopicOf(InternalTopic.Offsets, broker, broker.Logging.Of(LogArea.Groups).LogOffsetsTopicMissing);
-
-    private static CoordinatorTopic TopicOf(InternalTopic kind, BrokerEnvironment broker, Action<string> reportMissing) =>
-        new(kind, broker.Metadata, broker.TopicCreator, broker.Config, reportMissing);
 
     protected override Verdict Authorize(FindCoordinatorRequest request, RequestContext context) => CheckedByHandler;
 
@@ -87,12 +76,12 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
     private async ValueTask<FindCoordinatorResponse.Coordinator> FindAsync(sbyte type, string key, Connection connection) =>
         type switch
         {
-            GroupType => await FindAsync(_offsetsTopic, key, connection),
-            TransactionType => await FindAsync(_transactionTopic, key, connection),
+            GroupType => await FindAsync(offsetsTopic, key, connection),
+            TransactionType => await FindAsync(transactionTopic, key, connection),
             ShareType
                 when key.Split(':') is [_, .., var topic, var partition]
                     && Uuid.TryParse(topic, out _)
-                    && int.TryParse(partition, CultureInfo.InvariantCulture, out _) => await FindAsync(_shareTopic, key, connection),
+                    && int.TryParse(partition, CultureInfo.InvariantCulture, out _) => await FindAsync(shareStateTopic, key, connection),
             ShareType => Rejected(key, ErrorCode.InvalidRequest, "The key of a share partition is GROUP:TOPIC-ID:PARTITION."),
             _ => Rejected(key, ErrorCode.InvalidRequest, $"There is no coordinator of type {type}."),
         };
@@ -101,11 +90,11 @@ internal sealed class FindCoordinatorHandler(BrokerEnvironment broker) : ApiHand
     {
         if (await keys.FindOrCreateAsync() is not { } topic)
             return Rejected(key, ErrorCode.CoordinatorNotAvailable, "The topic of this coordinator does not exist yet.");
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         var partition = topic.Partitions[KeyPartitioner.PartitionOf(key, topic.Partitions.Count)];
         if (
             !image.Brokers.TryGetValue(image.LeaderForClients(partition), out var leader)
-            || broker.Advertised.AddressOf(leader, connection) is not { } address
+            || advertised.AddressOf(leader, connection) is not { } address
         )
             return Rejected(key, ErrorCode.CoordinatorNotAvailable, $"{topic.Name} has no leader for this key.");
         return new FindCoordinatorResponse.Coordinator

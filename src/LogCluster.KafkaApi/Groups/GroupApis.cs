@@ -11,10 +11,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
 
-/// <summary>
-/// The APIs of classic consumer groups, but for their offsets. The group coordinator on this node decides; handlers adapt requests and
-/// responses to their version.
-/// </summary>
+/// <summary>The checks and limits that the handlers of all types of groups share.</summary>
 internal static class GroupApis
 {
     /// <summary>Enough for a subscription to hundreds of topics, so that one client's large requests keep no ordinary one out.</summary>
@@ -35,35 +32,6 @@ internal static class GroupApis
         || topics.Distinct(StringComparer.Ordinal).All(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)))
             ? null
             : new(ErrorCode.TopicAuthorizationFailed, "The group has described topic(s) that the client is not authorized to describe.");
-
-    /// <summary>Null if the cluster serves groups of this type; otherwise UNSUPPORTED_VERSION with the way out.</summary>
-    public static Fault? CheckEnabled(BrokerEnvironment node, string type, string feature)
-    {
-        if (node.Metadata.Current.Features.GetValueOrDefault(feature) == 0)
-            return new(
-                ErrorCode.UnsupportedVersion,
-                $"This cluster has {feature} 0, so it serves no {type} groups. Raise it: logctl cluster finalize."
-            );
-        return
-            feature == FeatureLevels.ShareVersionName
-            || node.Config.List("group.coordinator.rebalance.protocols").Contains(type, StringComparer.OrdinalIgnoreCase)
-            ? null
-            : new(
-                ErrorCode.UnsupportedVersion,
-                $"This broker serves no {type} groups. Add {type} to group.coordinator.rebalance.protocols."
-            );
-    }
-
-    public static IReadOnlyList<IApiHandler> Of(GroupCoordinator groups, Queueing queues, MemoryBudget waiting) =>
-        [
-            new JoinGroupHandler(groups, waiting),
-            new SyncGroupHandler(groups, waiting),
-            new HeartbeatHandler(groups),
-            new LeaveGroupHandler(groups),
-            new ListGroupsHandler(groups),
-            new DescribeGroupsHandler(groups),
-            new DeleteGroupsHandler(groups, queues),
-        ];
 }
 
 /// <summary>
@@ -71,7 +39,7 @@ internal static class GroupApis
 /// (KIP-394), from 5 on there are static members (KIP-345), from 9 on the coordinator may tell a leader to skip the assignment (KIP-814).
 /// </summary>
 /// <param name="waiting">A large join needs its size from this budget until the rebalance ends. Without room its client retries.</param>
-internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<JoinGroupRequest, JoinGroupResponse>
+public sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<JoinGroupRequest, JoinGroupResponse>
 {
     /// <summary>The first version in which the protocol may be null.</summary>
     private const short NullProtocolVersion = 7;
@@ -117,7 +85,7 @@ internal sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget wai
 /// SyncGroup 0-5: takes the assignment from the leader of the generation, and answers each member with its part once that is committed.
 /// </summary>
 /// <param name="waiting">A large sync needs its size from this budget while it waits. Without room its member joins again.</param>
-internal sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<SyncGroupRequest, SyncGroupResponse>
+public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiting) : ApiHandler<SyncGroupRequest, SyncGroupResponse>
 {
     /// <summary>The first version that must name type and protocol (KIP-559).</summary>
     private const short ProtocolVersion = 5;
@@ -147,7 +115,7 @@ internal sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget wai
 }
 
 /// <summary>Heartbeat 0-4: keeps the session of a member. REBALANCE_IN_PROGRESS asks the member to join again.</summary>
-internal sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<HeartbeatRequest, HeartbeatResponse>
+public sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<HeartbeatRequest, HeartbeatResponse>
 {
     protected override Verdict Authorize(HeartbeatRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
@@ -157,7 +125,7 @@ internal sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<Hea
 }
 
 /// <summary>LeaveGroup 0-5: removes a member, from version 3 on several with an error each (KIP-345).</summary>
-internal sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<LeaveGroupRequest, LeaveGroupResponse>
+public sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<LeaveGroupRequest, LeaveGroupResponse>
 {
     /// <summary>The first version that names several members.</summary>
     private const short SeveralMembersVersion = 3;
@@ -181,7 +149,7 @@ internal sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Le
 /// <summary>
 /// ListGroups 0-5: the groups that this node coordinates. The request may filter by state (version 4, KIP-518) and by type (5, KIP-848).
 /// </summary>
-internal sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
+public sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
 {
     protected override Verdict Authorize(ListGroupsRequest request, RequestContext context) =>
         context.Access.Allows(AclOperation.Describe, Resource.Cluster)
@@ -197,7 +165,7 @@ internal sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<Li
 /// <summary>
 /// DescribeGroups 0-6: state and members. A group that does not exist is Dead, and from version 6 on also an error (KIP-1043).
 /// </summary>
-internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandler<DescribeGroupsRequest, DescribeGroupsResponse>
+public sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandler<DescribeGroupsRequest, DescribeGroupsResponse>
 {
     protected override Verdict Authorize(DescribeGroupsRequest request, RequestContext context) =>
         Split(
@@ -216,7 +184,7 @@ internal sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandle
 }
 
 /// <summary>DeleteGroups 0-3: deletes groups without members, together with their committed offsets.</summary>
-internal sealed class DeleteGroupsHandler(GroupCoordinator groups, Queueing queues) : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
+public sealed class DeleteGroupsHandler(GroupCoordinator groups, Queueing queues) : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
 {
     protected override Verdict Authorize(DeleteGroupsRequest request, RequestContext context) =>
         Split(

@@ -1,6 +1,8 @@
+using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
@@ -9,7 +11,8 @@ namespace LogCluster.KafkaApi.Groups;
 /// OffsetCommit 2-10: stores offsets of a group, by topic name or (10+) id. Each partition that does not exist gets an error here; the
 /// group decides on the rest. Versions 2-4 may set their own retention.
 /// </summary>
-internal sealed class OffsetCommitHandler(BrokerEnvironment broker) : ApiHandler<OffsetCommitRequest, OffsetCommitResponse>
+public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache metadata)
+    : ApiHandler<OffsetCommitRequest, OffsetCommitResponse>
 {
     /// <summary>The first version with topic ids (KIP-516).</summary>
     private const short TopicIdVersion = 10;
@@ -50,7 +53,7 @@ internal sealed class OffsetCommitHandler(BrokerEnvironment broker) : ApiHandler
         if (known.Count == 0)
             return response;
         request.Topics = known;
-        var committed = await broker.Groups.CommitOffsetsAsync(request, context.Version, context.Requester);
+        var committed = await groups.CommitOffsetsAsync(request, context.Version, context.Requester);
         foreach (var topic in committed.Topics)
             ResultOf(response, topic.Name, topic.TopicId).Partitions.AddRange(topic.Partitions);
         return response;
@@ -63,7 +66,7 @@ internal sealed class OffsetCommitHandler(BrokerEnvironment broker) : ApiHandler
         OffsetCommitResponse response
     )
     {
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         var topic = byId ? image.FindTopic(asked.TopicId) : image.FindTopic(asked.Name);
         var unknownTopic = byId ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition;
         var existing = new List<OffsetCommitRequest.OffsetCommitRequestPartition>();

@@ -1,6 +1,8 @@
+using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
@@ -9,7 +11,8 @@ namespace LogCluster.KafkaApi.Groups;
 /// OffsetDelete 0 (KIP-496): deletes committed offsets of topics to which no member subscribes. Each partition that does not exist gets an
 /// error.
 /// </summary>
-internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler<OffsetDeleteRequest, OffsetDeleteResponse>
+public sealed class OffsetDeleteHandler(GroupCoordinator groups, MetadataCache metadata)
+    : ApiHandler<OffsetDeleteRequest, OffsetDeleteResponse>
 {
     protected override Verdict Authorize(OffsetDeleteRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Delete, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code })
@@ -32,7 +35,7 @@ internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler
 
     protected override async ValueTask<OffsetDeleteResponse?> HandleAsync(OffsetDeleteRequest request, RequestContext context)
     {
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         var known = new List<OffsetDeleteRequest.OffsetDeleteRequestTopic>();
         var unknown = new List<OffsetDeleteResponse.OffsetDeleteResponseTopic>();
         foreach (var topic in request.Topics)
@@ -53,7 +56,7 @@ internal sealed class OffsetDeleteHandler(BrokerEnvironment broker) : ApiHandler
 
         // Ask the group even if nothing is left to delete: a missing group is the first error to report.
         request.Topics = known;
-        var response = await broker.Groups.DeleteOffsetsAsync(request, context.Requester);
+        var response = await groups.DeleteOffsetsAsync(request, context.Requester);
         if (response.ErrorCode == ErrorCode.None)
             Merge(response, unknown);
         return response;

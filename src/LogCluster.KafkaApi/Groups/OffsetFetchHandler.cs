@@ -1,8 +1,11 @@
+using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Groups;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
@@ -11,7 +14,8 @@ namespace LogCluster.KafkaApi.Groups;
 /// OffsetFetch 1-10: committed offsets, -1 where there are none. Null topics (2+) mean all, a request may require stable offsets (7+,
 /// KIP-447), name several groups (8+, KIP-709) and use topic ids (10+, KIP-516).
 /// </summary>
-internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<OffsetFetchRequest, OffsetFetchResponse>
+public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor monitor, MetadataCache metadata)
+    : ApiHandler<OffsetFetchRequest, OffsetFetchResponse>
 {
     private const short SeveralGroupsVersion = 8;
     private const short TopicIdVersion = 10;
@@ -48,9 +52,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
 
     private async Task<ErrorCode> AddNotesAsync(OffsetFetchResponse.OffsetFetchResponseGroup group, Access access)
     {
-        var notes = await broker.GroupMonitor.NotesOfAsync(group.GroupId, topic =>
-            access.Allows(AclOperation.Describe, Resource.Topic(topic))
-        );
+        var notes = await monitor.NotesOfAsync(group.GroupId, topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)));
         group.Notes = VersionPrefix.Encode(notes);
         return group.ErrorCode = notes is null ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.None;
     }
@@ -106,7 +108,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
         bool byId
     )
     {
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         var known = asked;
         if (asked is not null)
         {
@@ -127,7 +129,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
             }
         }
 
-        var group = await broker.Groups.FetchOffsetsAsync(request.GroupId, known, requireStable, request.MemberId, request.MemberEpoch);
+        var group = await groups.FetchOffsetsAsync(request.GroupId, known, requireStable, request.MemberId, request.MemberEpoch);
         if (asked is null)
             DropFormerTopics(group);
         if (group.ErrorCode != ErrorCode.None || !byId)
@@ -144,7 +146,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
     /// <summary>Drops offsets of a deleted topic if there is a new one of its name.</summary>
     private void DropFormerTopics(OffsetFetchResponse.OffsetFetchResponseGroup group)
     {
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         group.Topics.RemoveAll(topic => !topic.TopicId.IsZero && image.FindTopic(topic.Name) is { } now && now.Id != topic.TopicId);
         foreach (var topic in group.Topics)
             topic.TopicId = Uuid.Zero;
@@ -153,7 +155,7 @@ internal sealed class OffsetFetchHandler(BrokerEnvironment broker) : ApiHandler<
     /// <summary>Drops offsets of deleted topics, which have no id any more.</summary>
     private void NameById(OffsetFetchResponse.OffsetFetchResponseGroup group)
     {
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         group.Topics.RemoveAll(topic => image.FindTopic(topic.Name) is null);
         foreach (var topic in group.Topics)
             topic.TopicId = image.FindTopic(topic.Name)!.Id;

@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
@@ -8,19 +9,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
 
-/// <summary>The APIs of streams groups (KIP-1071). They need <c>streams.version</c> 1.</summary>
-internal static class StreamsGroupApis
-{
-    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
-        [new StreamsGroupHeartbeatHandler(node), new StreamsGroupDescribeHandler(node), new TopologyDescriptionHandler(node)];
-
-    public static Fault? CheckEnabled(BrokerEnvironment node) => GroupApis.CheckEnabled(node, "streams", FeatureLevels.StreamsVersionName);
-}
-
 /// <summary>
 /// StreamsGroupHeartbeat 0-1: the whole life of a member. It creates missing internal topics with the member's permissions.
 /// </summary>
-internal sealed class StreamsGroupHeartbeatHandler(BrokerEnvironment node)
+public sealed class StreamsGroupHeartbeatHandler(TopicCreator topicCreator, GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>
 {
     protected override Verdict Authorize(StreamsGroupHeartbeatRequest request, RequestContext context) =>
@@ -40,9 +32,9 @@ internal sealed class StreamsGroupHeartbeatHandler(BrokerEnvironment node)
         RequestContext context
     )
     {
-        if (StreamsGroupApis.CheckEnabled(node) is { } fault)
-            return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
-        var result = await node.Groups.Streams.HeartbeatAsync(request, context.Version, GroupApis.ClientOf(context), context.Requester);
+        if (protocol.CheckEnabled() is { } fault)
+            return new() { ErrorCode = fault.Code, ErrorMessage = protocol.Refuse(context, fault) };
+        var result = await groups.Streams.HeartbeatAsync(request, context.Version, GroupApis.ClientOf(context), context.Requester);
         if (result.MissingTopics.Count > 0)
         {
             var failure = await CreateAsync(result.MissingTopics, context);
@@ -62,7 +54,7 @@ internal sealed class StreamsGroupHeartbeatHandler(BrokerEnvironment node)
         try
         {
             var call = context.Call with { Version = ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion };
-            var created = await node.TopicCreator.CreateAsync(new() { Topics = [.. topics] }, call);
+            var created = await topicCreator.CreateAsync(new() { Topics = [.. topics] }, call);
             context.Audit(created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}"));
             return created.Topics.Find(topic => topic.ErrorCode is not (ErrorCode.None or ErrorCode.TopicAlreadyExists)) is { } failed
                 ? $"{failed.Name} cannot be created: {failed.ErrorMessage}"
@@ -76,7 +68,7 @@ internal sealed class StreamsGroupHeartbeatHandler(BrokerEnvironment node)
 }
 
 /// <summary>StreamsGroupDescribe 0-1: topology, members and tasks.</summary>
-internal sealed class StreamsGroupDescribeHandler(BrokerEnvironment node)
+public sealed class StreamsGroupDescribeHandler(GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<StreamsGroupDescribeRequest, StreamsGroupDescribeResponse>
 {
     private const sbyte DescriptionNotStored = 1;
@@ -93,9 +85,9 @@ internal sealed class StreamsGroupDescribeHandler(BrokerEnvironment node)
         RequestContext context
     )
     {
-        if (StreamsGroupApis.CheckEnabled(node) is { } disabled)
+        if (protocol.CheckEnabled() is { } disabled)
             return new() { Groups = request.GroupIds.ConvertAll(id => Rejected(id, disabled)) };
-        var response = await node.Groups.Streams.DescribeAsync(request);
+        var response = await groups.Streams.DescribeAsync(request);
         response.Groups = response.Groups.ConvertAll(group =>
             GroupApis.CheckVisible(context.Access, group.Topology?.Subtopologies?.SelectMany(TopicsOf) ?? []) is { } fault
                 ? Rejected(group.GroupId, fault)
@@ -128,7 +120,7 @@ internal sealed class StreamsGroupDescribeHandler(BrokerEnvironment node)
 }
 
 /// <summary>StreamsGroupTopologyDescriptionUpdate 0: refused, as by a Kafka without the plugin that stores descriptions.</summary>
-internal sealed class TopologyDescriptionHandler(BrokerEnvironment node)
+public sealed class TopologyDescriptionHandler(GroupProtocol protocol)
     : ApiHandler<StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse>
 {
     private static readonly Fault NotStored = new(
@@ -144,6 +136,10 @@ internal sealed class TopologyDescriptionHandler(BrokerEnvironment node)
         RequestContext context
     ) =>
         new(
-            new StreamsGroupTopologyDescriptionUpdateResponse { ErrorCode = NotStored.Code, ErrorMessage = node.Refuse(context, NotStored) }
+            new StreamsGroupTopologyDescriptionUpdateResponse
+            {
+                ErrorCode = NotStored.Code,
+                ErrorMessage = protocol.Refuse(context, NotStored),
+            }
         );
 }

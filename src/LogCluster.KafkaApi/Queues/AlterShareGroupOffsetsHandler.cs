@@ -2,18 +2,22 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Messaging.Queues;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;
 
 /// <summary>AlterShareGroupOffsets 0: sets the start offsets of a share group without members.</summary>
-internal sealed class AlterShareGroupOffsetsHandler(BrokerEnvironment node)
-    : ApiHandler<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse>
+public sealed class AlterShareGroupOffsetsHandler(
+    Queueing queues,
+    GroupProtocol protocol,
+    CoordinatorTopic shareStateTopic,
+    MetadataCache metadata
+) : ApiHandler<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse>
 {
     private static readonly Fault Negative = new(ErrorCode.InvalidRequest, "A start offset must not be negative.");
-
-    private readonly CoordinatorTopic _stateTopic = FindCoordinatorHandler.ShareTopicOf(node);
 
     protected override Verdict Authorize(AlterShareGroupOffsetsRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), Rejected);
@@ -28,13 +32,13 @@ internal sealed class AlterShareGroupOffsetsHandler(BrokerEnvironment node)
         RequestContext context
     )
     {
-        if (ShareGroupApis.CheckEnabled(node) is { } disabled)
+        if (protocol.CheckEnabled() is { } disabled)
             return Rejected(disabled);
         var (response, startOffsets) = (new AlterShareGroupOffsetsResponse(), new Dictionary<TopicIdPartition, long>());
         foreach (var asked in request.Topics)
         {
             var denial = context.Access.Check(AclOperation.Read, Resource.Topic(asked.TopicName));
-            var topic = denial is null ? node.Metadata.Current.FindTopic(asked.TopicName) : null;
+            var topic = denial is null ? metadata.Current.FindTopic(asked.TopicName) : null;
             response.Responses.Add(new() { TopicName = asked.TopicName, TopicId = topic?.Id ?? default });
             foreach (var partition in asked.Partitions)
             {
@@ -54,8 +58,8 @@ internal sealed class AlterShareGroupOffsetsHandler(BrokerEnvironment node)
                     startOffsets[new(topic!.Id, partition.PartitionIndex)] = partition.StartOffset;
             }
         }
-        await _stateTopic.FindOrCreateAsync();
-        var failure = await node.Queues.AlterOffsetsAsync(request.GroupId, startOffsets, context.Requester);
+        await shareStateTopic.FindOrCreateAsync();
+        var failure = await queues.AlterOffsetsAsync(request.GroupId, startOffsets, context.Requester);
         return failure is null ? response : Rejected(failure);
     }
 
@@ -63,7 +67,7 @@ internal sealed class AlterShareGroupOffsetsHandler(BrokerEnvironment node)
 }
 
 /// <summary>DeleteShareGroupOffsets 0: deletes the state that a share group without members has for some topics.</summary>
-internal sealed class DeleteShareGroupOffsetsHandler(BrokerEnvironment node)
+public sealed class DeleteShareGroupOffsetsHandler(Queueing queues, GroupProtocol protocol, MetadataCache metadata)
     : ApiHandler<DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse>
 {
     protected override Verdict Authorize(DeleteShareGroupOffsetsRequest request, RequestContext context) =>
@@ -79,12 +83,12 @@ internal sealed class DeleteShareGroupOffsetsHandler(BrokerEnvironment node)
         RequestContext context
     )
     {
-        if (ShareGroupApis.CheckEnabled(node) is { } disabled)
+        if (protocol.CheckEnabled() is { } disabled)
             return Rejected(disabled);
         var response = new DeleteShareGroupOffsetsResponse();
         foreach (var name in request.Topics.Select(topic => topic.TopicName))
         {
-            var topic = node.Metadata.Current.FindTopic(name);
+            var topic = metadata.Current.FindTopic(name);
             var fault = context.Access.Check(AclOperation.Read, Resource.Topic(name)) ?? (topic is null ? Fault.UnknownTopic : null);
             response.Responses.Add(
                 fault is null
@@ -97,7 +101,7 @@ internal sealed class DeleteShareGroupOffsetsHandler(BrokerEnvironment node)
                     }
             );
         }
-        var failure = await node.Queues.DeleteOffsetsAsync(
+        var failure = await queues.DeleteOffsetsAsync(
             request.GroupId,
             [.. response.Responses.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => topic.TopicId)],
             context.Requester

@@ -2,8 +2,11 @@ using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
+using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Messaging.Queues;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Groups;
 using LogCluster.Protocol;
 using AskedGroup = LogCluster.Protocol.DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup;
@@ -13,11 +16,9 @@ using PartitionResult = LogCluster.Protocol.DescribeShareGroupOffsetsResponse.De
 namespace LogCluster.KafkaApi.Queues;
 
 /// <summary>DescribeShareGroupOffsets 0-1: the start offsets of share groups, and from version 1 on their lag (KIP-1226).</summary>
-internal sealed class DescribeShareGroupOffsetsHandler(BrokerEnvironment node)
+public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProtocol protocol, EndOffsets endOffsets, MetadataCache metadata)
     : ApiHandler<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>
 {
-    private readonly EndOffsets _ends = new(node.Partitions, node.Queues.Services.Router);
-
     protected override Verdict Authorize(DescribeShareGroupOffsetsRequest request, RequestContext context) => CheckedByHandler;
 
     protected override async ValueTask<DescribeShareGroupOffsetsResponse?> HandleAsync(
@@ -34,7 +35,7 @@ internal sealed class DescribeShareGroupOffsetsHandler(BrokerEnvironment node)
 
     private async Task<GroupResult> DescribeAsync(AskedGroup group, Access access)
     {
-        if ((ShareGroupApis.CheckEnabled(node) ?? access.Check(AclOperation.Describe, Resource.Group(group.GroupId))) is { } fault)
+        if ((protocol.CheckEnabled() ?? access.Check(AclOperation.Describe, Resource.Group(group.GroupId))) is { } fault)
             return new()
             {
                 GroupId = group.GroupId,
@@ -42,8 +43,8 @@ internal sealed class DescribeShareGroupOffsetsHandler(BrokerEnvironment node)
                 ErrorMessage = fault.Message,
             };
         var asked = group.Topics?.SelectMany(topic => topic.Partitions, (topic, index) => new TopicPartition(topic.TopicName, index));
-        var (error, states) = await node.Queues.StatesOfAsync(group.GroupId, asked);
-        var ends = await _ends.FindAsync(states.Where(one => one.State.StartOffset >= 0).Select(one => one.Id));
+        var (error, states) = await queues.StatesOfAsync(group.GroupId, asked);
+        var ends = await endOffsets.FindAsync(states.Where(one => one.State.StartOffset >= 0).Select(one => one.Id));
         var result = new GroupResult { GroupId = group.GroupId, ErrorCode = error };
         foreach (var topic in states.GroupBy(one => one.Id.Topic, StringComparer.Ordinal))
         {
@@ -54,7 +55,7 @@ internal sealed class DescribeShareGroupOffsetsHandler(BrokerEnvironment node)
                 new()
                 {
                     TopicName = topic.Key,
-                    TopicId = denial is null ? node.Metadata.Current.FindTopic(topic.Key)?.Id ?? default : default,
+                    TopicId = denial is null ? metadata.Current.FindTopic(topic.Key)?.Id ?? default : default,
                     Partitions = [.. topic.Select(one => ResultOf(one.Id, denial is null ? one.State : ShareState.None, denial))],
                 }
             );

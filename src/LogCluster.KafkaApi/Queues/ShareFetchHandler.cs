@@ -1,7 +1,9 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Messaging.Queues;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;
@@ -10,20 +12,18 @@ namespace LogCluster.KafkaApi.Queues;
 /// ShareFetch 1-2 (KIP-932): acknowledges records and acquires new ones. Version 2 may renew locks (KIP-1222) and limit the number of
 /// records strictly (KIP-1206). It responds as soon as there is a record, whatever MinBytes says.
 /// </summary>
-internal sealed class ShareFetchHandler(BrokerEnvironment node) : ApiHandler<ShareFetchRequest, ShareFetchResponse>
+public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol protocol, AdvertisedListeners advertised)
+    : ApiHandler<ShareFetchRequest, ShareFetchResponse>
 {
     private const sbyte BatchOptimized = 0;
 
-    /// <summary>Scattered batches are copied into one buffer.</summary>
-    private const int BytesMax = 4 << 20;
-
     protected override Verdict Authorize(ShareFetchRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId ?? "")), fault => new() { ErrorCode = fault.Code });
+        Require(sessions.CheckAccess(context.Client, request.GroupId), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<ShareFetchResponse?> HandleAsync(ShareFetchRequest request, RequestContext context)
     {
-        if (ShareGroupApis.CheckEnabled(node) is { } fault)
-            return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
+        if (protocol.CheckEnabled() is { } fault)
+            return new() { ErrorCode = fault.Code, ErrorMessage = protocol.Refuse(context, fault) };
         var partitions = request
             .Topics.SelectMany(
                 topic => topic.Partitions,
@@ -44,41 +44,32 @@ internal sealed class ShareFetchHandler(BrokerEnvironment node) : ApiHandler<Sha
             || (request.IsRenewAck && request.MaxRecords > 0)
         )
             return new() { ErrorCode = ErrorCode.InvalidRequest };
-        var (error, session) = node.Queues.Sessions.Begin(request.GroupId, request.MemberId, request.ShareSessionEpoch, context.Connection);
-        if (session is null)
+        var (error, round) = sessions.Begin(context.Client, request.GroupId, request.MemberId, request.ShareSessionEpoch);
+        if (round is null)
             return new() { ErrorCode = error };
         context.ReleaseRequest();
-        var round = new ShareRound(node, context, session);
         partitions.ForEach(partition => round.Add(partition.Id));
         acknowledged.ForEach(partition => round.Acknowledge(partition.Id, partition.Acknowledgements, request.IsRenewAck));
-        session.Partitions.ExceptWith(
+        round.Forget(
             request.ForgottenTopicsData.SelectMany(topic => topic.Partitions, (topic, index) => new TopicIdPartition(topic.TopicId, index))
         );
         if (request is { ShareSessionEpoch: not ShareSessions.CloseEpoch, MaxRecords: > 0 })
-        {
-            using var wait = BudgetedWait.Begin(
-                node.WaitingBudget,
+            await round.AcquireAsync(
+                new(request.MaxRecords, request.MaxBytes, request.ShareAcquireMode == BatchOptimized),
                 request.MaxWaitMs,
-                ShareRound.ShortWaitMax,
-                session.Partitions.Count,
                 context.RequestBytes
             );
-            var bytes = Math.Clamp(request.MaxBytes, 0, Math.Min(BytesMax, context.Usage?.FetchBytesMax ?? BytesMax));
-            await round.AcquireAsync(new(request.MaxRecords, bytes, request.ShareAcquireMode == BatchOptimized), wait.Time);
-        }
         await round.CompleteAsync(request.ShareSessionEpoch == ShareSessions.CloseEpoch);
         return Respond(round, context);
     }
 
     private ShareFetchResponse Respond(ShareRound round, RequestContext context)
     {
-        var (response, hints) = (
-            new ShareFetchResponse { AcquisitionLockTimeoutMs = round.LockMs },
-            new LeaderHints(node, context.Connection)
-        );
+        var response = new ShareFetchResponse { AcquisitionLockTimeoutMs = round.LockMs };
+        var hints = advertised.HintsFor(context.Connection);
         foreach (var topic in round.Outcomes)
             response.Responses.Add(
-                new() { TopicId = topic.Key, Partitions = [.. topic.Select(outcome => DataOf(outcome, outcome.LeaderIn(hints)))] }
+                new() { TopicId = topic.Key, Partitions = [.. topic.Select(outcome => DataOf(outcome, hints.LeaderOf(outcome)))] }
             );
         foreach (var (id, address, rack) in hints.Nodes)
             response.NodeEndpoints.Add(
@@ -106,22 +97,22 @@ internal sealed class ShareFetchHandler(BrokerEnvironment node) : ApiHandler<Sha
 }
 
 /// <summary>ShareAcknowledge 1-2 (KIP-932): the same without a fetch.</summary>
-internal sealed class ShareAcknowledgeHandler(BrokerEnvironment node) : ApiHandler<ShareAcknowledgeRequest, ShareAcknowledgeResponse>
+public sealed class ShareAcknowledgeHandler(ShareSessions sessions, GroupProtocol protocol, AdvertisedListeners advertised)
+    : ApiHandler<ShareAcknowledgeRequest, ShareAcknowledgeResponse>
 {
     protected override Verdict Authorize(ShareAcknowledgeRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId ?? "")), fault => new() { ErrorCode = fault.Code });
+        Require(sessions.CheckAccess(context.Client, request.GroupId), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<ShareAcknowledgeResponse?> HandleAsync(ShareAcknowledgeRequest request, RequestContext context)
     {
-        if (ShareGroupApis.CheckEnabled(node) is { } fault)
-            return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
+        if (protocol.CheckEnabled() is { } fault)
+            return new() { ErrorCode = fault.Code, ErrorMessage = protocol.Refuse(context, fault) };
         if (request.ShareSessionEpoch == ShareSessions.OpenEpoch)
             return new() { ErrorCode = ErrorCode.InvalidShareSessionEpoch };
-        var (error, session) = node.Queues.Sessions.Begin(request.GroupId, request.MemberId, request.ShareSessionEpoch, context.Connection);
-        if (session is null)
+        var (error, round) = sessions.Begin(context.Client, request.GroupId, request.MemberId, request.ShareSessionEpoch);
+        if (round is null)
             return new() { ErrorCode = error };
         context.ReleaseRequest();
-        var round = new ShareRound(node, context, session);
         foreach (var topic in request.Topics)
         {
             foreach (var partition in topic.Partitions)
@@ -141,13 +132,11 @@ internal sealed class ShareAcknowledgeHandler(BrokerEnvironment node) : ApiHandl
 
     private ShareAcknowledgeResponse Respond(ShareRound round, RequestContext context)
     {
-        var (response, hints) = (
-            new ShareAcknowledgeResponse { AcquisitionLockTimeoutMs = round.LockMs },
-            new LeaderHints(node, context.Connection)
-        );
+        var response = new ShareAcknowledgeResponse { AcquisitionLockTimeoutMs = round.LockMs };
+        var hints = advertised.HintsFor(context.Connection);
         foreach (var topic in round.Outcomes)
             response.Responses.Add(
-                new() { TopicId = topic.Key, Partitions = [.. topic.Select(outcome => DataOf(outcome, outcome.LeaderIn(hints)))] }
+                new() { TopicId = topic.Key, Partitions = [.. topic.Select(outcome => DataOf(outcome, hints.LeaderOf(outcome)))] }
             );
         foreach (var (id, address, rack) in hints.Nodes)
             response.NodeEndpoints.Add(

@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Groups;
@@ -8,29 +9,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;
 
-/// <summary>The APIs of share groups (KIP-932) for clients. They need <c>share.version</c> 1.</summary>
-internal static class ShareGroupApis
-{
-    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
-        [
-            new ShareGroupHeartbeatHandler(node),
-            new ShareGroupDescribeHandler(node),
-            new ShareFetchHandler(node),
-            new ShareAcknowledgeHandler(node),
-            new DescribeShareGroupOffsetsHandler(node),
-            new AlterShareGroupOffsetsHandler(node),
-            new DeleteShareGroupOffsetsHandler(node),
-        ];
-
-    public static Fault? CheckEnabled(BrokerEnvironment node) => GroupApis.CheckEnabled(node, "share", FeatureLevels.ShareVersionName);
-}
-
 /// <summary>ShareGroupHeartbeat 1: the whole life of a member.</summary>
-internal sealed class ShareGroupHeartbeatHandler(BrokerEnvironment node)
+public sealed class ShareGroupHeartbeatHandler(ShareGroupService groups, GroupProtocol protocol, CoordinatorTopic shareStateTopic)
     : ApiHandler<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>
 {
-    private readonly CoordinatorTopic _stateTopic = FindCoordinatorHandler.ShareTopicOf(node);
-
     protected override Verdict Authorize(ShareGroupHeartbeatRequest request, RequestContext context) =>
         Require(GroupApis.CheckMember(context.Access, request.GroupId, request.SubscribedTopicNames), fault =>
             new() { ErrorCode = fault.Code }
@@ -38,15 +20,16 @@ internal sealed class ShareGroupHeartbeatHandler(BrokerEnvironment node)
 
     protected override async ValueTask<ShareGroupHeartbeatResponse?> HandleAsync(ShareGroupHeartbeatRequest request, RequestContext context)
     {
-        if (ShareGroupApis.CheckEnabled(node) is { } fault)
-            return new() { ErrorCode = fault.Code, ErrorMessage = node.Refuse(context, fault) };
-        await _stateTopic.FindOrCreateAsync();
-        return await node.Queues.Groups.HeartbeatAsync(request, GroupApis.ClientOf(context), context.Requester);
+        if (protocol.CheckEnabled() is { } fault)
+            return new() { ErrorCode = fault.Code, ErrorMessage = protocol.Refuse(context, fault) };
+        await shareStateTopic.FindOrCreateAsync();
+        return await groups.HeartbeatAsync(request, GroupApis.ClientOf(context), context.Requester);
     }
 }
 
 /// <summary>ShareGroupDescribe 1: epochs, members and their partitions.</summary>
-internal sealed class ShareGroupDescribeHandler(BrokerEnvironment node) : ApiHandler<ShareGroupDescribeRequest, ShareGroupDescribeResponse>
+public sealed class ShareGroupDescribeHandler(ShareGroupService groups, GroupProtocol protocol)
+    : ApiHandler<ShareGroupDescribeRequest, ShareGroupDescribeResponse>
 {
     protected override Verdict Authorize(ShareGroupDescribeRequest request, RequestContext context) =>
         Split(
@@ -57,9 +40,9 @@ internal sealed class ShareGroupDescribeHandler(BrokerEnvironment node) : ApiHan
 
     protected override async ValueTask<ShareGroupDescribeResponse?> HandleAsync(ShareGroupDescribeRequest request, RequestContext context)
     {
-        if (ShareGroupApis.CheckEnabled(node) is { } disabled)
+        if (protocol.CheckEnabled() is { } disabled)
             return new() { Groups = request.GroupIds.ConvertAll(id => Rejected(id, disabled)) };
-        var response = await node.Queues.Groups.DescribeAsync(request);
+        var response = await groups.DescribeAsync(request);
         response.Groups = response.Groups.ConvertAll(group =>
             GroupApis.CheckVisible(
                 context.Access,

@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Queues;
 
 /// <summary>The APIs with which brokers reach a share coordinator (KIP-932).</summary>
-internal static class ShareStateApis
+public static class ShareStateApis
 {
     public static IReadOnlyList<IApiHandler> Of(IShareStates states) =>
         [
@@ -20,7 +20,7 @@ internal static class ShareStateApis
 }
 
 /// <summary>For nodes only. The requests of a connection run side by side, because each share partition sends its own.</summary>
-internal abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states) : ApiHandler<TRequest, TResponse>
+public abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states) : ApiHandler<TRequest, TResponse>
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
@@ -50,7 +50,7 @@ internal abstract class ShareStateHandler<TRequest, TResponse>(IShareStates stat
 }
 
 /// <summary>InitializeShareGroupState 0: creates or resets states, for the group coordinator.</summary>
-internal sealed class InitializeShareGroupStateHandler(IShareStates states)
+public sealed class InitializeShareGroupStateHandler(IShareStates states)
     : ShareStateHandler<InitializeShareGroupStateRequest, InitializeShareGroupStateResponse>(states)
 {
     protected override async Task<InitializeShareGroupStateResponse> RespondAsync(
@@ -76,7 +76,7 @@ internal sealed class InitializeShareGroupStateHandler(IShareStates states)
 }
 
 /// <summary>ReadShareGroupState 0: loads states, for a new partition leader.</summary>
-internal sealed class ReadShareGroupStateHandler(IShareStates states)
+public sealed class ReadShareGroupStateHandler(IShareStates states)
     : ShareStateHandler<ReadShareGroupStateRequest, ReadShareGroupStateResponse>(states)
 {
     protected override async Task<ReadShareGroupStateResponse> RespondAsync(ReadShareGroupStateRequest request, IShareStates target)
@@ -120,7 +120,7 @@ internal sealed class ReadShareGroupStateHandler(IShareStates states)
 }
 
 /// <summary>WriteShareGroupState 0-1: stores changes, for the partition leader.</summary>
-internal sealed class WriteShareGroupStateHandler(IShareStates states)
+public sealed class WriteShareGroupStateHandler(IShareStates states)
     : ShareStateHandler<WriteShareGroupStateRequest, WriteShareGroupStateResponse>(states)
 {
     protected override async Task<WriteShareGroupStateResponse> RespondAsync(WriteShareGroupStateRequest request, IShareStates target)
@@ -156,7 +156,7 @@ internal sealed class WriteShareGroupStateHandler(IShareStates states)
 }
 
 /// <summary>ReadShareGroupStateSummary 0-1: start offsets, for the group coordinator.</summary>
-internal sealed class ReadShareGroupStateSummaryHandler(IShareStates states)
+public sealed class ReadShareGroupStateSummaryHandler(IShareStates states)
     : ShareStateHandler<ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse>(states)
 {
     protected override async Task<ReadShareGroupStateSummaryResponse> RespondAsync(
@@ -195,7 +195,7 @@ internal sealed class ReadShareGroupStateSummaryHandler(IShareStates states)
 }
 
 /// <summary>DeleteShareGroupState 0: deletes states, for the group coordinator.</summary>
-internal sealed class DeleteShareGroupStateHandler(IShareStates states)
+public sealed class DeleteShareGroupStateHandler(IShareStates states)
     : ShareStateHandler<DeleteShareGroupStateRequest, DeleteShareGroupStateResponse>(states)
 {
     protected override async Task<DeleteShareGroupStateResponse> RespondAsync(DeleteShareGroupStateRequest request, IShareStates target)

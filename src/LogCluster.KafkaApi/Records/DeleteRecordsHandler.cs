@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Records;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -10,28 +11,9 @@ namespace LogCluster.KafkaApi.Records;
 /// DeleteRecords 0-2 (KIP-107): raises the log start offset, to the high watermark for offset -1. The response waits for the live replicas.
 /// Logs that are only compacted keep their records (POLICY_VIOLATION), and so do the cluster's own topics.
 /// </summary>
-internal sealed class DeleteRecordsHandler(BrokerEnvironment broker) : ApiHandler<DeleteRecordsRequest, DeleteRecordsResponse>
+public sealed class DeleteRecordsHandler(DeletionService service) : ApiHandler<DeleteRecordsRequest, DeleteRecordsResponse>
 {
-    private const long NoOffset = -1;
-
-    protected override Verdict Authorize(DeleteRecordsRequest request, RequestContext context) =>
-        Split(
-            request.Topics,
-            topic => context.Access.Check(AclOperation.Delete, Resource.Topic(topic.Name)),
-            (response, topic, fault) =>
-                response.Topics.Add(
-                    new()
-                    {
-                        Name = topic.Name,
-                        Partitions = topic.Partitions.ConvertAll(partition => new DeleteRecordsResponse.DeleteRecordsPartitionResult
-                        {
-                            PartitionIndex = partition.PartitionIndex,
-                            LowWatermark = NoOffset,
-                            ErrorCode = fault.Code,
-                        }),
-                    }
-                )
-        );
+    protected override Verdict Authorize(DeleteRecordsRequest request, RequestContext context) => CheckedByHandler;
 
     protected override IEnumerable<string> ChangesOf(DeleteRecordsRequest request, DeleteRecordsResponse response) =>
         from topic in response.Topics
@@ -44,23 +26,25 @@ internal sealed class DeleteRecordsHandler(BrokerEnvironment broker) : ApiHandle
         var timeout = TimeSpan.FromMilliseconds(Math.Max(request.TimeoutMs, 0));
         // Start all deletions before the first wait, so their replicas follow side by side.
         var started = request.Topics.ConvertAll(topic =>
-            (
+            service.Delete(
+                context.Client,
                 topic.Name,
-                Partitions: topic.Partitions.ConvertAll(wanted => (wanted.PartitionIndex, Outcome: Delete(topic.Name, wanted, timeout)))
+                topic.Partitions.ConvertAll(wanted => (wanted.PartitionIndex, wanted.Offset)),
+                timeout
             )
         );
         var response = new DeleteRecordsResponse();
-        foreach (var (name, partitions) in started)
+        foreach (var (asked, outcomes) in request.Topics.Zip(started))
         {
-            var topic = new DeleteRecordsResponse.DeleteRecordsTopicResult { Name = name };
+            var topic = new DeleteRecordsResponse.DeleteRecordsTopicResult { Name = asked.Name };
             response.Topics.Add(topic);
-            foreach (var (index, outcome) in partitions)
+            foreach (var (wanted, outcome) in asked.Partitions.Zip(outcomes))
             {
                 var (error, lowWatermark) = await outcome;
                 topic.Partitions.Add(
                     new()
                     {
-                        PartitionIndex = index,
+                        PartitionIndex = wanted.PartitionIndex,
                         ErrorCode = error,
                         LowWatermark = lowWatermark,
                     }
@@ -69,19 +53,5 @@ internal sealed class DeleteRecordsHandler(BrokerEnvironment broker) : ApiHandle
         }
 
         return response;
-    }
-
-    private Task<(ErrorCode Error, long LowWatermark)> Delete(
-        string topic,
-        DeleteRecordsRequest.DeleteRecordsPartition wanted,
-        TimeSpan timeout
-    )
-    {
-        var partition = broker.Partitions.Find(topic, wanted.PartitionIndex);
-        if (partition is null)
-            return Task.FromResult((broker.MissingPartition(byId: false, Uuid.Zero, topic, wanted.PartitionIndex), NoOffset));
-        return broker.Metadata.Current.FindTopic(topic)?.IsInternal == true
-            ? Task.FromResult((ErrorCode.InvalidTopicException, NoOffset))
-            : RecordDeletion.DeleteAsync(partition, wanted.Offset, timeout).AsTask();
     }
 }

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Groups;
+using LogCluster.Node.Records;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -12,7 +13,7 @@ namespace LogCluster.KafkaApi.Records;
 /// earliest, -3 largest timestamp (7+). There is no tiered storage, so -5 and -6 (9+, 11+) return -1. Only the leader answers. Replicas see
 /// its whole log. A new leader that does not know its high watermark yet returns an error (KIP-207).
 /// </summary>
-internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<ListOffsetsRequest, ListOffsetsResponse>
+public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<ListOffsetsRequest, ListOffsetsResponse>
 {
     private const int ConsumerReplicaId = -1;
 
@@ -80,10 +81,10 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
     )
     {
         var response = new ListOffsetsResponse.ListOffsetsPartitionResponse { PartitionIndex = wanted.PartitionIndex };
-        var partition = broker.Partitions.Find(topic, wanted.PartitionIndex);
+        var partition = finder.Find(TopicKey.Named(topic), wanted.PartitionIndex);
         if (partition is null)
         {
-            response.ErrorCode = broker.MissingPartition(byId: false, Uuid.Zero, topic, wanted.PartitionIndex);
+            response.ErrorCode = finder.WhyMissing(TopicKey.Named(topic), wanted.PartitionIndex);
             return response;
         }
 
@@ -131,7 +132,7 @@ internal sealed class ListOffsetsHandler(BrokerEnvironment broker) : ApiHandler<
 /// OffsetForLeaderEpoch 2-4 (KIP-101, KIP-320): the end offset of an epoch in the leader's log. Followers and consumers use it to find
 /// where their records diverge.
 /// </summary>
-internal sealed class OffsetForLeaderEpochHandler(BrokerEnvironment broker)
+public sealed class OffsetForLeaderEpochHandler(PartitionFinder finder)
     : ApiHandler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
 {
     protected override Verdict Authorize(OffsetForLeaderEpochRequest request, RequestContext context) =>
@@ -167,9 +168,9 @@ internal sealed class OffsetForLeaderEpochHandler(BrokerEnvironment broker)
     private OffsetForLeaderEpochResponse.EpochEndOffset Find(string topic, OffsetForLeaderEpochRequest.OffsetForLeaderPartition wanted)
     {
         var result = new OffsetForLeaderEpochResponse.EpochEndOffset { Partition = wanted.Partition };
-        var partition = broker.Partitions.Find(topic, wanted.Partition);
+        var partition = finder.Find(TopicKey.Named(topic), wanted.Partition);
         result.ErrorCode = partition is null
-            ? broker.MissingPartition(byId: false, Uuid.Zero, topic, wanted.Partition)
+            ? finder.WhyMissing(TopicKey.Named(topic), wanted.Partition)
             : partition.Reading.CheckLeader(new LeaderEpoch(wanted.CurrentLeaderEpoch));
         if (result.ErrorCode != ErrorCode.None)
             return result;

@@ -1,5 +1,7 @@
+using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Settings;
 
 namespace LogCluster.KafkaApi.Requests;
@@ -9,7 +11,7 @@ namespace LogCluster.KafkaApi.Requests;
 /// Unless <c>advertised.listeners</c> has a host, a lone node names the address by which the client came: that works through port
 /// forwarding. With TLS it gives its name instead, because the client compares that with the certificate.
 /// </summary>
-public sealed class AdvertisedListeners(NodeSettings settings)
+public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache metadata)
 {
     private readonly bool _isLone = settings.MakesItsOwnCluster;
 
@@ -30,6 +32,17 @@ public sealed class AdvertisedListeners(NodeSettings settings)
         var endpoint = broker.Endpoints.FirstOrDefault(endpoint => endpoint.Listener == connection.Listener);
         return endpoint is null ? null : new PeerAddress(endpoint.Host, endpoint.Port);
     }
+
+    /// <summary>
+    /// The controller id for clients: this broker if the response lists it, otherwise the first listed one. Each broker forwards to the
+    /// real controller. librdkafka would wait for the address of an unlisted one until its call times out.
+    /// </summary>
+    public int ControllerAmong(IReadOnlyList<int> unfenced) =>
+        unfenced.Contains(settings.Self.Value) ? settings.Self.Value
+        : unfenced is [var first, ..] ? first
+        : NodeId.None.Value;
+
+    internal LeaderHints HintsFor(Connection connection) => new(metadata.Current, this, connection);
 
     /// <summary>A client of a container's published port is on the host, which may have no route to the container's address.</summary>
     private bool IsForwarded(Connection connection) =>

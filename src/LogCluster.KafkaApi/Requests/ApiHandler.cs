@@ -37,7 +37,7 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     /// <summary>The whole request goes on to <see cref="HandleAsync"/>.</summary>
     protected static Verdict Allowed => default;
 
-    /// <summary>Checks nothing here: <see cref="HandleAsync"/> must authorize each resource itself.</summary>
+    /// <summary>Checks nothing here: <see cref="HandleAsync"/>, or the service that it calls, authorizes each resource.</summary>
     protected static Verdict CheckedByHandler => default;
 
     /// <summary>Checks the ACLs, and may remove denied resources from the request. Skipped for unlimited access.</summary>
@@ -160,7 +160,10 @@ public sealed class RequestContext(
     /// <summary>For a forwarded request this is the client, while the connection is that of its broker.</summary>
     public Caller Caller { get; } = caller;
 
-    public Access Access => new(Table.Authorizer, Caller, ApiNames[(int)Api]);
+    /// <summary>The sender, as the node's services want to know it.</summary>
+    public Client Client => new(Caller, ClientId, ApiNames[(int)Api], Connection);
+
+    public Access Access => Table.Authorizer.AccessOf(Client);
 
     /// <summary>For a request that goes on to the controller.</summary>
     public ClientCall Call => new(Caller, ClientId, Version);
@@ -196,7 +199,7 @@ public sealed class RequestContext(
         where TResponse : IMessage
     {
         if (Usage is not null && response is IThrottledResponse throttled)
-            Usage.Complete(throttled);
+            throttled.ThrottleTimeMs = Usage.Complete(throttled.ThrottleTimeMs);
         var writer = Frame.Begin();
         ResponseHeader.Write(writer, Api, version, _correlationId);
         response.Write(writer, version);

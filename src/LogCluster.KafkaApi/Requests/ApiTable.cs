@@ -78,28 +78,14 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
         if (!ApiVersions.Get(handler.Key).Supports(context.Version))
             return RejectVersion(context);
         var size = frame.Memory.Length;
-        if (Quotas is { Image.IsEmpty: false })
-            context.Usage = BeginUsage(Quotas, context);
+        // Before their logins all clients have the same name, and would pay for each other.
+        if (context.Api != ApiKey.ApiVersions || caller.Principal != Principal.Anonymous)
+            context.Usage = Quotas?.BeginRequest(context.Client, isProduce: context.Api == ApiKey.Produce);
         var response = handler.RunAsync(context, ref reader).Preserve();
         context.Usage?.ChargeTime();
         if (metrics is not null)
             response = metrics.MeasureAsync(handler.Key, size, response).Preserve();
         return new RequestRun(handler.IsPipelined ? new ValueTask(context.Ordered) : EndOf(response), response);
-    }
-
-    /// <summary>Null for another node. Nodes never produce, and send a bare number as client id only to controllers.</summary>
-    private static RequestUsage? BeginUsage(ClientQuotas quotas, RequestContext context)
-    {
-        // Before their logins all clients have the same name, and would pay for each other.
-        if (context.Api == ApiKey.ApiVersions && context.Caller.Principal == Principal.Anonymous)
-            return null;
-        var isProduce = context.Api == ApiKey.Produce;
-        if (!isProduce && context.ClientId is [< '0' or > '9', ..] && NodeClientIds.Contains(context.ClientId) && context.Access.IsNode)
-            return null;
-        var usage = new RequestUsage(quotas, context.Call.Entity, context.Connection);
-        if (isProduce)
-            usage.ChargeBytes(QuotaKeys.Produce, context.RequestBytes);
-        return usage;
     }
 
     private static string Advice(string? clientId) =>

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 
@@ -8,10 +9,9 @@ namespace LogCluster.KafkaApi.Requests;
 /// The current leaders of partitions that this node does not lead. A response of Produce or Fetch names them, which saves the client a
 /// Metadata request (KIP-951). Belongs to one response.
 /// </summary>
-internal sealed class LeaderHints(BrokerEnvironment node, Connection connection)
+internal sealed class LeaderHints(MetadataImage image, AdvertisedListeners advertised, Connection connection)
 {
     private readonly SortedDictionary<NodeId, (PeerAddress Address, string? Rack)> _nodes = [];
-    private readonly MetadataImage _image = node.Metadata.Current;
 
     /// <summary>The leaders found so far that the client can reach by its listener, each once.</summary>
     public IEnumerable<(NodeId Id, PeerAddress Address, string? Rack)> Nodes =>
@@ -20,11 +20,19 @@ internal sealed class LeaderHints(BrokerEnvironment node, Connection connection)
     /// <summary>The leader and its epoch; null for an unknown partition, or one without a leader that responds.</summary>
     public (NodeId Leader, LeaderEpoch Epoch)? Find(Uuid topicId, string topicName, int index)
     {
-        var topic = topicId.IsZero ? _image.FindTopic(topicName) : _image.FindTopic(topicId);
-        if (topic is null || !topic.Partitions.TryGetValue(index, out var placed) || _image.LeaderForClients(placed) == NodeId.None)
+        var topic = topicId.IsZero ? image.FindTopic(topicName) : image.FindTopic(topicId);
+        if (topic is null || !topic.Partitions.TryGetValue(index, out var placed) || image.LeaderForClients(placed) == NodeId.None)
             return null;
-        if (_image.Brokers.TryGetValue(placed.Leader, out var leader) && node.Advertised.AddressOf(leader, connection) is { } address)
+        if (image.Brokers.TryGetValue(placed.Leader, out var leader) && advertised.AddressOf(leader, connection) is { } address)
             _nodes[placed.Leader] = (address, leader.Rack);
         return (placed.Leader, placed.LeaderEpoch);
+    }
+
+    /// <summary>The id and epoch of a queue's leader after NOT_LEADER_OR_FOLLOWER; -1 if it is unknown, and 0 for any other result.</summary>
+    public (int Id, int Epoch) LeaderOf(ShareOutcome outcome)
+    {
+        if (outcome.Error != ErrorCode.NotLeaderOrFollower && outcome.AcknowledgeError != ErrorCode.NotLeaderOrFollower)
+            return default;
+        return Find(outcome.Id.TopicId, "", outcome.Id.Partition) is var (leader, epoch) ? (leader.Value, epoch.Value) : (-1, -1);
     }
 }

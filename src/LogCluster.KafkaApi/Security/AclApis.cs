@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Cluster;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
@@ -11,48 +12,40 @@ namespace LogCluster.KafkaApi.Security;
 /// DescribeAcls, CreateAcls and DeleteAcls 1-3 (KIP-140); SECURITY_DISABLED without an authorizer. This node waits until a change is in
 /// force here. Other nodes follow within a fetch of the metadata.
 /// </summary>
-internal static class AclApis
+public sealed class AclApis(ControllerClient controller, MetadataCache metadata, Authorizer authorizer)
 {
     private static readonly Fault Disabled = new(ErrorCode.SecurityDisabled, "No Authorizer is configured.");
 
-    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
+    public IReadOnlyList<IApiHandler> Handlers =>
         [
-            new DescribeAclsHandler(node),
-            new ControllerHandler<CreateAclsRequest, CreateAclsResponse>(
-                AclOperation.Alter,
-                (request, call) => CreateAsync(node, request, call),
-                Reject
-            )
+            new DescribeAclsHandler(metadata, authorizer),
+            new ControllerHandler<CreateAclsRequest, CreateAclsResponse>(AclOperation.Alter, CreateAsync, Reject)
             {
                 Changes = (request, response) => Created(request, response).Select(acl => $"added the ACL: {acl}"),
             },
-            new ControllerHandler<DeleteAclsRequest, DeleteAclsResponse>(
-                AclOperation.Alter,
-                (request, call) => DeleteAsync(node, request, call),
-                Reject
-            )
+            new ControllerHandler<DeleteAclsRequest, DeleteAclsResponse>(AclOperation.Alter, DeleteAsync, Reject)
             {
                 Changes = (_, response) => Deleted(response).Select(acl => $"deleted the ACL: {acl}"),
             },
         ];
 
-    private static async Task<CreateAclsResponse> CreateAsync(BrokerEnvironment node, CreateAclsRequest request, ClientCall call)
+    private async Task<CreateAclsResponse> CreateAsync(CreateAclsRequest request, ClientCall call)
     {
-        if (node.Authorizer.Policy is null)
+        if (authorizer.Policy is null)
             return Reject(request, Disabled);
-        var response = await node.ControllerClient.CreateAclsAsync(request, call);
+        var response = await controller.CreateAclsAsync(request, call);
         var created = Created(request, response);
-        await node.Metadata.WaitUntilAsync(image => created.IsSubsetOf(image.Acls.ById.Values));
+        await metadata.WaitUntilAsync(image => created.IsSubsetOf(image.Acls.ById.Values));
         return response;
     }
 
-    private static async Task<DeleteAclsResponse> DeleteAsync(BrokerEnvironment node, DeleteAclsRequest request, ClientCall call)
+    private async Task<DeleteAclsResponse> DeleteAsync(DeleteAclsRequest request, ClientCall call)
     {
-        if (node.Authorizer.Policy is null)
+        if (authorizer.Policy is null)
             return Reject(request, Disabled);
-        var response = await node.ControllerClient.DeleteAclsAsync(request, call);
+        var response = await controller.DeleteAclsAsync(request, call);
         var deleted = Deleted(response);
-        await node.Metadata.WaitUntilAsync(image => !deleted.Overlaps(image.Acls.ById.Values));
+        await metadata.WaitUntilAsync(image => !deleted.Overlaps(image.Acls.ById.Values));
         return response;
     }
 
@@ -89,20 +82,21 @@ internal static class AclApis
 }
 
 /// <summary>DescribeAcls 1-3: the ACLs in force on this node that match a filter, by resource.</summary>
-internal sealed class DescribeAclsHandler(BrokerEnvironment node) : ApiHandler<DescribeAclsRequest, DescribeAclsResponse>
+public sealed class DescribeAclsHandler(MetadataCache metadata, Authorizer authorizer)
+    : ApiHandler<DescribeAclsRequest, DescribeAclsResponse>
 {
     protected override Verdict Authorize(DescribeAclsRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Describe, Resource.Cluster), Reject);
 
     protected override ValueTask<DescribeAclsResponse?> HandleAsync(DescribeAclsRequest request, RequestContext context)
     {
-        if (node.Authorizer.Policy is null)
+        if (authorizer.Policy is null)
             return new(Reject(new(ErrorCode.SecurityDisabled, "No Authorizer is configured on the broker")));
         var filter = request.ToFilter();
         if (filter.HasUnknown)
             return new(Reject(new(ErrorCode.InvalidRequest, "The filter has an unknown part.")));
-        var resources = node
-            .Metadata.Current.Acls.ById.Values.Where(filter.Matches)
+        var resources = metadata
+            .Current.Acls.ById.Values.Where(filter.Matches)
             .GroupBy(acl => (acl.Type, acl.Name, acl.Pattern))
             .Select(resource => new DescribeAclsResponse.DescribeAclsResource
             {

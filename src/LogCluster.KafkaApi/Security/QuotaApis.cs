@@ -9,12 +9,12 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Security;
 
 /// <summary>AlterClientQuotas 0-1 (KIP-546). This node waits until a change is in force here.</summary>
-internal static class QuotaApis
+public sealed class QuotaApis(ControllerClient controller, MetadataCache metadata)
 {
-    public static IApiHandler Alter(BrokerEnvironment node) =>
+    public IApiHandler Alter =>
         new ControllerHandler<AlterClientQuotasRequest, AlterClientQuotasResponse>(
             AclOperation.AlterConfigs,
-            (request, call) => AlterAsync(node, request, call),
+            AlterAsync,
             (request, fault) => new() { Entries = request.Entries.ConvertAll(entry => QuotaAlteration.ResultOf(entry, fault)) }
         )
         {
@@ -27,15 +27,11 @@ internal static class QuotaApis
                     ),
         };
 
-    private static async Task<AlterClientQuotasResponse> AlterAsync(
-        BrokerEnvironment node,
-        AlterClientQuotasRequest request,
-        ClientCall call
-    )
+    private async Task<AlterClientQuotasResponse> AlterAsync(AlterClientQuotasRequest request, ClientCall call)
     {
-        var response = await node.ControllerClient.AlterQuotasAsync(request, call);
+        var response = await controller.AlterQuotasAsync(request, call);
         var made = Made(request, response).ToList();
-        await node.Metadata.WaitUntilAsync(image =>
+        await metadata.WaitUntilAsync(image =>
             made.TrueForAll(change => image.Quotas.Find(change.Entity, change.Key)?.Rate == change.Rate)
         );
         return response;
@@ -57,7 +53,7 @@ internal static class QuotaApis
 /// <summary>
 /// DescribeClientQuotas 0-1 (KIP-546): the entities that match each component of a filter. A strict filter allows no further part.
 /// </summary>
-internal sealed class DescribeClientQuotasHandler(BrokerEnvironment node)
+public sealed class DescribeClientQuotasHandler(MetadataCache metadata)
     : ApiHandler<DescribeClientQuotasRequest, DescribeClientQuotasResponse>
 {
     private const sbyte ExactName = 0;
@@ -71,7 +67,7 @@ internal sealed class DescribeClientQuotasHandler(BrokerEnvironment node)
     {
         if (FaultOf(request.Components) is { } fault)
             return new(Reject(fault));
-        var entities = node.Metadata.Current.Quotas.All.GroupBy(quota => quota.Entity).Where(quotas => Matches(request, quotas.Key));
+        var entities = metadata.Current.Quotas.All.GroupBy(quota => quota.Entity).Where(quotas => Matches(request, quotas.Key));
         return new(new DescribeClientQuotasResponse { Entries = [.. entities.Select(Describe)] });
     }
 

@@ -8,7 +8,7 @@ namespace LogCluster.KafkaApi.Security;
 /// SaslHandshake 0-1 and SaslAuthenticate 0-2 where no login is due: on a listener without SASL, or after the login. The guard of a
 /// connection answers all others before they come here.
 /// </summary>
-internal static class SaslApis
+public static class SaslApis
 {
     public static IReadOnlyList<IApiHandler> All { get; } =
     [

@@ -10,14 +10,14 @@ namespace LogCluster.KafkaApi.Security;
 /// <summary>
 /// AlterUserScramCredentials and DescribeUserScramCredentials 0 (KIP-554). This node waits until a change is in force here.
 /// </summary>
-internal static class ScramApis
+public sealed class ScramApis(ControllerClient controller, MetadataCache metadata)
 {
-    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
+    public IReadOnlyList<IApiHandler> Handlers =>
         [
-            new DescribeUserScramCredentialsHandler(node),
+            new DescribeUserScramCredentialsHandler(metadata),
             new ControllerHandler<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>(
                 AclOperation.Alter,
-                (request, call) => AlterAsync(node, request, call),
+                AlterAsync,
                 Reject
             )
             {
@@ -29,15 +29,11 @@ internal static class ScramApis
             },
         ];
 
-    private static async Task<AlterUserScramCredentialsResponse> AlterAsync(
-        BrokerEnvironment node,
-        AlterUserScramCredentialsRequest request,
-        ClientCall call
-    )
+    private async Task<AlterUserScramCredentialsResponse> AlterAsync(AlterUserScramCredentialsRequest request, ClientCall call)
     {
-        var response = await node.ControllerClient.AlterCredentialsAsync(request, call);
+        var response = await controller.AlterCredentialsAsync(request, call);
         var made = Made(request, response);
-        await node.Metadata.WaitUntilAsync(image =>
+        await metadata.WaitUntilAsync(image =>
             made.TrueForAll(change => change.Salt.AsSpan().SequenceEqual(image.Credentials.Find(change.User, change.Mechanism!)?.Salt))
         );
         return response;
@@ -78,7 +74,7 @@ internal static class ScramApis
 }
 
 /// <summary>The mechanisms and iterations of some users, or of all if the request names none.</summary>
-internal sealed class DescribeUserScramCredentialsHandler(BrokerEnvironment node)
+public sealed class DescribeUserScramCredentialsHandler(MetadataCache metadata)
     : ApiHandler<DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse>
 {
     protected override Verdict Authorize(DescribeUserScramCredentialsRequest request, RequestContext context) =>
@@ -94,7 +90,7 @@ internal sealed class DescribeUserScramCredentialsHandler(BrokerEnvironment node
         RequestContext context
     )
     {
-        var users = node.Metadata.Current.Credentials.Users;
+        var users = metadata.Current.Credentials.Users;
         var names = request.Users is null or [] ? users.Keys : request.Users.Select(user => user.Name);
         var response = new DescribeUserScramCredentialsResponse();
         foreach (var (name, count) in names.CountBy(name => name, StringComparer.Ordinal))

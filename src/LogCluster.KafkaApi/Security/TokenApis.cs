@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
@@ -12,29 +13,29 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.KafkaApi.Security;
 
 /// <summary>The APIs of delegation tokens (KIP-48, KIP-373). This node waits until a change is in force here.</summary>
-internal static class TokenApis
+public sealed class TokenApis(ControllerClient controller, MetadataCache metadata, NodeConfig config, TimeProvider time)
 {
     /// <summary>The first version of CreateDelegationToken and DescribeDelegationToken that tells the requester from the owner.</summary>
     public const short RequesterVersion = 3;
 
-    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
+    public IReadOnlyList<IApiHandler> Handlers =>
         [
-            new CreateDelegationTokenHandler(node),
-            new DescribeDelegationTokenHandler(node),
+            new CreateDelegationTokenHandler(controller, metadata),
+            new DescribeDelegationTokenHandler(metadata, config),
             new TokenExpiryHandler<RenewDelegationTokenRequest, RenewDelegationTokenResponse>(
-                node,
-                (request, context) => node.ControllerClient.RenewTokenAsync(request, context.Call),
+                metadata,
+                config,
+                time,
+                (request, context) => controller.RenewTokenAsync(request, context.Call),
                 (request, response) => (request.Hmac, response.ErrorCode, response.ExpiryTimestampMs),
                 error => new() { ErrorCode = error, ExpiryTimestampMs = -1 }
             ),
             new TokenExpiryHandler<ExpireDelegationTokenRequest, ExpireDelegationTokenResponse>(
-                node,
+                metadata,
+                config,
+                time,
                 (request, context) =>
-                    node.ControllerClient.ExpireTokenAsync(
-                        request,
-                        context.Call,
-                        context.Access.Allows(AclOperation.Alter, Resource.Cluster)
-                    ),
+                    controller.ExpireTokenAsync(request, context.Call, context.Access.Allows(AclOperation.Alter, Resource.Cluster)),
                 (request, response) => (request.Hmac, response.ErrorCode, response.ExpiryTimestampMs),
                 error => new() { ErrorCode = error, ExpiryTimestampMs = -1 }
             ),
@@ -47,7 +48,7 @@ internal static class TokenApis
 }
 
 /// <summary>CreateDelegationToken 1-3. A token for another owner needs CREATE_TOKENS on that user.</summary>
-internal sealed class CreateDelegationTokenHandler(BrokerEnvironment node)
+public sealed class CreateDelegationTokenHandler(ControllerClient controller, MetadataCache metadata)
     : ApiHandler<CreateDelegationTokenRequest, CreateDelegationTokenResponse>
 {
     protected override Verdict Authorize(CreateDelegationTokenRequest request, RequestContext context)
@@ -83,8 +84,8 @@ internal sealed class CreateDelegationTokenHandler(BrokerEnvironment node)
 #pragma warning restore RS0030
         try
         {
-            var response = await node.ControllerClient.CreateTokenAsync(request, call, tokenId);
-            await node.Metadata.WaitUntilAsync(image =>
+            var response = await controller.CreateTokenAsync(request, call, tokenId);
+            await metadata.WaitUntilAsync(image =>
                 response.ErrorCode != ErrorCode.None || image.Credentials.Tokens.ContainsKey(response.TokenId)
             );
             return response;
@@ -120,8 +121,10 @@ internal sealed class CreateDelegationTokenHandler(BrokerEnvironment node)
 /// <summary>
 /// RenewDelegationToken and ExpireDelegationToken 1-2. For the owner and the renewers; ALTER on the cluster may expire any token.
 /// </summary>
-internal sealed class TokenExpiryHandler<TRequest, TResponse>(
-    BrokerEnvironment node,
+public sealed class TokenExpiryHandler<TRequest, TResponse>(
+    MetadataCache metadata,
+    NodeConfig config,
+    TimeProvider time,
     Func<TRequest, RequestContext, Task<TResponse>> send,
     Func<TRequest, TResponse, (ReadOnlyMemory<byte> Hmac, ErrorCode Error, long ExpiryMs)> outcomeOf,
     Func<ErrorCode, TResponse> reject
@@ -137,18 +140,14 @@ internal sealed class TokenExpiryHandler<TRequest, TResponse>(
             return reject(ErrorCode.DelegationTokenRequestNotAllowed);
         try
         {
-            var before = new DelegationTokens(
-                node.Metadata.Current.Credentials,
-                node.Config,
-                node.Time.GetUtcNow().ToUnixTimeMilliseconds()
-            );
+            var before = new DelegationTokens(metadata.Current.Credentials, config, time.GetUtcNow().ToUnixTimeMilliseconds());
             var response = await send(request, context);
             var (hmac, error, expiryMs) = outcomeOf(request, response);
             if (error != ErrorCode.None)
                 return response;
             var id = before.Find(hmac)?.TokenId ?? "unknown";
             context.Audit([$"set the expiry of delegation-token/{id} to {expiryMs}"]);
-            await node.Metadata.WaitUntilAsync(image =>
+            await metadata.WaitUntilAsync(image =>
                 !image.Credentials.Tokens.TryGetValue(id, out var token) || token.ExpirationTimestamp == expiryMs
             );
             return response;
@@ -164,7 +163,7 @@ internal sealed class TokenExpiryHandler<TRequest, TResponse>(
 /// DescribeDelegationToken 1-3. A caller sees the tokens that name it, and others with DESCRIBE on the token or DESCRIBE_TOKENS on its
 /// owner. The response has their secrets.
 /// </summary>
-internal sealed class DescribeDelegationTokenHandler(BrokerEnvironment node)
+public sealed class DescribeDelegationTokenHandler(MetadataCache metadata, NodeConfig config)
     : ApiHandler<DescribeDelegationTokenRequest, DescribeDelegationTokenResponse>
 {
     protected override Verdict Authorize(DescribeDelegationTokenRequest request, RequestContext context) => CheckedByHandler;
@@ -176,11 +175,11 @@ internal sealed class DescribeDelegationTokenHandler(BrokerEnvironment node)
     {
         if (!TokenApis.IsOpenTo(context.Caller))
             return new(new DescribeDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenRequestNotAllowed });
-        if (DelegationTokens.SecretKeyOf(node.Config) is not { } secretKey)
+        if (DelegationTokens.SecretKeyOf(config) is not { } secretKey)
             return new(new DescribeDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenAuthDisabled });
         var wanted = request.Owners?.Select(owner => new Principal(owner.PrincipalType, owner.PrincipalName)).ToHashSet();
         var tokens =
-            from token in node.Metadata.Current.Credentials.Tokens.Values
+            from token in metadata.Current.Credentials.Tokens.Values
             let named = token.Renewers.Append(token.Owner).Append(token.Requester).Select(Parse)
             where wanted is null || wanted.Overlaps(named)
             where

@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Topics;
 
 /// <summary>CreatePartitions 0-3 (KIP-195). A broker on the active controller's node waits until it knows the new partitions.</summary>
-internal sealed class CreatePartitionsHandler(BrokerEnvironment node) : ApiHandler<CreatePartitionsRequest, CreatePartitionsResponse>
+public sealed class CreatePartitionsHandler(ControllerClient controller) : ApiHandler<CreatePartitionsRequest, CreatePartitionsResponse>
 {
     protected override Verdict Authorize(CreatePartitionsRequest request, RequestContext context) =>
         Split(
@@ -25,7 +25,7 @@ internal sealed class CreatePartitionsHandler(BrokerEnvironment node) : ApiHandl
     {
         try
         {
-            return await node.ControllerClient.CreatePartitionsAsync(request, context.Call);
+            return await controller.CreatePartitionsAsync(request, context.Call);
         }
         catch (Exception e) when (e.IsControllerFault())
         {

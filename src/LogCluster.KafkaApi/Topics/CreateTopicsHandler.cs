@@ -1,13 +1,15 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Topics;
 
 /// <summary>CreateTopics 2-7. This node waits until it knows the new topics, so the client's next Metadata request finds them.</summary>
-internal sealed class CreateTopicsHandler(BrokerEnvironment broker) : ApiHandler<CreateTopicsRequest, CreateTopicsResponse>
+public sealed class CreateTopicsHandler(TopicCreator topicCreator, MetadataCache metadata)
+    : ApiHandler<CreateTopicsRequest, CreateTopicsResponse>
 {
     protected override Verdict Authorize(CreateTopicsRequest request, RequestContext context) =>
         Split(
@@ -47,11 +49,11 @@ internal sealed class CreateTopicsHandler(BrokerEnvironment broker) : ApiHandler
     {
         try
         {
-            var response = await broker.TopicCreator.CreateAsync(request, context.Call);
+            var response = await topicCreator.CreateAsync(request, context.Call);
             if (!request.ValidateOnly)
             {
                 // Compares ids too: a former topic of the same name may still be here. Before version 7 the response has none.
-                await broker.Metadata.WaitUntilAsync(image =>
+                await metadata.WaitUntilAsync(image =>
                     response.Topics.TrueForAll(topic =>
                         topic.ErrorCode != ErrorCode.None
                         || (image.FindTopic(topic.Name) is { } known && (topic.TopicId.IsZero || topic.TopicId == known.Id))
@@ -80,15 +82,16 @@ internal sealed class CreateTopicsHandler(BrokerEnvironment broker) : ApiHandler
 /// DeleteTopics 1-6: by name, or from version 6 on by id. This node waits until it has closed the logs: otherwise it could acknowledge
 /// records for a new topic of the same name, and delete them with the old one.
 /// </summary>
-internal sealed class DeleteTopicsHandler(BrokerEnvironment broker) : ApiHandler<DeleteTopicsRequest, DeleteTopicsResponse>
+public sealed class DeleteTopicsHandler(ControllerClient controller, MetadataCache metadata, NodeConfig config)
+    : ApiHandler<DeleteTopicsRequest, DeleteTopicsResponse>
 {
-    private readonly bool _isEnabled = broker.Config.Flag("delete.topic.enable");
+    private readonly bool _isEnabled = config.Flag("delete.topic.enable");
 
     protected override Verdict Authorize(DeleteTopicsRequest request, RequestContext context)
     {
         if (context.Access.Allows(AclOperation.Delete, Resource.Cluster))
             return Allowed;
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         return Split(
                 request.TopicNames,
                 name => Check(name, Uuid.Zero),
@@ -138,13 +141,13 @@ internal sealed class DeleteTopicsHandler(BrokerEnvironment broker) : ApiHandler
             );
         try
         {
-            var before = broker.Metadata.Current;
-            var response = await broker.ControllerClient.DeleteTopicsAsync(request, context.Call);
+            var before = metadata.Current;
+            var response = await controller.DeleteTopicsAsync(request, context.Call);
             var deleted = response
                 .Responses.Where(result => result.ErrorCode == ErrorCode.None)
                 .Select(result => result.TopicId.IsZero ? before.FindTopic(result.Name ?? "")?.Id ?? Uuid.Zero : result.TopicId)
                 .ToList();
-            await broker.Metadata.WaitUntilAsync(image => deleted.TrueForAll(id => image.FindTopic(id) is null));
+            await metadata.WaitUntilAsync(image => deleted.TrueForAll(id => image.FindTopic(id) is null));
             return response;
         }
         catch (Exception e) when (e.IsControllerFault())

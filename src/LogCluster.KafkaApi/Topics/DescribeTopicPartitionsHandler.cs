@@ -1,8 +1,10 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Topics;
@@ -11,10 +13,10 @@ namespace LogCluster.KafkaApi.Topics;
 /// DescribeTopicPartitions 0 (KIP-966): the requested topics, or all, sorted by name. A response has a limited number of partitions, and a
 /// cursor to the next page.
 /// </summary>
-internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker)
+public sealed class DescribeTopicPartitionsHandler(MetadataCache metadata, NodeConfig config)
     : ApiHandler<DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse>
 {
-    private readonly int _partitionsMax = broker.Config.Int("max.request.partition.size.limit");
+    private readonly int _partitionsMax = config.Int("max.request.partition.size.limit");
 
     protected override Verdict Authorize(DescribeTopicPartitionsRequest request, RequestContext context) => CheckedByHandler;
 
@@ -23,7 +25,7 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerEnvironment broker)
         RequestContext context
     )
     {
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         var names =
             request.Topics.Count == 0
                 ? image.Topics.Keys.Where(name => context.Access.Allows(AclOperation.Describe, Resource.Topic(name)))

@@ -10,7 +10,7 @@ namespace LogCluster.KafkaApi.Topics;
 /// ElectLeaders 0-2 (KIP-183, KIP-460). A request for all partitions gets results only of those that had an election or should have had
 /// one. Version 0 has no error for the whole request.
 /// </summary>
-internal sealed class ElectLeadersHandler(BrokerEnvironment broker) : ApiHandler<ElectLeadersRequest, ElectLeadersResponse>
+public sealed class ElectLeadersHandler(ControllerClient controller) : ApiHandler<ElectLeadersRequest, ElectLeadersResponse>
 {
     private const short ErrorVersion = 1;
 
@@ -26,7 +26,7 @@ internal sealed class ElectLeadersHandler(BrokerEnvironment broker) : ApiHandler
     {
         try
         {
-            return await broker.ControllerClient.ElectLeadersAsync(request, context.Call);
+            return await controller.ElectLeadersAsync(request, context.Call);
         }
         catch (Exception e) when (e.IsControllerFault())
         {

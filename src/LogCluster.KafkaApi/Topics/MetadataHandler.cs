@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
@@ -12,12 +13,18 @@ namespace LogCluster.KafkaApi.Topics;
 /// Metadata 0-13: brokers, and topics by name or (10+) by id. It creates missing topics if the client and <c>auto.create.topics.enable</c>
 /// allow that, and waits so that the same response has them.
 /// </summary>
-internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<MetadataRequest, MetadataResponse>
+public sealed class MetadataHandler(
+    TopicCreator topicCreator,
+    MetadataCache metadata,
+    AdvertisedListeners advertised,
+    NodeConfig config,
+    string clusterId
+) : ApiHandler<MetadataRequest, MetadataResponse>
 {
     /// <summary>The first version in which a topic with an unknown id has a null name instead of an empty one.</summary>
     private const short NullNameVersion = 12;
 
-    private readonly bool _autoCreate = broker.Config.Flag("auto.create.topics.enable");
+    private readonly bool _autoCreate = config.Flag("auto.create.topics.enable");
 
     protected override Verdict Authorize(MetadataRequest request, RequestContext context) => CheckedByHandler;
 
@@ -27,16 +34,16 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
         var wanted = context.Version == 0 && request.Topics is { Count: 0 } ? null : request.Topics;
         var failures =
             wanted is not null && _autoCreate && request.AllowAutoTopicCreation ? await CreateMissingAsync(wanted, context) : null;
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         var access = context.Access;
-        var response = new MetadataResponse { ClusterId = broker.ClusterId };
+        var response = new MetadataResponse { ClusterId = clusterId };
         if (request.IncludeClusterAuthorizedOperations)
             response.ClusterAuthorizedOperations = access.OperationsOn(Resource.Cluster);
         // After an empty list, as in a restart of all nodes, librdkafka forgets every broker and never connects again.
         var areAllFenced = image.Brokers.Values.All(registered => registered.IsFenced);
         foreach (var registered in image.Brokers.Values.Where(registered => areAllFenced || !registered.IsFenced))
         {
-            if (broker.Advertised.AddressOf(registered, context.Connection) is { } address)
+            if (advertised.AddressOf(registered, context.Connection) is { } address)
                 response.Brokers.Add(
                     new()
                     {
@@ -48,7 +55,7 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
                 );
         }
 
-        response.ControllerId = broker.ControllerAmong([.. response.Brokers.Select(listed => listed.NodeId)]);
+        response.ControllerId = advertised.ControllerAmong([.. response.Brokers.Select(listed => listed.NodeId)]);
         response.Topics = wanted is null
             ?
             [
@@ -71,7 +78,7 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
         RequestContext context
     )
     {
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         var missing = wanted
             .Where(topic => topic.TopicId.IsZero && topic.Name is not null && image.FindTopic(topic.Name) is null)
             .Select(topic => topic.Name!)
@@ -92,12 +99,12 @@ internal sealed class MetadataHandler(BrokerEnvironment broker) : ApiHandler<Met
             return failures;
         try
         {
-            var created = await broker.TopicCreator.CreateWithDefaultsAsync(missing, context.Call);
+            var created = await topicCreator.CreateWithDefaultsAsync(missing, context.Call);
             context.Audit(created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}"));
             foreach (var result in created.Topics.Where(result => result.ErrorCode != ErrorCode.None))
                 failures[result.Name] =
                     result.ErrorCode == ErrorCode.InvalidTopicException ? result.ErrorCode : ErrorCode.UnknownTopicOrPartition;
-            await broker.Metadata.WaitUntilAsync(image =>
+            await metadata.WaitUntilAsync(image =>
                 missing.TrueForAll(name => failures.ContainsKey(name) || image.FindTopic(name) is not null)
             );
         }

@@ -1,7 +1,10 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Messaging.Exchanges;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Records;
 using LogCluster.Protocol;
 using LogCluster.Storage.Producers;
 
@@ -11,7 +14,8 @@ namespace LogCluster.KafkaApi.Transactions;
 /// DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas. Our own tagged
 /// fields ask the leader of an exchange for its report.
 /// </summary>
-internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>
+public sealed class DescribeProducersHandler(PartitionFinder finder, ExchangeTable exchanges, MetadataCache metadata)
+    : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>
 {
     protected override Verdict Authorize(DescribeProducersRequest request, RequestContext context) =>
         Split(
@@ -56,7 +60,7 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
         var answers = response.Topics.SelectMany(topic => topic.Partitions, (topic, answer) => (topic.Name, answer)).ToList();
         foreach (var (topic, answer) in answers.Where(one => one.answer.ErrorCode == ErrorCode.None))
         {
-            var driver = broker.Partitions.Find(topic, answer.PartitionIndex) is { } partition ? broker.Exchanges.Find(partition) : null;
+            var driver = finder.Find(TopicKey.Named(topic), answer.PartitionIndex) is { } partition ? exchanges.Find(partition) : null;
             var report = driver is null
                 ? null
                 : await driver.ReportAsync(Math.Min(request.PendingMax, ListedMax / answers.Count), request.PendingId);
@@ -70,7 +74,7 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
 
     private Fault? FaultOf(string topic) =>
         TopicNames.FaultOf(topic) is { } badName ? new Fault(ErrorCode.InvalidTopicException, badName)
-        : broker.Metadata.Current.FindTopic(topic) is null ? Fault.UnknownTopic
+        : metadata.Current.FindTopic(topic) is null ? Fault.UnknownTopic
         : null;
 
     private static DescribeProducersResponse.PartitionResponse Reject(int index, Fault fault) =>
@@ -83,9 +87,9 @@ internal sealed class DescribeProducersHandler(BrokerEnvironment broker) : ApiHa
 
     private DescribeProducersResponse.PartitionResponse Describe(string topic, int index)
     {
-        var partition = broker.Partitions.Find(topic, index);
+        var partition = finder.Find(TopicKey.Named(topic), index);
         var error = partition is null
-            ? broker.MissingPartition(byId: false, Uuid.Zero, topic, index)
+            ? finder.WhyMissing(TopicKey.Named(topic), index)
             : partition.Reading.Check(LeaderEpoch.None, alsoFollower: true);
         if (error != ErrorCode.None)
             return new() { PartitionIndex = index, ErrorCode = error };

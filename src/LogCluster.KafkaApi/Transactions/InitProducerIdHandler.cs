@@ -1,6 +1,8 @@
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Transactions;
@@ -9,7 +11,8 @@ namespace LogCluster.KafkaApi.Transactions;
 /// InitProducerId 0-5. An idempotent producer gets a new id with epoch 0, even if it names its current id (3+). For a transactional id the
 /// coordinator fences earlier producers, and returns the next epoch. PRODUCER_FENCED exists from version 4 on.
 /// </summary>
-internal sealed class InitProducerIdHandler(BrokerEnvironment broker) : ApiHandler<InitProducerIdRequest, InitProducerIdResponse>
+public sealed class InitProducerIdHandler(TransactionCoordinator transactions, ProducerIdPool producerIds)
+    : ApiHandler<InitProducerIdRequest, InitProducerIdResponse>
 {
     private const long NoProducerId = -1;
     private const short NoProducerEpoch = -1;
@@ -30,14 +33,14 @@ internal sealed class InitProducerIdHandler(BrokerEnvironment broker) : ApiHandl
     {
         if (request.TransactionalId is not null)
         {
-            var response = await broker.Transactions.InitProducerAsync(request);
+            var response = await transactions.InitProducerAsync(request);
             response.ErrorCode = TransactionApis.ForOldClients(response.ErrorCode, context.Version < FencedVersion);
             return response;
         }
 
         if ((request.ProducerId == NoProducerId) != (request.ProducerEpoch == NoProducerEpoch))
             return Reject(ErrorCode.InvalidRequest);
-        return await broker.ProducerIds.TryNextAsync() is { } id
+        return await producerIds.TryNextAsync() is { } id
             ? new InitProducerIdResponse { ProducerId = id, ProducerEpoch = 0 }
             : Reject(ErrorCode.CoordinatorLoadInProgress);
     }

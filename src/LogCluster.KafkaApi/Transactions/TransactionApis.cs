@@ -1,33 +1,23 @@
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Transactions;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication;
 
 namespace LogCluster.KafkaApi.Transactions;
 
-/// <summary>
-/// The APIs of transactions, but for their offsets. The transaction coordinator on this node decides; handlers adapt requests and responses
-/// to their version.
-/// </summary>
+/// <summary>The rule that the handlers of transactions share. The coordinator decides; they only adapt to the version.</summary>
 internal static class TransactionApis
 {
-    public static IReadOnlyList<IApiHandler> Of(BrokerEnvironment node) =>
-        [
-            new AddPartitionsToTxnHandler(node),
-            new AddOffsetsToTxnHandler(node),
-            new EndTxnHandler(node.Transactions),
-            new WriteTxnMarkersHandler(node),
-            new DescribeTransactionsHandler(node.Transactions),
-            new ListTransactionsHandler(node.Transactions),
-        ];
-
     /// <summary>Clients of old versions know another error for a producer that was fenced.</summary>
     public static ErrorCode ForOldClients(ErrorCode error, bool isOld) =>
         isOld && error == ErrorCode.ProducerFenced ? ErrorCode.InvalidProducerEpoch : error;
@@ -37,7 +27,7 @@ internal static class TransactionApis
 /// AddPartitionsToTxn 0-5: adds partitions to the transaction of a client (0-3), or for other brokers to several transactions (4+), which
 /// may only check them (KIP-890). PRODUCER_FENCED exists from version 2 on.
 /// </summary>
-internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
+public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transactions, MetadataCache metadata, MemoryBudget interBrokerBudget)
     : ApiHandler<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>
 {
     /// <summary>The first version that only brokers send.</summary>
@@ -93,7 +83,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
         }
 
         // The batches that wait for this request may hold all the memory of clients, on both brokers.
-        context.Connection.UseBudget(broker.InterBrokerBudget);
+        context.Connection.UseBudget(interBrokerBudget);
         // Side by side, because one transaction may have to wait.
         var running = request
             .Transactions.Select(asked =>
@@ -127,7 +117,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
         bool ofBroker
     )
     {
-        var error = await broker.Transactions.AddPartitionsAsync(producer, partitions, hasOwnEpoch: ofBroker, waits: !ofBroker);
+        var error = await transactions.AddPartitionsAsync(producer, partitions, hasOwnEpoch: ofBroker, waits: !ofBroker);
         return partitions.ToDictionary(partition => partition, _ => error);
     }
 
@@ -136,7 +126,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
         IReadOnlyCollection<TopicPartition> partitions
     )
     {
-        var (error, added) = await broker.Transactions.VerifyPartitionsAsync(producer);
+        var (error, added) = await transactions.VerifyPartitionsAsync(producer);
         return partitions.ToDictionary(
             partition => partition,
             partition =>
@@ -164,7 +154,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
         // Brokers may add __consumer_offsets, but never __transaction_state: a transaction there could never complete.
         if (ofBroker ? partition.Topic == InternalTopic.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
             return ErrorCode.TopicAuthorizationFailed;
-        return broker.Metadata.Current.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true
+        return metadata.Current.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true
             ? ErrorCode.OperationNotAttempted
             : ErrorCode.UnknownTopicOrPartition;
     }
@@ -187,11 +177,10 @@ internal sealed class AddPartitionsToTxnHandler(BrokerEnvironment broker)
 /// <summary>
 /// AddOffsetsToTxn 0-4: adds the partition of <c>__consumer_offsets</c> that holds a group. PRODUCER_FENCED exists from version 2 on.
 /// </summary>
-internal sealed class AddOffsetsToTxnHandler(BrokerEnvironment broker) : ApiHandler<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>
+public sealed class AddOffsetsToTxnHandler(TransactionCoordinator transactions, CoordinatorTopic offsetsTopic)
+    : ApiHandler<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>
 {
     private const short FencedVersion = 2;
-
-    private readonly CoordinatorTopic _offsetsTopic = FindCoordinatorHandler.OffsetsTopicOf(broker);
 
     protected override Verdict Authorize(AddOffsetsToTxnRequest request, RequestContext context) =>
         Require(
@@ -203,11 +192,11 @@ internal sealed class AddOffsetsToTxnHandler(BrokerEnvironment broker) : ApiHand
     protected override async ValueTask<AddOffsetsToTxnResponse?> HandleAsync(AddOffsetsToTxnRequest request, RequestContext context)
     {
         // A producer looks for the coordinator of the group only after this request, so the topic may not exist yet.
-        if (await _offsetsTopic.FindOrCreateAsync() is not { } topic)
+        if (await offsetsTopic.FindOrCreateAsync() is not { } topic)
             return new AddOffsetsToTxnResponse { ErrorCode = ErrorCode.CoordinatorNotAvailable };
         var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
-        var error = await broker.Transactions.AddPartitionsAsync(producer, [partition], hasOwnEpoch: false, waits: true);
+        var error = await transactions.AddPartitionsAsync(producer, [partition], hasOwnEpoch: false, waits: true);
         return new AddOffsetsToTxnResponse { ErrorCode = TransactionApis.ForOldClients(error, context.Version < FencedVersion) };
     }
 }
@@ -216,7 +205,7 @@ internal sealed class AddOffsetsToTxnHandler(BrokerEnvironment broker) : ApiHand
 /// EndTxn 0-5: commits or aborts. From version 5 on each transaction has an epoch of its own, and the response has the next one (KIP-890).
 /// PRODUCER_FENCED exists from version 2 on.
 /// </summary>
-internal sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHandler<EndTxnRequest, EndTxnResponse>
+public sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHandler<EndTxnRequest, EndTxnResponse>
 {
     private const short FencedVersion = 2;
 
@@ -239,7 +228,8 @@ internal sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHa
 /// WriteTxnMarkers 1-2: coordinators end transactions in the partitions that this node leads. From version 2 on the request says whether
 /// each transaction has an epoch of its own (KIP-1228).
 /// </summary>
-internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHandler<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
+public sealed class WriteTxnMarkersHandler(MarkerWriter markers, MemoryBudget interBrokerBudget)
+    : ApiHandler<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
 {
     private const sbyte OwnEpochVersion = 2;
 
@@ -273,7 +263,7 @@ internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHand
     {
         // Markers must not wait for memory that clients hold.
         if (context.Access.IsNode)
-            context.Connection.UseBudget(broker.InterBrokerBudget);
+            context.Connection.UseBudget(interBrokerBudget);
         var writing = request.Markers.ConvertAll(asked =>
         {
             var end = new EndTransactionMarker(asked.TransactionResult, asked.CoordinatorEpoch);
@@ -289,7 +279,7 @@ internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHand
                     (
                         topic.Name,
                         Partitions: topic.PartitionIndexes.ConvertAll(index =>
-                            (Index: index, Error: broker.Markers.WriteAsync(marker, new TopicPartition(topic.Name, index)))
+                            (Index: index, Error: markers.WriteAsync(marker, new TopicPartition(topic.Name, index)))
                         )
                     )
                 )
@@ -315,7 +305,7 @@ internal sealed class WriteTxnMarkersHandler(BrokerEnvironment broker) : ApiHand
 }
 
 /// <summary>DescribeTransactions 0 (KIP-664).</summary>
-internal sealed class DescribeTransactionsHandler(TransactionCoordinator transactions)
+public sealed class DescribeTransactionsHandler(TransactionCoordinator transactions)
     : ApiHandler<DescribeTransactionsRequest, DescribeTransactionsResponse>
 {
     protected override Verdict Authorize(DescribeTransactionsRequest request, RequestContext context) =>
@@ -339,7 +329,7 @@ internal sealed class DescribeTransactionsHandler(TransactionCoordinator transac
 }
 
 /// <summary>ListTransactions 0-2: the request may filter by state, producer id, duration (1, KIP-994) and pattern (2, KIP-1152).</summary>
-internal sealed class ListTransactionsHandler(TransactionCoordinator transactions)
+public sealed class ListTransactionsHandler(TransactionCoordinator transactions)
     : ApiHandler<ListTransactionsRequest, ListTransactionsResponse>
 {
     protected override Verdict Authorize(ListTransactionsRequest request, RequestContext context) =>

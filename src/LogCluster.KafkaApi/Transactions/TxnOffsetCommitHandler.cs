@@ -1,8 +1,12 @@
+using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Settings;
+using LogCluster.Node.Transactions;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Transactions;
@@ -11,7 +15,8 @@ namespace LogCluster.KafkaApi.Transactions;
 /// TxnOffsetCommit 0-6: commits offsets of a group as part of a transaction. The coordinator of the transaction first verifies that the
 /// group's partition belongs to it; with version 5 it adds the partition (KIP-890). Version 6 has topic ids (KIP-1319).
 /// </summary>
-internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
+public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVerifier verifier, MetadataCache metadata, LiveConfig live)
+    : ApiHandler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
 {
     /// <summary>The first version that adds the partition.</summary>
     private const short AddingVersion = 5;
@@ -39,7 +44,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
     {
         if (request.GroupId.Length == 0)
             return Respond(request.Topics, _ => ErrorCode.InvalidGroupId);
-        var image = broker.Metadata.Current;
+        var image = metadata.Current;
         var asked = request.Topics;
         foreach (var topic in asked.Where(_ => context.Version >= TopicIdVersion))
             topic.Name = image.TopicNamesById.GetValueOrDefault(topic.TopicId, "");
@@ -55,7 +60,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
         ];
         if (request.Topics.Count == 0)
             return Respond(asked, Missing);
-        var guard = broker.Groups.StartVerification(request);
+        var guard = groups.StartVerification(request);
         if (guard is not null)
         {
             var refusal = await VerifyAsync(request, context.Version, RenewGuard);
@@ -63,7 +68,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
                 return Respond(asked, id => Exists(id) ? refusal : Missing(id));
         }
 
-        var committed = await broker.Groups.CommitOffsetsAsync(request, context.Version, guard, topic => image.FindTopic(topic)!.Id);
+        var committed = await groups.CommitOffsetsAsync(request, context.Version, guard, topic => image.FindTopic(topic)!.Id);
         var errors = committed
             .Topics.SelectMany(topic =>
                 topic.Partitions.Select(partition => (Id: new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode))
@@ -75,7 +80,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
         bool RenewGuard()
         {
             var former = guard;
-            guard = broker.Groups.StartVerification(request);
+            guard = groups.StartVerification(request);
             return guard is not null && guard != former;
         }
 
@@ -87,13 +92,13 @@ internal sealed class TxnOffsetCommitHandler(BrokerEnvironment broker) : ApiHand
 
     private async ValueTask<ErrorCode> VerifyAsync(TxnOffsetCommitRequest request, short version, Func<bool> renewGuard)
     {
-        if (!broker.VerifiesTransactions && version < AddingVersion)
+        if (!live.Current.Flag("transaction.partition.verification.enable") && version < AddingVersion)
             return ErrorCode.None;
-        if (broker.Metadata.Current.FindTopic(InternalTopic.Offsets.Name) is not { } topic)
+        if (metadata.Current.FindTopic(InternalTopic.Offsets.Name) is not { } topic)
             return ErrorCode.NotCoordinator;
         var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
-        return (await broker.Verifier.AddOrVerifyAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[partition] switch
+        return (await verifier.AddOrVerifyAsync(producer, [partition], adds: version >= AddingVersion, renewGuard))[partition] switch
         {
             // Clients retry this without looking for another coordinator.
             ErrorCode.ConcurrentTransactions

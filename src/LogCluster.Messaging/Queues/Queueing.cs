@@ -10,8 +10,7 @@ namespace LogCluster.Messaging.Queues;
 
 /// <summary>The parts of a node that serve share groups, for its handlers and reports. Thread-safe.</summary>
 /// <param name="Coordinator">The states that this node stores.</param>
-public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinator, SharePartitionTable Partitions, ShareSessions Sessions)
-    : IShareProgress
+public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinator, SharePartitionTable Partitions) : IShareProgress
 {
     public ShareGroupService Groups => Services.Groups;
 

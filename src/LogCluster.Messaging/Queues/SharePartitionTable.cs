@@ -12,7 +12,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     private readonly Dictionary<string, Dictionary<TopicIdPartition, SharePartition>> _byGroup = new(StringComparer.Ordinal);
     private bool _isStopped;
 
-    public List<SharePartition> All
+    internal List<SharePartition> All
     {
         get
         {
@@ -21,14 +21,14 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         }
     }
 
-    public List<SharePartition> Of(string groupId)
+    internal List<SharePartition> Of(string groupId)
     {
         lock (_lock)
             return _byGroup.TryGetValue(groupId, out var queues) ? [.. queues.Values] : [];
     }
 
     /// <summary>Null if this node does not lead the partition.</summary>
-    public SharePartition? Open(ShareKey key)
+    internal SharePartition? Open(ShareKey key)
     {
         lock (_lock)
         {

@@ -1,20 +1,49 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Networking;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Records;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Messaging.Queues;
 
-/// <summary>The share sessions of a broker (KIP-932). A session ends with its last request or its connection. Thread-safe.</summary>
-public sealed class ShareSessions(SharePartitionTable queues, int sessionsMax)
+/// <summary>
+/// The only way by which a client takes records from a queue and acknowledges them, whatever its protocol: it has a session (KIP-932), and
+/// each of its requests is a <see cref="ShareRound"/>. A session ends with its last request or its connection. Thread-safe.
+/// </summary>
+public sealed class ShareSessions(RecordContext node, SharePartitionTable queues, MetadataCache metadata, LiveConfig config)
 {
     public const int OpenEpoch = 0;
     public const int CloseEpoch = -1;
 
+    private readonly int _sessionsMax = config.Current.Int("group.share.max.share.sessions");
     private readonly Lock _lock = new();
     private readonly Dictionary<(string GroupId, string MemberId), ShareSession> _sessions = [];
     private readonly HashSet<Connection> _watched = [];
 
-    /// <summary>Errors: INVALID_REQUEST, SHARE_SESSION_LIMIT_REACHED, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH.</summary>
-    public (ErrorCode Error, ShareSession? Session) Begin(string? groupId, string? memberId, int epoch, Connection connection)
+    /// <summary>Null if the client may be a member of the group. <see cref="Begin"/> checks it too.</summary>
+    public Fault? CheckAccess(in Client client, string? groupId) =>
+        node.Authorizer.AccessOf(client).Check(AclOperation.Read, Resource.Group(groupId ?? ""));
+
+    /// <summary>
+    /// Begins the next request of a session, or opens one. Errors: GROUP_AUTHORIZATION_FAILED, INVALID_REQUEST,
+    /// SHARE_SESSION_LIMIT_REACHED, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH.
+    /// </summary>
+    public (ErrorCode Error, ShareRound? Round) Begin(in Client client, string? groupId, string? memberId, int epoch)
+    {
+        if (CheckAccess(client, groupId) is { } denial)
+            return (denial.Code, null);
+        var (error, session) = Advance(groupId, memberId, epoch, client.Connection);
+        return (error, session is null ? null : new ShareRound(node, this, metadata, client, session));
+    }
+
+    /// <summary>Null if this node does not lead the partition.</summary>
+    internal SharePartition? Open(ShareSession session, TopicIdPartition id) => queues.Open(new(session.GroupId, id));
+
+    internal QueueSettings SettingsOf(ShareSession session) => QueueSettings.Of(session.GroupId, config.Current, metadata.Current);
+
+    private (ErrorCode Error, ShareSession? Session) Advance(string? groupId, string? memberId, int epoch, Connection connection)
     {
         if (string.IsNullOrEmpty(groupId) || string.IsNullOrEmpty(memberId))
             return (ErrorCode.InvalidRequest, null);
@@ -23,7 +52,7 @@ public sealed class ShareSessions(SharePartitionTable queues, int sessionsMax)
             var session = _sessions.GetValueOrDefault((groupId, memberId));
             if (epoch == OpenEpoch)
             {
-                if (session is null && _sessions.Count >= sessionsMax)
+                if (session is null && _sessions.Count >= _sessionsMax)
                     return (ErrorCode.ShareSessionLimitReached, null);
                 session?.IsEnded = true;
                 _sessions[(groupId, memberId)] = session = new ShareSession(groupId, memberId, connection);
@@ -41,7 +70,7 @@ public sealed class ShareSessions(SharePartitionTable queues, int sessionsMax)
 
     /// <summary>Releases the records of the member.</summary>
     /// <param name="mayStillWork">It has only lost its connection. Where keys are ordered, its locks then run to their end.</param>
-    public void End(ShareSession session, bool mayStillWork)
+    internal void End(ShareSession session, bool mayStillWork)
     {
         lock (_lock)
         {
@@ -69,7 +98,7 @@ public sealed class ShareSessions(SharePartitionTable queues, int sessionsMax)
 }
 
 /// <summary>The partitions that a member reads from this broker. Its connection runs one request of it at a time.</summary>
-public sealed record ShareSession(string GroupId, string MemberId, Connection Connection)
+internal sealed record ShareSession(string GroupId, string MemberId, Connection Connection)
 {
     public SortedSet<TopicIdPartition> Partitions { get; } = [];
 

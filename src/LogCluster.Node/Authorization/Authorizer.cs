@@ -21,4 +21,6 @@ public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)
     }
 
     public bool IsReady => policy is null || _image is not null;
+
+    public Access AccessOf(in Client client) => new(this, client.Caller, client.Request);
 }

@@ -1,6 +1,7 @@
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
@@ -16,30 +17,77 @@ public sealed class ClientQuotas : IConnectionRates
     private readonly Lock _lock = new();
     private readonly MetadataCache _metadata;
     private readonly LiveConfig _live;
+    private readonly Authorizer _authorizer;
+    private readonly QuotaMetrics? _metrics;
     private readonly QuotaAccounts<SampledRate> _accounts;
     private readonly SampledRate _connections;
 
-    public ClientQuotas(MetadataCache metadata, LiveConfig live, TimeProvider time, QuotaMetrics? metrics)
+    public ClientQuotas(MetadataCache metadata, LiveConfig live, Authorizer authorizer, TimeProvider time, QuotaMetrics? metrics)
     {
-        (_metadata, _live, Time, Metrics) = (metadata, live, time, metrics);
+        _metadata = metadata;
+        _live = live;
+        _authorizer = authorizer;
+        _metrics = metrics;
+        Time = time;
         var samples = live.Current.Int("quota.window.num");
         SampleMs = live.Current.Int("quota.window.size.seconds") * 1_000L;
         _accounts = new(() => new(samples, SampleMs), (rate, nowMs) => rate.IsIdle(nowMs));
         _connections = new(samples, SampleMs);
     }
 
-    public QuotaImage Image => _metadata.Current.Quotas;
+    private QuotaImage Image => _metadata.Current.Quotas;
 
-    public TimeProvider Time { get; }
+    internal TimeProvider Time { get; }
 
-    public QuotaMetrics? Metrics { get; }
+    /// <summary>The length of one sample of a rate: <c>quota.window.size.seconds</c>.</summary>
+    internal long SampleMs { get; }
 
-    public long SampleMs { get; }
+    private long NowMs => (long)Time.GetElapsedTime(0).TotalMilliseconds;
 
-    public long NowMs => (long)Time.GetElapsedTime(0).TotalMilliseconds;
+    /// <summary>Begins to measure the time of a request. Null while the cluster has no quota, and for the request of a node.</summary>
+    /// <param name="isProduce">Nodes produce only what clients have sent, so a node's client id excuses no such request.</param>
+    public RequestUsage? BeginRequest(in Client client, bool isProduce) =>
+        Image.IsEmpty || (!isProduce && IsNode(client)) ? null : new(this, client, Image.For(client.Entity, QuotaKeys.RequestTime));
+
+    internal void ChargeProduced(in Client client, long bytes) =>
+        ChargeAndPause(client, Image.IsEmpty ? null : Image.For(client.Entity, QuotaKeys.Produce), bytes);
+
+    internal void ChargeFetched(in Client client, long bytes) => ChargeAndPause(client, FetchQuotaOf(client), bytes);
+
+    /// <summary>
+    /// The most bytes for one response: a sample's worth, so that a consumer gets an even flow instead of a large response and a long
+    /// pause.
+    /// </summary>
+    public int FetchBytesMax(in Client client) =>
+        FetchQuotaOf(client) is { } quota ? (int)Math.Clamp(quota.Rate * SampleMs / 1_000, 1, int.MaxValue) : int.MaxValue;
+
+    /// <summary>True while the client is above its quota for reading, through whichever connection.</summary>
+    public bool HasFetchDebt(in Client client) => FetchQuotaOf(client) is { } quota && Charge(quota, client.Entity, amount: 0) >= 1;
+
+    private Quota? FetchQuotaOf(in Client client) => Image.IsEmpty || IsNode(client) ? null : Image.For(client.Entity, QuotaKeys.Consume);
+
+    /// <summary>Nodes send a bare number as their client id only to controllers, so here it is the id of a client.</summary>
+    private bool IsNode(in Client client) =>
+        client.ClientId is [< '0' or > '9', ..] && NodeClientIds.Contains(client.ClientId) && _authorizer.AccessOf(client).IsNode;
+
+    private void ChargeAndPause(in Client client, Quota? quota, long bytes)
+    {
+        if (quota is { } limit)
+            Pause(client, limit.Key, Charge(limit, client.Entity, bytes));
+    }
+
+    /// <summary>Mutes the client's connection: it starts no further request for that time (KIP-219).</summary>
+    internal void Pause(in Client client, string key, double pauseMs)
+    {
+        if (pauseMs < 1)
+            return;
+        pauseMs = Math.Min(pauseMs, int.MaxValue);
+        client.Connection.Mute.Extend(TimeSpan.FromMilliseconds(pauseMs));
+        _metrics?.Throttled(key, pauseMs);
+    }
 
     /// <summary>Adds to a client's use, and returns how many ms it must pause.</summary>
-    public double Charge(Quota quota, QuotaEntity client, long amount)
+    internal double Charge(Quota quota, QuotaEntity client, long amount)
     {
         lock (_lock)
         {
@@ -53,10 +101,8 @@ public sealed class ClientQuotas : IConnectionRates
     public (string? Refusal, TimeSpan Pause) Admit(string address)
     {
         var client = new QuotaEntity(Ip: address);
-        var (ofAddress, ofAll) = (
-            Image.IsEmpty ? null : Image.For(client, QuotaKeys.Connections),
-            _live.Current.Int("max.connection.creation.rate")
-        );
+        var ofAddress = Image.IsEmpty ? null : Image.For(client, QuotaKeys.Connections);
+        var ofAll = _live.Current.Int("max.connection.creation.rate");
         if (ofAddress is null && ofAll == int.MaxValue)
             return default;
         lock (_lock)
@@ -68,7 +114,7 @@ public sealed class ClientQuotas : IConnectionRates
                 var rate = _accounts.Open(quota, client, nowMs);
                 if (rate.ExcessMs(quota.Rate, nowMs, further: 1) > 0)
                 {
-                    Metrics?.Throttled(QuotaKeys.Connections, pauseMs: 0);
+                    _metrics?.Throttled(QuotaKeys.Connections, pauseMs: 0);
                     return ($"its address has exceeded its {QuotaKeys.Connections}", TimeSpan.Zero);
                 }
 
@@ -78,7 +124,7 @@ public sealed class ClientQuotas : IConnectionRates
             _connections.Record(1, nowMs);
             var pauseMs = Math.Min(_connections.ExcessMs(ofAll, nowMs), SampleMs);
             if (pauseMs > 0)
-                Metrics?.Throttled(QuotaKeys.Connections, pauseMs);
+                _metrics?.Throttled(QuotaKeys.Connections, pauseMs);
             return (null, TimeSpan.FromMilliseconds(pauseMs));
         }
     }

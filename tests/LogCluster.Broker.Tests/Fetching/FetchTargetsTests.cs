@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.KafkaApi.Fetching;
+using LogCluster.Node.Records;
 using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Broker.Tests.Fetching;

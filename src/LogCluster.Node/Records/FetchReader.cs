@@ -1,76 +1,42 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
-using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Authorization;
-using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
-namespace LogCluster.KafkaApi.Fetching;
+namespace LogCluster.Node.Records;
 
 /// <summary>
 /// Reads partitions for one fetch, as a consumer or as a replica, within its limits. A consumer may be sent to a replica in its rack
 /// (KIP-392). A replica outside the ISR gets no more than the throttle allows (KIP-73). Belongs to one request.
 /// </summary>
-/// <param name="replica"><see cref="NodeId.None"/> for a consumer.</param>
-/// <param name="replicaEpoch">The epoch of the replica's broker; -1 if the request has none.</param>
-internal sealed class FetchReader(
-    BrokerEnvironment broker,
-    Access access,
-    NodeId replica,
-    long replicaEpoch,
-    bool readCommitted,
-    bool alsoFromFollower,
-    bool usesTopicIds,
-    int bytesMax,
-    string rack
-)
+internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Client client, FetchOptions options)
 {
-    private const sbyte ReadCommitted = 1;
+    public bool IsReplica => options.Replica != NodeId.None;
 
-    public bool IsReplica => replica != NodeId.None;
+    private bool AlsoFromFollower => options.MayReadFromFollower && !IsReplica;
 
     /// <summary>Where consumers read from followers, those learn a new high watermark at once.</summary>
-    private bool SendsHighWatermark => IsReplica && broker.SelectsReplicasByRack;
-
-    public static FetchReader Of(
-        BrokerEnvironment broker,
-        Access access,
-        FetchRequest request,
-        bool hasReplicaState,
-        bool mayReadFromFollower,
-        bool usesTopicIds,
-        int bytesMax
-    )
-    {
-        var id = hasReplicaState ? request.ReplicaState?.ReplicaId ?? NodeId.None.Value : request.ReplicaId;
-        var replica = id >= 0 ? new NodeId(id) : NodeId.None;
-        return new FetchReader(
-            broker,
-            access,
-            replica,
-            hasReplicaState ? request.ReplicaState?.ReplicaEpoch ?? InSyncMember.UnknownEpoch : InSyncMember.UnknownEpoch,
-            request.IsolationLevel == ReadCommitted,
-            mayReadFromFollower && replica == NodeId.None,
-            usesTopicIds,
-            Math.Min(request.MaxBytes, bytesMax),
-            request.RackId
-        );
-    }
+    private bool SendsHighWatermark => IsReplica && replicas.Nearby is not null;
 
     /// <summary>Reads all targets once. The first pass of a replica's fetch reports its progress to the leader.</summary>
     public FetchRound Read(List<FetchTarget> targets, bool isFirst, bool withRecords)
     {
         var round = new FetchRound(targets.Count);
-        var bytesLeft = withRecords ? bytesMax : 0;
-        FetchKey? checkedTopic = null;
+        var bytesLeft = withRecords ? options.BytesMax : 0;
+        var access = node.Authorizer.AccessOf(client);
+        TopicKey? checkedTopic = null;
         Fault? denial = null;
         foreach (var target in targets)
         {
-            var key = target.Key;
+            var topic = new TopicKey(target.Key.TopicId, target.Key.TopicName, options.UsesTopicIds);
             // The partitions of a topic mostly follow each other.
-            if (!access.IsUnlimited && checkedTopic != key with { Partition = 0 })
-                (checkedTopic, denial) = (key with { Partition = 0 }, Check(key));
+            if (!access.IsUnlimited && checkedTopic != topic)
+            {
+                checkedTopic = topic;
+                denial = Check(access, topic);
+            }
+
             if (denial is not null)
             {
                 round.Add(target, null, PartitionRead.Failed(denial.Code), isUrgent: true);
@@ -79,15 +45,13 @@ internal sealed class FetchReader(
 
             var partition = target.Partition;
             if (partition is not { IsClosed: false })
-                target.Partition = partition = usesTopicIds
-                    ? broker.Partitions.Find(key.TopicId, key.Partition)
-                    : broker.Partitions.Find(key.TopicName, key.Partition);
+                target.Partition = partition = node.Partitions.Find(topic, target.Key.Partition);
             var read = partition is null
-                ? PartitionRead.Failed(broker.MissingPartition(usesTopicIds, key.TopicId, key.TopicName, key.Partition))
+                ? PartitionRead.Failed(node.Partitions.WhyMissing(topic, target.Key.Partition))
                 : Read(
                     partition,
                     target,
-                    Math.Max(Math.Min(target.Wanted.PartitionMaxBytes, bytesLeft), 0),
+                    Math.Max(Math.Min(target.Wanted.BytesMax, bytesLeft), 0),
                     minOneBatch: withRecords && round.TotalBytes == 0,
                     isFirst
                 );
@@ -104,11 +68,11 @@ internal sealed class FetchReader(
     }
 
     /// <summary>A caller that only claims to be a replica gets the error of a topic, as in Kafka.</summary>
-    private Fault? Check(FetchKey key)
+    private Fault? Check(Access access, TopicKey topic)
     {
         if (!IsReplica)
-            return access.CheckTopic(AclOperation.Read, usesTopicIds, key.TopicId, key.TopicName);
-        return access.Check(AclOperation.ClusterAction, Resource.Cluster) is null ? null : Resource.Topic(key.TopicName).Denial;
+            return node.CheckAccess(client, AclOperation.Read, topic);
+        return access.Check(AclOperation.ClusterAction, Resource.Cluster) is null ? null : Resource.Topic(topic.Name).Denial;
     }
 
     private PartitionRead Read(Partition partition, FetchTarget target, int limitBytes, bool minOneBatch, bool isFirst)
@@ -121,30 +85,30 @@ internal sealed class FetchReader(
                 target.CurrentEpoch,
                 limitBytes,
                 minOneBatch,
-                readCommitted,
-                alsoFromFollower
+                options.IsReadCommitted,
+                AlsoFromFollower
             );
         var fetch = new ReplicaFetch(
-            replica,
-            replicaEpoch,
+            options.Replica,
+            options.ReplicaEpoch,
             target.CurrentEpoch,
-            new(target.Wanted.LastFetchedEpoch),
+            target.Wanted.LastFetchedEpoch,
             target.FetchOffset,
             target.Wanted.LogStartOffset,
-            LacksSpace: target.Wanted.PartitionMaxBytes == 0
+            LacksSpace: target.Wanted.BytesMax == 0
         );
         var isThrottled = partition.Settings.ThrottledAsLeader.Contains(partition.TopicPartition.Partition);
-        if (isThrottled && broker.Quotas.Leader.IsExceeded && !partition.Reading.IsInSync(replica))
+        if (isThrottled && replicas.Throttles.Leader.IsExceeded && !partition.Reading.IsInSync(options.Replica))
             (limitBytes, minOneBatch) = (0, false);
         var read = partition.Reading.ReadAsReplica(fetch, limitBytes, minOneBatch, noteProgress: isFirst);
         if (isThrottled)
-            broker.Quotas.Leader.Record(read.LengthBytes);
+            replicas.Throttles.Leader.Record(read.LengthBytes);
         return read;
     }
 
     private NodeId? PreferredOver(Partition partition, FetchTarget target) =>
-        alsoFromFollower && rack.Length > 0 && broker.SelectsReplicasByRack && partition.LeadsOthers
-            ? RackAwareReplicas.Choose(rack, partition.Reading.ReplicasWith(target.FetchOffset), broker.Self, broker.Metadata.Current)
+        AlsoFromFollower && options.Rack.Length > 0 && partition.LeadsOthers
+            ? replicas.Nearby?.Choose(options.Rack, partition.Reading.ReplicasWith(target.FetchOffset))
             : null;
 
     /// <summary>Wakes the target when the partition has more than was read, or another leader.</summary>
@@ -159,11 +123,11 @@ internal sealed class FetchReader(
         }
 
         // A change of the leader between the read and the watch has woken nobody.
-        if (monitor is null || partition.Reading.Check(target.CurrentEpoch, alsoFromFollower) != ErrorCode.None)
+        if (monitor is null || partition.Reading.Check(target.CurrentEpoch, AlsoFromFollower) != ErrorCode.None)
             target.Signal(WaitOutcome.Interrupted);
     }
 
-    /// <summary>After the response in a session: lets the partitions rest whose next read would tell neither side anything new.</summary>
+    /// <summary>At the end of a fetch in a session: lets the partitions rest whose next read would tell neither side anything new.</summary>
     public void RestCaughtUpTargets(FetchRound round)
     {
         foreach (var (target, partition, read) in round.Reads)
@@ -171,7 +135,7 @@ internal sealed class FetchReader(
             target.IsResting =
                 read is { Error: ErrorCode.None, LengthBytes: 0, Diverging: null, PreferredReplica: null }
                 && target.FetchOffset == read.HighWatermark
-                && (!IsReplica || (read.LogEndOffset == read.HighWatermark && partition!.Reading.IsInSync(replica)));
+                && (!IsReplica || (read.LogEndOffset == read.HighWatermark && partition!.Reading.IsInSync(options.Replica)));
             if (target.IsResting)
                 WakeOnNews(target, partition!, read);
         }
@@ -183,11 +147,18 @@ internal sealed class FetchReader(
 }
 
 /// <summary>One pass over the partitions of a fetch. Disposing it releases the slices that no response took.</summary>
-internal sealed class FetchRound(int targets) : IDisposable
+public sealed class FetchRound(int targets) : IDisposable
 {
     private bool _taken;
 
-    public List<(FetchTarget Target, Partition? Partition, PartitionRead Read)> Reads { get; } = new(targets);
+    public int Count => Reads.Count;
+
+    /// <summary>The result for one partition.</summary>
+    /// <returns>IsHere is false for a partition that this node does not have, or that the client may not read.</returns>
+    public (FetchTarget Target, bool IsHere, PartitionRead Read) this[int index] =>
+        (Reads[index].Target, Reads[index].Partition is not null, Reads[index].Read);
+
+    internal List<(FetchTarget Target, Partition? Partition, PartitionRead Read)> Reads { get; } = new(targets);
 
     public long TotalBytes { get; private set; }
 
@@ -203,13 +174,13 @@ internal sealed class FetchRound(int targets) : IDisposable
     public bool IsUrgent { get; private set; }
 
     /// <param name="isUrgent">The response must not wait, for a reason that is not in <paramref name="read"/>.</param>
-    public void Add(FetchTarget target, Partition? partition, PartitionRead read, bool isUrgent)
+    internal void Add(FetchTarget target, Partition? partition, PartitionRead read, bool isUrgent)
     {
         Reads.Add((target, partition, read));
         TotalBytes += read.LengthBytes;
         // Without any bytes, as under a throttle, an early response would only make the client spin.
         var hasBacklog = read.HasMore && TotalBytes > 0;
-        AvailableBytes += hasBacklog ? Math.Max(read.LengthBytes, target.Wanted.PartitionMaxBytes) : read.LengthBytes;
+        AvailableBytes += hasBacklog ? Math.Max(read.LengthBytes, target.Wanted.BytesMax) : read.LengthBytes;
         IsUrgent |= hasBacklog && target.FetchOffset < partition!.Log.View.ActiveBaseOffset;
         IsUrgent |= isUrgent || read.Error != ErrorCode.None || read.Diverging is not null || read.PreferredReplica is not null;
     }

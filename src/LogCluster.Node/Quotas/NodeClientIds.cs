@@ -1,10 +1,10 @@
-namespace LogCluster.KafkaApi.Requests;
+namespace LogCluster.Node.Quotas;
 
 /// <summary>
 /// Recognises the client ids that nodes use among themselves, ours and Kafka's. It guards against accidents, and the authorizer against
 /// liars.
 /// </summary>
-internal static class NodeClientIds
+public static class NodeClientIds
 {
     private static readonly string[] Prefixes =
     [

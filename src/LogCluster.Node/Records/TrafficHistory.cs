@@ -1,6 +1,6 @@
 using LogCluster.Protocol;
 
-namespace LogCluster.Node.Traffic;
+namespace LogCluster.Node.Records;
 
 /// <summary>
 /// The traffic of this broker's clients in the last three hours, for charts that need no Prometheus. It has no timer. Thread-safe.

@@ -1,18 +1,18 @@
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Networking;
+using LogCluster.Node.Records;
 using LogCluster.Protocol;
 
-namespace LogCluster.KafkaApi.Fetching;
+namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
 /// An incremental fetch session (KIP-227): the partitions that a client fetches, so that its requests have only changes. A partition whose
 /// records were sent moves to the end, so each gets its turn. One fetch at a time: see <see cref="FetchSessionCache"/>.
 /// </summary>
-internal sealed class FetchSession(int id, Principal owner, bool usesTopicIds, TimeProvider time)
+public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, TimeProvider time)
 {
     private readonly Dictionary<FetchKey, FetchTarget> _byKey = [];
-    private volatile bool _isOvertaken;
     private bool _isClosed;
 
     public int Id { get; } = id;
@@ -39,9 +39,6 @@ internal sealed class FetchSession(int id, Principal owner, bool usesTopicIds, T
     /// <summary>The number of the current or last fetch.</summary>
     public long Fetches { get; private set; }
 
-    /// <summary>The next fetch has arrived.</summary>
-    public bool IsOvertaken => _isOvertaken;
-
     /// <summary>The number of the last fetch that ended.</summary>
     public OffsetMonitor Released { get; } = new(time);
 
@@ -52,25 +49,27 @@ internal sealed class FetchSession(int id, Principal owner, bool usesTopicIds, T
     /// <summary>Applies the changes of the request.</summary>
     public void BeginFetch(FetchRequest request, Connection connection)
     {
-        (UsedBy, _isOvertaken) = (connection, false);
+        UsedBy = connection;
         Fetches++;
         if (request.ForgottenTopicsData.Count > 0)
             Forget(request.ForgottenTopicsData);
         foreach (var topic in request.Topics)
         {
             foreach (var partition in topic.Partitions)
-                Set(new FetchKey(topic.TopicId, topic.Topic, partition.Partition), partition);
+                Set(new FetchKey(topic.TopicId, topic.Topic, partition.Partition), PositionOf(partition));
         }
 
         Targets.BeginFetch();
     }
 
-    /// <summary>Ends the long poll of the current fetch, because the next one has arrived.</summary>
-    public void Overtake()
-    {
-        _isOvertaken = true;
-        Targets.Wake();
-    }
+    public static FetchPosition PositionOf(FetchRequest.FetchPartition wanted) =>
+        new(
+            wanted.FetchOffset,
+            wanted.PartitionMaxBytes,
+            new(wanted.CurrentLeaderEpoch),
+            new(wanted.LastFetchedEpoch),
+            wanted.LogStartOffset
+        );
 
     public void EndFetch()
     {
@@ -89,7 +88,7 @@ internal sealed class FetchSession(int id, Principal owner, bool usesTopicIds, T
             Targets.Dispose();
     }
 
-    private void Set(FetchKey key, FetchRequest.FetchPartition wanted)
+    private void Set(FetchKey key, FetchPosition wanted)
     {
         if (_byKey.TryGetValue(key, out var known))
         {

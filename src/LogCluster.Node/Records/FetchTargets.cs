@@ -1,16 +1,15 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
-namespace LogCluster.KafkaApi.Fetching;
+namespace LogCluster.Node.Records;
 
 /// <summary>
 /// The partitions of a fetch, or of all fetches of a session. A partition that the client has read to its end rests until it has more, so a
 /// fetch costs little for idle partitions. Belongs to one fetch at a time, but any thread may call <see cref="Wake"/>. Disposing ends the
 /// watches of all targets.
 /// </summary>
-internal sealed class FetchTargets(TimeProvider time) : IDisposable
+public sealed class FetchTargets(TimeProvider time) : IDisposable
 {
     /// <summary>
     /// After this time a fetch reads the resting partitions, too. That shows the leader that a follower is alive, and finds what wakes no
@@ -23,6 +22,7 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
     private long _lastReadOrder;
     private long _allDueAt = time.GetTimestamp();
     private bool _isSorted = true;
+    private volatile bool _isInterrupted;
 
     // The lock protects these three.
     private readonly Lock _lock = new();
@@ -32,7 +32,10 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
 
     public int Count => _all.Count;
 
-    public FetchTarget Add(FetchKey key, FetchRequest.FetchPartition wanted)
+    /// <summary>True if the current fetch must end its wait.</summary>
+    public bool IsInterrupted => _isInterrupted;
+
+    public FetchTarget Add(FetchKey key, FetchPosition wanted)
     {
         var target = new FetchTarget(this, key, wanted) { ReadOrder = ++_lastReadOrder };
         _all.Add(target);
@@ -66,8 +69,17 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
 
     public void MakeAllDue() => _all.ForEach(MakeDue);
 
+    /// <summary>Ends the long poll of the current fetch. From any thread.</summary>
+    public void Interrupt()
+    {
+        _isInterrupted = true;
+        Wake();
+    }
+
+    /// <summary>Prepares the targets of a session for its next fetch.</summary>
     public void BeginFetch()
     {
+        _isInterrupted = false;
         if (time.GetElapsedTime(_allDueAt) < FullReadInterval)
             return;
         _allDueAt = time.GetTimestamp();
@@ -123,7 +135,7 @@ internal sealed class FetchTargets(TimeProvider time) : IDisposable
 }
 
 /// <summary>What a client wants of one partition, and in a session what it was last sent. Belongs to one fetch at a time.</summary>
-internal sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchRequest.FetchPartition wanted) : IOffsetWaiter
+public sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchPosition wanted) : IOffsetWaiter
 {
     private Watch _records;
     private Watch _highWatermark;
@@ -131,14 +143,14 @@ internal sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchRequest
     public FetchKey Key { get; } = key;
 
     /// <summary>From the last request that named the partition.</summary>
-    public FetchRequest.FetchPartition Wanted { get; set; } = wanted;
+    public FetchPosition Wanted { get; set; } = wanted;
 
     /// <summary>As the last read found it, which saves the next one the look-up.</summary>
-    public Partition? Partition { get; set; }
+    internal Partition? Partition { get; set; }
 
-    public long FetchOffset => Wanted.FetchOffset;
+    public long FetchOffset => Wanted.Offset;
 
-    public LeaderEpoch CurrentEpoch => new(Wanted.CurrentLeaderEpoch);
+    public LeaderEpoch CurrentEpoch => Wanted.CurrentEpoch;
 
     public long SentHighWatermark { get; set; } = -1;
 
@@ -150,10 +162,10 @@ internal sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchRequest
     public bool IsResting { get; set; }
 
     /// <summary>Wakes the target when the monitor of readable records reaches the offset. The watch outlasts the fetch.</summary>
-    public void WatchRecords(OffsetMonitor monitor, long offset) => Renew(ref _records, monitor, offset);
+    internal void WatchRecords(OffsetMonitor monitor, long offset) => Renew(ref _records, monitor, offset);
 
     /// <summary>A second watch, for a replica that serves consumers.</summary>
-    public void WatchHighWatermark(OffsetMonitor monitor, long offset) => Renew(ref _highWatermark, monitor, offset);
+    internal void WatchHighWatermark(OffsetMonitor monitor, long offset) => Renew(ref _highWatermark, monitor, offset);
 
     private void Renew(ref Watch watch, OffsetMonitor monitor, long offset)
     {
@@ -181,5 +193,17 @@ internal sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchRequest
     private readonly record struct Watch(OffsetMonitor? Monitor, long Offset, IDisposable? Registration);
 }
 
+/// <summary>Where a client wants to read a partition, and how much.</summary>
+/// <param name="CurrentEpoch">The leader epoch that the client knows; a fetch with another one is refused (KIP-320).</param>
+/// <param name="LastFetchedEpoch">The epoch of a replica's last record, by which the leader finds a divergence (KIP-595).</param>
+/// <param name="LogStartOffset">The log start offset of a replica.</param>
+public readonly record struct FetchPosition(
+    long Offset,
+    int BytesMax,
+    LeaderEpoch CurrentEpoch,
+    LeaderEpoch LastFetchedEpoch,
+    long LogStartOffset
+);
+
 /// <summary>The partition of a fetch: named by topic id from version 13 on, by topic name before.</summary>
-internal readonly record struct FetchKey(Uuid TopicId, string TopicName, int Partition);
+public readonly record struct FetchKey(Uuid TopicId, string TopicName, int Partition);

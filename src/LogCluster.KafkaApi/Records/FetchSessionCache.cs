@@ -3,13 +3,13 @@ using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 
-namespace LogCluster.KafkaApi.Fetching;
+namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
 /// The fetch sessions of all clients (KIP-227), at most <c>max.incremental.fetch.session.cache.slots</c>. A new session replaces the one
 /// that was unused for longest, if that is at least <see cref="EvictAfter"/>. Otherwise its client fetches without a session. Thread-safe.
 /// </summary>
-internal sealed class FetchSessionCache(int slots, TimeProvider time, Random random)
+public sealed class FetchSessionCache(int slots, TimeProvider time, Random random)
 {
     /// <summary>Kafka's <c>min.incremental.fetch.session.eviction.ms</c>.</summary>
     public static readonly TimeSpan EvictAfter = TimeSpan.FromMinutes(2);
@@ -94,7 +94,7 @@ internal sealed class FetchSessionCache(int slots, TimeProvider time, Random ran
             )
                 return;
             fetch = session.Fetches;
-            session.Overtake();
+            session.Targets.Interrupt();
         }
 
         await session.Released.WaitForAsync(fetch, Timeout.InfiniteTimeSpan);

@@ -1,12 +1,12 @@
 using LogCluster.Core.Buffers;
 
-namespace LogCluster.KafkaApi.Requests;
+namespace LogCluster.Node.Runtime;
 
 /// <summary>
 /// How long a request may wait after it has released its frame. A short wait is free. A longer one needs what the request holds from a
 /// budget, and is short while the budget is used up. Disposing releases the memory.
 /// </summary>
-internal readonly record struct BudgetedWait(TimeSpan Time, MemoryBudget? Budget, long HeldBytes) : IDisposable
+public readonly record struct BudgetedWait(TimeSpan Time, MemoryBudget? Budget, long HeldBytes) : IDisposable
 {
     /// <summary>About the memory of one partition of a request, with its decoded part, its watch and its result.</summary>
     public const int PartitionBytes = 512;

@@ -1,14 +1,13 @@
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
-using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
-using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
 
-namespace LogCluster.KafkaApi.Records;
+namespace LogCluster.Node.Records;
 
 /// <summary>
 /// The transaction of a Produce request. Its coordinator has to verify the partitions that do not know it yet; otherwise a batch that
@@ -35,39 +34,34 @@ internal sealed class ProducedTransaction
     /// <summary>False when every batch may be appended at once.</summary>
     public bool MustVerify { get; private set; }
 
-    /// <summary>Null for a request without transactional batches.</summary>
-    public static ProducedTransaction? Find(BrokerEnvironment broker, ProduceRequest request, short version)
+    /// <summary>Null for a call without transactional batches. Leaves out the batches that are refused already.</summary>
+    public static ProducedTransaction? Find(ProduceCall call, PartitionFinder partitions, LiveConfig config)
     {
         ProducedTransaction? found = null;
-        foreach (var topic in request.TopicData)
+        foreach (var batch in call.Batches)
         {
-            foreach (var data in topic.PartitionData)
-            {
-                if (
-                    data.Records.IsNull
-                    || RecordBatchHeader.TryRead(data.Records.Memory.Span, out var batch) != BatchReadStatus.Complete
-                    || !batch.IsTransactional
-                )
-                    continue;
-                var producer = new TransactionalProducer(request.TransactionalId ?? "", batch.ProducerId, batch.ProducerEpoch);
-                found ??= new ProducedTransaction(producer, version);
-                if (request.TransactionalId is null)
-                    found.Refusal = ProduceResult.Refused(ErrorCode.TransactionalIdAuthorizationFailed);
-                else if (producer != found._producer)
-                    found.Refusal = ProduceResult.Refused(
-                        ErrorCode.InvalidProducerIdMapping,
-                        "A request has batches of one transaction only."
-                    );
-                else if (
-                    ProduceHandler.Find(broker, topic, data.Index, version) is { } partition
-                    && !TopicImage.IsNameOfInternal(partition.TopicPartition.Topic)
-                )
-                    found.Add(partition, data.Records.Memory, batch.BaseSequence);
-            }
+            if (
+                batch.HasResult
+                || batch.Records.IsNull
+                || RecordBatchHeader.TryRead(batch.Records.Memory.Span, out var header) != BatchReadStatus.Complete
+                || !header.IsTransactional
+            )
+                continue;
+            var producer = new TransactionalProducer(call.TransactionalId ?? "", header.ProducerId, header.ProducerEpoch);
+            found ??= new ProducedTransaction(producer, call.Version);
+            if (call.TransactionalId is null)
+                found.Refusal = ProduceResult.Refused(ErrorCode.TransactionalIdAuthorizationFailed);
+            else if (producer != found._producer)
+                found.Refusal = ProduceResult.Refused(ErrorCode.InvalidProducerIdMapping, "A request has batches of one transaction only.");
+            else if (
+                partitions.Find(batch.Topic, batch.Partition) is { } partition
+                && !TopicImage.IsNameOfInternal(partition.TopicPartition.Topic)
+            )
+                found.Add(partition, batch.Records.Memory, header.BaseSequence);
         }
 
         if (found is { Refusal: null, _first.Count: > 0 })
-            found.MustVerify = version >= AddingVersion || broker.VerifiesTransactions;
+            found.MustVerify = call.Version >= AddingVersion || config.Current.Flag("transaction.partition.verification.enable");
         return found;
     }
 

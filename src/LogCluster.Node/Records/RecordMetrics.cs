@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using LogCluster.Core;
 
-namespace LogCluster.Node.Traffic;
+namespace LogCluster.Node.Records;
 
 /// <summary>Records by topic, produced and fetched; errors; and waiting requests.</summary>
 public sealed class RecordMetrics(Meter meter, TopicLabels topics)

@@ -1,16 +1,16 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
-using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Settings;
 using LogCluster.Replication.InSync;
 
-namespace LogCluster.KafkaApi.Fetching;
+namespace LogCluster.Node.Records;
 
 /// <summary>
 /// Chooses the replica from which a consumer should read instead of the leader, like Kafka's RackAwareReplicaSelector (KIP-392): the most
-/// advanced in-sync replica in the consumer's rack that has the requested offset. Stateless.
+/// advanced in-sync replica in the consumer's rack that has the requested offset. Thread-safe.
 /// </summary>
-public static class RackAwareReplicas
+public sealed class RackAwareReplicas(NodeId leader, MetadataCache metadata)
 {
     private const string Key = "replica.selector.class";
     private const string RackAware = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
@@ -28,10 +28,9 @@ public static class RackAwareReplicas
         };
 
     /// <summary>Null if the consumer should read from the leader, which is this node.</summary>
-    public static NodeId? Choose(string rack, IReadOnlyList<ReplicaView> replicas, NodeId leader, MetadataImage image)
+    internal NodeId? Choose(string rack, IReadOnlyList<ReplicaView> replicas)
     {
-        if (rack.Length == 0)
-            return null;
+        var image = metadata.Current;
         var near = replicas
             .Where(replica => image.Brokers.TryGetValue(replica.Broker, out var broker) && !broker.IsFenced && broker.Rack == rack)
             .ToList();

@@ -2,28 +2,49 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
-using LogCluster.KafkaApi.Requests;
-using LogCluster.Messaging.Queues;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Records;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 
-namespace LogCluster.KafkaApi.Queues;
+namespace LogCluster.Messaging.Queues;
 
 /// <summary>
 /// One request of a share session: it acknowledges, then acquires, and then waits until both are stored, which mostly takes one write.
 /// Belongs to that request.
 /// </summary>
-internal sealed class ShareRound(BrokerEnvironment node, RequestContext context, ShareSession session) : IOffsetWaiter
+public sealed class ShareRound : IOffsetWaiter
 {
-    /// <summary>A waiting fetch looks this often whether its client is still there.</summary>
-    public static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
+    /// <summary>Scattered batches are copied into one buffer, so a round takes no more.</summary>
+    private const int BytesMax = 4 << 20;
 
+    /// <summary>A waiting fetch looks this often whether its client is still there.</summary>
+    private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
+
+    private readonly RecordContext _node;
+    private readonly ShareSessions _sessions;
+    private readonly MetadataCache _metadata;
+    private readonly Client _client;
+    private readonly ShareSession _session;
     private readonly SortedDictionary<TopicIdPartition, ShareOutcome> _outcomes = [];
     private readonly List<(OffsetMonitor Monitor, long Seen)> _watched = [];
-    private readonly OffsetMonitor _wakes = new(node.Time);
+    private readonly OffsetMonitor _wakes;
     private QueueSettings? _settings;
     private bool _lacksTokens;
 
-    public int LockMs => (_settings ?? QueueSettings.Of(session.GroupId, node.Live.Current, node.Metadata.Current)).LockMs;
+    internal ShareRound(RecordContext node, ShareSessions sessions, MetadataCache metadata, Client client, ShareSession session)
+    {
+        _node = node;
+        _sessions = sessions;
+        _metadata = metadata;
+        _client = client;
+        _session = session;
+        _wakes = new(node.Time);
+    }
+
+    /// <summary>How long the member holds the records that it acquires.</summary>
+    public int LockMs => (_settings ?? _sessions.SettingsOf(_session)).LockMs;
 
     /// <summary>The partitions that the request named, and those with records or an error.</summary>
     public IEnumerable<IGrouping<Uuid, ShareOutcome>> Outcomes => _outcomes.Values.GroupBy(outcome => outcome.Id.TopicId);
@@ -34,31 +55,40 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
         var (error, queue) = Open(id);
         OutcomeOf(id).Error = error;
         // Unknown ids stay out, so a session cannot grow without end.
-        if (id.Partition < 0 || !(id.Partition < node.Metadata.Current.FindTopic(id.TopicId)?.Partitions.Count))
+        if (id.Partition < 0 || !(id.Partition < _metadata.Current.FindTopic(id.TopicId)?.Partitions.Count))
             return;
-        if (session.Partitions.Add(id))
+        if (_session.Partitions.Add(id))
             queue?.Verify();
     }
 
+    /// <summary>Removes partitions from the session.</summary>
+    public void Forget(IEnumerable<TopicIdPartition> ids) => _session.Partitions.ExceptWith(ids);
+
+    /// <summary>Accepts, releases or rejects records that the member holds. A round may acknowledge each partition once.</summary>
     public void Acknowledge(TopicIdPartition id, List<Acknowledgement> acknowledgements, bool mayRenew)
     {
-        var (outcome, (error, queue)) = (OutcomeOf(id), Open(id));
+        var outcome = OutcomeOf(id);
+        var (error, queue) = Open(id);
         if (queue is not null)
             error =
                 outcome.Acknowledged is null && Acknowledgement.AreValid(acknowledgements, mayRenew)
-                    ? queue.Acknowledge(session.MemberId, acknowledgements)
+                    ? queue.Acknowledge(_session.MemberId, acknowledgements)
                     : ErrorCode.InvalidRequest;
-        (outcome.AcknowledgeError, outcome.Acknowledged) = (error, error == ErrorCode.None ? queue : null);
+        outcome.AcknowledgeError = error;
+        outcome.Acknowledged = error == ErrorCode.None ? queue : null;
     }
 
-    /// <summary>Waits until some partition has records or an error.</summary>
-    public async Task AcquireAsync(AcquireLimits limits, TimeSpan maxWait)
+    /// <summary>Waits until some partition has records or an error. The client's quota may lower the limit of bytes.</summary>
+    /// <param name="requestBytes">The size of the request, which a long wait holds in memory.</param>
+    public async Task AcquireAsync(AcquireLimits limits, int waitMsMax, int requestBytes)
     {
-        var startedAt = node.Time.GetTimestamp();
-        while (!session.IsEnded && context.Usage is not { HasFetchDebt: true })
+        limits = limits with { Bytes = Math.Clamp(limits.Bytes, 0, Math.Min(BytesMax, _node.Quotas.FetchBytesMax(_client))) };
+        using var wait = BudgetedWait.Begin(_node.WaitingBudget, waitMsMax, ShortWaitMax, _session.Partitions.Count, requestBytes);
+        var startedAt = _node.Time.GetTimestamp();
+        while (!_session.IsEnded && !_node.Quotas.HasFetchDebt(_client))
         {
             AcquireOnce(limits);
-            var left = maxWait - node.Time.GetElapsedTime(startedAt);
+            var left = wait.Time - _node.Time.GetElapsedTime(startedAt);
             if (
                 left <= TimeSpan.Zero
                 || _watched.Count == 0
@@ -67,12 +97,13 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
                 return;
             foreach (var outcome in _outcomes.Values)
                 outcome.StoringAcknowledgements ??= outcome.Acknowledged?.StoreAsync();
-            var (seen, longest) = (_wakes.Current, _lacksTokens ? GroupRate.Pause : ShortWaitMax);
+            var seen = _wakes.Current;
+            var longest = _lacksTokens ? GroupRate.Pause : ShortWaitMax;
             var watches = _lacksTokens ? [] : _watched.ConvertAll(watched => watched.Monitor.Register(watched.Seen + 1, this));
             await Task.Yield();
             await _wakes.WaitForAsync(seen + 1, left < longest ? left : longest);
             watches.ForEach(watch => watch?.Dispose());
-            if (maxWait > ShortWaitMax && context.Connection.IsAbandoned)
+            if (wait.Time > ShortWaitMax && _client.Connection.IsAbandoned)
                 return;
         }
     }
@@ -83,7 +114,7 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
     public async Task CompleteAsync(bool endsSession)
     {
         if (endsSession)
-            node.Queues.Sessions.End(session, mayStillWork: false);
+            _sessions.End(_session, mayStillWork: false);
         var storing = _outcomes
             .Values.Select(outcome =>
                 (outcome, outcome.StoringAcknowledgements ?? outcome.Acknowledged?.StoreAsync(), outcome.Source?.StoreAsync())
@@ -100,16 +131,16 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
 
     private void Deliver(ShareOutcome outcome, SharePartition queue, bool isStored)
     {
-        var records = isStored && !session.IsEnded && !context.Connection.IsAbandoned ? queue.Log.Read(outcome.Taken!) : null;
+        var records = isStored && !_session.IsEnded && !_client.Connection.IsAbandoned ? queue.Log.Read(outcome.Taken!) : null;
         if (records is null)
         {
             queue.Undo(outcome.Taken!);
             return;
         }
-        (outcome.Records, outcome.Acquired) = (records.Value, outcome.Taken!.Ranges);
-        context.Usage?.ChargeBytes(QuotaKeys.Consume, outcome.Records.Length);
-        node.Traffic.OnFetched(outcome.Records.Length);
-        node.Metrics?.Fetched(queue.Source.TopicPartition.Topic, outcome.Records.Length, ErrorCode.None);
+        outcome.Records = records.Value;
+        outcome.Acquired = outcome.Taken!.Ranges;
+        _node.OnConsumed(_client, outcome.Records.Length);
+        _node.Metrics?.Fetched(queue.Source.TopicPartition.Topic, outcome.Records.Length, ErrorCode.None);
     }
 
     private void AcquireOnce(AcquireLimits limits)
@@ -117,8 +148,8 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
         _watched.Clear();
         _lacksTokens = false;
         // Each request begins with another partition, so that a backlog in one does not starve the others.
-        var first = session.NextEpoch % Math.Max(session.Partitions.Count, 1);
-        foreach (var id in session.Partitions.Skip(first).Concat(session.Partitions.Take(first)))
+        var first = _session.NextEpoch % Math.Max(_session.Partitions.Count, 1);
+        foreach (var id in _session.Partitions.Skip(first).Concat(_session.Partitions.Take(first)))
         {
             var (error, queue) = Open(id);
             Acquisition? taken = null;
@@ -129,7 +160,9 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
             if (taken is null)
                 continue;
             var outcome = OutcomeOf(id);
-            (outcome.Error, outcome.Source, outcome.Taken) = (ErrorCode.None, queue, taken);
+            outcome.Error = ErrorCode.None;
+            outcome.Source = queue;
+            outcome.Taken = taken;
             limits = limits with
             {
                 Records = limits.Records - taken.Records.Count,
@@ -147,10 +180,10 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
         _watched.Add((queue.Source.HighWatermark, queue.Source.HighWatermark.Current));
         var rate = queue.Group.Settings.RecordsPerSecond;
         if (rate == 0)
-            return queue.Acquire(session.MemberId, limits);
+            return queue.Acquire(_session.MemberId, limits);
         var tokens = queue.Group.Rate.Take(limits.Records, rate);
         _lacksTokens |= tokens == 0;
-        var result = tokens == 0 ? default : queue.Acquire(session.MemberId, limits with { Records = tokens, CompletesBatch = false });
+        var result = tokens == 0 ? default : queue.Acquire(_session.MemberId, limits with { Records = tokens, CompletesBatch = false });
         queue.Group.Rate.Return(tokens - (result.Taken?.Records.Count ?? 0));
         return result;
     }
@@ -158,11 +191,12 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
     /// <summary>Checks the access each time, because a session outlasts changes of the ACLs.</summary>
     private (ErrorCode Error, SharePartition? Queue) Open(TopicIdPartition id)
     {
-        if (context.Access.CheckTopic(AclOperation.Read, byId: true, id.TopicId, null) is { } denial)
+        var topic = TopicKey.WithId(id.TopicId);
+        if (_node.CheckAccess(_client, AclOperation.Read, topic) is { } denial)
             return (denial.Code, null);
-        if (node.Partitions.Find(id.TopicId, id.Partition) is null)
-            return (node.MissingPartition(byId: true, id.TopicId, "", id.Partition), null);
-        var queue = node.Queues.Partitions.Open(new(session.GroupId, id));
+        if (_node.Partitions.Find(topic, id.Partition) is null)
+            return (_node.Partitions.WhyMissing(topic, id.Partition), null);
+        var queue = _sessions.Open(_session, id);
         _settings ??= queue?.Group.Settings;
         return (queue is null ? ErrorCode.NotLeaderOrFollower : ErrorCode.None, queue);
     }
@@ -172,29 +206,21 @@ internal sealed class ShareRound(BrokerEnvironment node, RequestContext context,
 }
 
 /// <summary>The part of one partition in a <see cref="ShareRound"/>.</summary>
-internal sealed record ShareOutcome(TopicIdPartition Id)
+public sealed record ShareOutcome(TopicIdPartition Id)
 {
     public ErrorCode Error { get; set; }
 
     public ErrorCode AcknowledgeError { get; set; }
 
-    public SharePartition? Acknowledged { get; set; }
+    internal SharePartition? Acknowledged { get; set; }
 
-    public Task<ErrorCode>? StoringAcknowledgements { get; set; }
+    internal Task<ErrorCode>? StoringAcknowledgements { get; set; }
 
-    public SharePartition? Source { get; set; }
+    internal SharePartition? Source { get; set; }
 
-    public Acquisition? Taken { get; set; }
+    internal Acquisition? Taken { get; set; }
 
     public RecordData Records { get; set; } = RecordData.Empty;
 
     public List<ShareFetchResponse.AcquiredRecords> Acquired { get; set; } = [];
-
-    /// <summary>The id and epoch of the leader after NOT_LEADER_OR_FOLLOWER (KIP-951); -1 if it is unknown, and 0 otherwise.</summary>
-    public (int Id, int Epoch) LeaderIn(LeaderHints hints)
-    {
-        if (Error != ErrorCode.NotLeaderOrFollower && AcknowledgeError != ErrorCode.NotLeaderOrFollower)
-            return default;
-        return hints.Find(Id.TopicId, "", Id.Partition) is var (leader, epoch) ? (leader.Value, epoch.Value) : (-1, -1);
-    }
 }

@@ -1,0 +1,169 @@
+using LogCluster.KafkaApi.Cluster;
+using LogCluster.KafkaApi.Configs;
+using LogCluster.KafkaApi.Groups;
+using LogCluster.KafkaApi.Queues;
+using LogCluster.KafkaApi.Records;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.KafkaApi.Security;
+using LogCluster.KafkaApi.Topics;
+using LogCluster.KafkaApi.Transactions;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Groups;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+
+namespace LogCluster.Broker;
+
+/// <summary>Says which of Kafka's APIs a node offers on which listener, and gives each handler what it uses.</summary>
+internal sealed class KafkaApis(
+    NodeRuntime runtime,
+    NodeSettings settings,
+    NodeConfig config,
+    string clusterId,
+    NodeReplicas replicas,
+    MetadataQuorum quorum,
+    NodeServices services
+)
+{
+    private readonly MetadataCache _metadata = services.Metadata;
+    private readonly AdvertisedListeners _advertised = new(settings, services.Metadata);
+
+    /// <summary>The handlers on the listeners of a broker, for clients and other brokers.</summary>
+    public IReadOnlyList<IApiHandler> ForBroker() =>
+        [
+            .. OfEveryNode(services.Controller, isController: false),
+            .. OfRecords(),
+            .. OfGroups(),
+            .. OfQueues(),
+            .. OfTransactions(),
+            new MetadataHandler(services.Topics, _metadata, _advertised, config, clusterId),
+            new DescribeTopicPartitionsHandler(_metadata, config),
+            new DescribeLogDirsHandler(replicas.Partitions),
+            new AlterReplicaLogDirsHandler(services.Partitions, replicas.Partitions, replicas.Replication.Moves),
+            new DescribeClientQuotasHandler(_metadata),
+        ];
+
+    /// <summary>
+    /// The handlers on the listeners of a controller, for the quorum, for brokers, and for clients of <c>bootstrap.controllers</c>
+    /// (KIP-919). They ask no other node: only the active controller responds.
+    /// </summary>
+    public IReadOnlyList<IApiHandler> ForController(LocalController local)
+    {
+        var controller = quorum.LocalClient();
+        return
+        [
+            .. OfEveryNode(controller, isController: true),
+            .. QuorumApis.Of(quorum.Endpoint),
+            .. ControllerApis.ForNodes(controller),
+            new BrokerHeartbeatHandler(controller),
+            new EnvelopeHandler(local),
+        ];
+    }
+
+    private IReadOnlyList<IApiHandler> OfEveryNode(ControllerClient controller, bool isController)
+    {
+        var topics = new TopicCreator(controller, _metadata, config, settings.MakesItsOwnCluster);
+        return
+        [
+            new ApiVersionsHandler(_metadata, quorum.Raft, settings.Self, clusterId, isController),
+            new DescribeClusterHandler(_metadata, quorum.Raft, _advertised, services.Traffic, clusterId, isController),
+            new DescribeQuorumHandler(controller),
+            .. ControllerApis.ForClients(controller),
+            new CreateTopicsHandler(topics, _metadata),
+            new DeleteTopicsHandler(controller, _metadata, config),
+            new CreatePartitionsHandler(controller),
+            new ElectLeadersHandler(controller),
+            new DescribeConfigsHandler(_metadata, replicas.Live, runtime.Logging, settings.Self),
+            new AlterConfigsHandler(controller, config, settings.Self, isController),
+            new IncrementalAlterConfigsHandler(controller, config, runtime.Logging, settings.Self, isController),
+            new ListConfigResourcesHandler(_metadata),
+            .. SaslApis.All,
+            .. new AclApis(controller, _metadata, services.Authorizer).Handlers,
+            .. new ScramApis(controller, _metadata).Handlers,
+            .. new TokenApis(controller, _metadata, config, runtime.Time).Handlers,
+            new QuotaApis(controller, _metadata).Alter,
+        ];
+    }
+
+    private IReadOnlyList<IApiHandler> OfRecords()
+    {
+        var sessions = new FetchSessionCache(config.Int("max.incremental.fetch.session.cache.slots"), runtime.Time, runtime.Random)
+        {
+            TargetsMax = runtime.Budgets.Waiting.LimitBytes / BudgetedWait.PartitionBytes,
+        };
+        return
+        [
+            new ProduceHandler(services.Produce, _advertised),
+            new FetchHandler(services.Fetch, sessions, _advertised, runtime.Time),
+            new DeleteRecordsHandler(services.Deletion),
+            new ListOffsetsHandler(services.Partitions),
+            new OffsetForLeaderEpochHandler(services.Partitions),
+        ];
+    }
+
+    private IReadOnlyList<IApiHandler> OfGroups()
+    {
+        var groups = replicas.Groups.Coordinator;
+        var consumer = ProtocolOf("consumer", FeatureLevels.GroupVersionName);
+        var streams = ProtocolOf("streams", FeatureLevels.StreamsVersionName);
+        return
+        [
+            new FindCoordinatorHandler(services.OffsetsTopic, services.TransactionTopic, services.ShareStateTopic, _metadata, _advertised),
+            new JoinGroupHandler(groups, runtime.Budgets.Waiting),
+            new SyncGroupHandler(groups, runtime.Budgets.Waiting),
+            new HeartbeatHandler(groups),
+            new LeaveGroupHandler(groups),
+            new ListGroupsHandler(groups),
+            new DescribeGroupsHandler(groups),
+            new DeleteGroupsHandler(groups, replicas.Queues.Parts),
+            new ConsumerGroupHeartbeatHandler(groups, consumer),
+            new ConsumerGroupDescribeHandler(groups, consumer),
+            new StreamsGroupHeartbeatHandler(services.Topics, groups, streams),
+            new StreamsGroupDescribeHandler(groups, streams),
+            new TopologyDescriptionHandler(streams),
+            new OffsetCommitHandler(groups, _metadata),
+            new OffsetFetchHandler(groups, replicas.Groups.Monitor, _metadata),
+            new OffsetDeleteHandler(groups, _metadata),
+        ];
+    }
+
+    private IReadOnlyList<IApiHandler> OfQueues()
+    {
+        var queues = replicas.Queues.Parts;
+        var share = ProtocolOf("share", FeatureLevels.ShareVersionName);
+        return
+        [
+            new ShareGroupHeartbeatHandler(queues.Groups, share, services.ShareStateTopic),
+            new ShareGroupDescribeHandler(queues.Groups, share),
+            new ShareFetchHandler(services.ShareSessions, share, _advertised),
+            new ShareAcknowledgeHandler(services.ShareSessions, share, _advertised),
+            new DescribeShareGroupOffsetsHandler(queues, share, new EndOffsets(replicas.Partitions, queues.Services.Router), _metadata),
+            new AlterShareGroupOffsetsHandler(queues, share, services.ShareStateTopic, _metadata),
+            new DeleteShareGroupOffsetsHandler(queues, share, _metadata),
+            .. ShareStateApis.Of(queues.Coordinator),
+        ];
+    }
+
+    private IReadOnlyList<IApiHandler> OfTransactions()
+    {
+        var transactions = replicas.Transactions;
+        return
+        [
+            new InitProducerIdHandler(transactions.Coordinator, transactions.ProducerIds),
+            new AddPartitionsToTxnHandler(transactions.Coordinator, _metadata, runtime.Budgets.InterBroker),
+            new AddOffsetsToTxnHandler(transactions.Coordinator, services.OffsetsTopic),
+            new TxnOffsetCommitHandler(replicas.Groups.Coordinator, transactions.Verifier, _metadata, replicas.Live),
+            new EndTxnHandler(transactions.Coordinator),
+            new WriteTxnMarkersHandler(transactions.Markers, runtime.Budgets.InterBroker),
+            new DescribeTransactionsHandler(transactions.Coordinator),
+            new ListTransactionsHandler(transactions.Coordinator),
+            new DescribeProducersHandler(services.Partitions, replicas.Exchanges.Led, _metadata),
+        ];
+    }
+
+    private GroupProtocol ProtocolOf(string type, string feature) =>
+        new(type, feature, _metadata, config, runtime.Logging.Of(LogArea.Groups));
+}

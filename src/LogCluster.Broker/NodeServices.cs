@@ -1,0 +1,86 @@
+using LogCluster.Broker.Metrics;
+using LogCluster.Core;
+using LogCluster.Messaging.Queues;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Groups;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Quotas;
+using LogCluster.Node.Records;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Node.Transactions;
+
+namespace LogCluster.Broker;
+
+/// <summary>
+/// A stage of a node: the services that work for clients, whatever their protocol. The wiring of a protocol, such as
+/// <see cref="KafkaApis"/>, gives each handler those that it uses. All of them are thread-safe.
+/// </summary>
+internal sealed class NodeServices
+{
+    public NodeServices(
+        NodeRuntime runtime,
+        NodeSettings settings,
+        NodeConfig config,
+        NodeReplicas replicas,
+        MetadataQuorum quorum,
+        MetadataCache metadata,
+        Authorizer authorizer,
+        BrokerMetrics? metrics
+    )
+    {
+        Metadata = metadata;
+        Authorizer = authorizer;
+        var timeout = config.Milliseconds("controller.socket.timeout.ms");
+        Controller = quorum.OpenClient("admin", timeout, timeout, waitsUntilApplied: true);
+        Topics = new(Controller, metadata, config, settings.MakesItsOwnCluster);
+        var groupLog = runtime.Logging.Of(LogArea.Groups);
+        OffsetsTopic = new(InternalTopic.Offsets, metadata, Topics, config, groupLog.LogOffsetsTopicMissing);
+        ShareStateTopic = new(InternalTopic.ShareState, metadata, Topics, config, groupLog.LogShareTopicMissing);
+        var transactionLog = runtime.Logging.Of(LogArea.Transactions);
+        TransactionTopic = new(InternalTopic.Transactions, metadata, Topics, config, transactionLog.LogTransactionTopicMissing);
+
+        Partitions = new(settings.Self, replicas.Partitions, metadata);
+        Quotas = new(metadata, replicas.Live, authorizer, runtime.Time, metrics?.Quotas);
+        Traffic = new(runtime.Time);
+        var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, metrics?.Records, runtime.Budgets.Waiting, runtime.Time);
+        var nearby = RackAwareReplicas.IsConfigured(config) ? new RackAwareReplicas(settings.Self, metadata) : null;
+        Produce = new(context, replicas.Transactions.Verifier, replicas.Live);
+        Fetch = new(context, new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby), config.Int("fetch.max.bytes"));
+        Deletion = new(context);
+        ShareSessions = new(context, replicas.Queues.Parts.Partitions, metadata, replicas.Live);
+    }
+
+    public MetadataCache Metadata { get; }
+
+    public Authorizer Authorizer { get; }
+
+    /// <summary>The way to the active controller for the requests of clients.</summary>
+    public ControllerClient Controller { get; }
+
+    public TopicCreator Topics { get; }
+
+    public CoordinatorTopic OffsetsTopic { get; }
+
+    public CoordinatorTopic ShareStateTopic { get; }
+
+    public CoordinatorTopic TransactionTopic { get; }
+
+    public PartitionFinder Partitions { get; }
+
+    public ClientQuotas Quotas { get; }
+
+    public TrafficHistory Traffic { get; }
+
+    public ProduceService Produce { get; }
+
+    public FetchService Fetch { get; }
+
+    public DeletionService Deletion { get; }
+
+    public ShareSessions ShareSessions { get; }
+}

@@ -1,0 +1,49 @@
+using LogCluster.Core;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.KafkaApi.Groups;
+
+/// <summary>A type of group that a cluster serves only from a feature level on. Thread-safe.</summary>
+/// <param name="type">consumer, streams or share.</param>
+/// <param name="feature">The name of the feature whose level must be above 0.</param>
+public sealed partial class GroupProtocol(string type, string feature, MetadataCache metadata, NodeConfig config, ILogger logger)
+{
+    /// <summary>Null if the cluster serves groups of this type; otherwise UNSUPPORTED_VERSION with the way out.</summary>
+    public Fault? CheckEnabled()
+    {
+        if (metadata.Current.Features.GetValueOrDefault(feature) == 0)
+            return new(
+                ErrorCode.UnsupportedVersion,
+                $"This cluster has {feature} 0, so it serves no {type} groups. Raise it: logctl cluster finalize."
+            );
+        return
+            feature == FeatureLevels.ShareVersionName
+            || config.List("group.coordinator.rebalance.protocols").Contains(type, StringComparer.OrdinalIgnoreCase)
+            ? null
+            : new(
+                ErrorCode.UnsupportedVersion,
+                $"This broker serves no {type} groups. Add {type} to group.coordinator.rebalance.protocols."
+            );
+    }
+
+    /// <summary>
+    /// Logs one line that names the client, because many clients hide the error and only stay idle. Returns the message for the response.
+    /// </summary>
+    public string? Refuse(RequestContext context, Fault fault)
+    {
+        LogRequestNotServed(logger, context.Api, $"{Excerpt.Of(context.ClientId ?? "")} ({context.Caller})", fault.Message);
+        return fault.Message;
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.RequestNotServed,
+        Level = LogLevel.Warning,
+        Message = "Refused {Request} of client {Remote}: {Reason}"
+    )]
+    private static partial void LogRequestNotServed(ILogger logger, ApiKey request, string remote, string? reason);
+}

@@ -1,0 +1,17 @@
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+
+namespace LogCluster.Node.Authorization;
+
+/// <summary>
+/// The sender of one request, in any protocol. A protocol only says who asks; the node's services look up its rights and its quotas.
+/// </summary>
+/// <param name="Caller">For a forwarded request this is the client, while the connection is that of its broker.</param>
+/// <param name="ClientId">The name that the client gave itself. A quota may apply to it.</param>
+/// <param name="Request">The name of the request, for the audit log.</param>
+/// <param name="Connection">The node mutes it while the client is above a quota.</param>
+public readonly record struct Client(Caller Caller, string? ClientId, string Request, Connection Connection)
+{
+    /// <summary>The client as quotas see it.</summary>
+    public QuotaEntity Entity => new(Caller.Principal.Name, ClientId ?? "");
+}

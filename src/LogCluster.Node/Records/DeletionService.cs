@@ -1,0 +1,37 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.Node.Records;
+
+/// <summary>
+/// The only way by which a client deletes records (KIP-107). It needs DELETE on the topic, and internal topics keep their records.
+/// Thread-safe.
+/// </summary>
+public sealed class DeletionService(RecordContext node)
+{
+    private const long NoOffset = -1;
+
+    /// <summary>Begins to raise the log start offsets. Returns a task for each partition, which waits for its live replicas.</summary>
+    /// <param name="partitions">The offset -1 stands for the high watermark.</param>
+    public List<Task<(ErrorCode Error, long LowWatermark)>> Delete(
+        in Client client,
+        string topic,
+        List<(int Index, long Offset)> partitions,
+        TimeSpan timeout
+    )
+    {
+        var key = TopicKey.Named(topic);
+        var denial = node.CheckAccess(client, AclOperation.Delete, key);
+        return partitions.ConvertAll(wanted =>
+            denial is not null ? Refuse(denial.Code)
+            : node.Partitions.Find(key, wanted.Index) is not { } partition ? Refuse(node.Partitions.WhyMissing(key, wanted.Index))
+            : TopicImage.IsNameOfInternal(topic) ? Refuse(ErrorCode.InvalidTopicException)
+            : RecordDeletion.DeleteAsync(partition, wanted.Offset, timeout).AsTask()
+        );
+    }
+
+    private static Task<(ErrorCode Error, long LowWatermark)> Refuse(ErrorCode error) => Task.FromResult((error, NoOffset));
+}

@@ -1,0 +1,36 @@
+using LogCluster.Core;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Partitions;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.Node.Records;
+
+/// <summary>Finds the partition that a client names on this node, or the error that tells the client where else to look. Thread-safe.</summary>
+public sealed class PartitionFinder(NodeId self, PartitionTable partitions, MetadataCache metadata)
+{
+    /// <summary>Null if this node has no open replica; <see cref="WhyMissing"/> then has the error.</summary>
+    public Partition? Find(in TopicKey topic, int index) =>
+        topic.IsById ? partitions.Find(topic.Id, index) : partitions.Find(topic.Name, index);
+
+    /// <summary>The topic is unknown, other brokers hold the partition, or its log could not be opened.</summary>
+    public ErrorCode WhyMissing(in TopicKey key, int index)
+    {
+        var image = metadata.Current;
+        var topic = key.IsById ? image.FindTopic(key.Id) : image.FindTopic(key.Name);
+        if (topic is null)
+            return key.IsById ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition;
+        if (partitions.IsUnavailable(topic.Id, index))
+            return ErrorCode.KafkaStorageError;
+        return topic.Partitions.TryGetValue(index, out var placed) && !placed.Replicas.Contains(self)
+            ? ErrorCode.NotLeaderOrFollower
+            : ErrorCode.UnknownTopicOrPartition;
+    }
+}
+
+/// <summary>A topic as a client names it: by its name, or by its id (KIP-516).</summary>
+public readonly record struct TopicKey(Uuid Id, string Name, bool IsById)
+{
+    public static TopicKey Named(string name) => new(Uuid.Zero, name, IsById: false);
+
+    public static TopicKey WithId(Uuid id) => new(id, "", IsById: true);
+}

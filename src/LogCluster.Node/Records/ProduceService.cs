@@ -1,0 +1,173 @@
+using System.Runtime.InteropServices;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Wire;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Node.Transactions;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.Node.Records;
+
+/// <summary>
+/// The only way by which the records of a client reach a log, whatever its protocol. Thread-safe. A call passes these steps:
+/// <list type="number">
+/// <item>Its bytes count in the client's quota, also if they are refused.</item>
+/// <item>The client needs WRITE on each topic, and on its transactional id.</item>
+/// <item>The coordinator of a transaction verifies the partitions that do not know it yet (KIP-890).</item>
+/// <item>Each batch is appended, unless its topic is internal: only coordinators write there.</item>
+/// <item><see cref="AcknowledgeAsync"/> waits for the replicas or the disk.</item>
+/// </list>
+/// </summary>
+public sealed class ProduceService(RecordContext node, PartitionVerifier verifier, LiveConfig config)
+{
+    /// <summary>The default timeout of clients. A longer wait needs memory from the budget.</summary>
+    private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(30);
+
+    /// <summary>
+    /// Gives each batch its result; afterwards the memory of the batches is not used again. It completes at once unless a transaction must
+    /// be verified. To keep the order of its records, a connection must start no other call until then.
+    /// </summary>
+    public ValueTask AppendAsync(in Client client, ProduceCall call)
+    {
+        call.StartedAt = node.Time.GetTimestamp();
+        node.Quotas.ChargeProduced(client, call.SizeBytes);
+        Authorize(client, call);
+        var transaction = ProducedTransaction.Find(call, node.Partitions, config);
+        if (transaction is { MustVerify: true })
+            return VerifyAndAppendAsync(call, transaction);
+        AppendAll(call, transaction);
+        return default;
+    }
+
+    /// <summary>Completes when the results are final: the batches are as safe as the call's acks demand, or have an error.</summary>
+    public async ValueTask AcknowledgeAsync(ProduceCall call, int timeoutMs)
+    {
+        if (call.Pending is { } pending)
+        {
+            using var wait = BudgetedWait.Begin(node.WaitingBudget, timeoutMs, ShortWaitMax, pending.Count);
+            var started = node.Time.GetTimestamp();
+            node.Metrics?.ProducesWaiting(1);
+            foreach (var (partition, batch) in pending)
+            {
+                var left = wait.Time - node.Time.GetElapsedTime(started);
+                var error = await partition.Producing.WaitAsync(batch.Result, call.Acks, left > TimeSpan.Zero ? left : TimeSpan.Zero);
+                if (error == ErrorCode.None)
+                    continue;
+                batch.Result = batch.Result with { Error = ErrorAfterAppend(error), BaseOffset = -1 };
+                node.Metrics?.Produced(partition.TopicPartition.Topic, 0, batch.Result.Error);
+            }
+
+            node.Metrics?.ProducesWaiting(-1);
+        }
+
+        node.Traffic.OnAcknowledged(call.StartedAt);
+    }
+
+    private void Authorize(in Client client, ProduceCall call)
+    {
+        var access = node.Authorizer.AccessOf(client);
+        if (access.IsUnlimited)
+            return;
+        var ofTransaction = call.TransactionalId is { } id ? access.Check(AclOperation.Write, Resource.TransactionalId(id)) : null;
+        TopicKey? checkedTopic = null;
+        Fault? denial = null;
+        foreach (var batch in call.Batches)
+        {
+            // The batches of a topic follow each other, so a denial is audited once.
+            if (checkedTopic != batch.Topic)
+                denial = ofTransaction ?? node.CheckAccess(client, AclOperation.Write, batch.Topic);
+            checkedTopic = batch.Topic;
+            if (denial is not null)
+                batch.Result = ProduceResult.Refused(denial.Code);
+        }
+    }
+
+    private async ValueTask VerifyAndAppendAsync(ProduceCall call, ProducedTransaction transaction)
+    {
+        await transaction.VerifyAsync(verifier);
+        AppendAll(call, transaction);
+    }
+
+    private void AppendAll(ProduceCall call, ProducedTransaction? transaction)
+    {
+        foreach (var batch in call.Batches)
+        {
+            if (batch.HasResult)
+                continue;
+            var partition = node.Partitions.Find(batch.Topic, batch.Partition);
+            var result = batch.Result = Append(call, batch, partition, transaction);
+            node.Metrics?.Produced(partition?.TopicPartition.Topic ?? batch.Topic.Name, batch.Records.Length, result.Error);
+            if (result.Error != ErrorCode.None)
+                continue;
+            node.Traffic.OnAppended(result.LastOffset - result.BaseOffset + 1, batch.Records.Length);
+            if (!partition!.Producing.MayAcknowledge(result, call.Acks))
+                (call.Pending ??= []).Add((partition, batch));
+        }
+    }
+
+    private ProduceResult Append(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
+    {
+        if (transaction?.Refusal is { } refusal)
+            return refusal;
+        if (call.Acks is < -1 or > 1)
+            return ProduceResult.Refused(ErrorCode.InvalidRequiredAcks);
+        if (partition is null)
+            return ProduceResult.Refused(node.Partitions.WhyMissing(batch.Topic, batch.Partition));
+        var topic = partition.TopicPartition.Topic;
+        if (TopicImage.IsNameOfInternal(topic))
+            return ProduceResult.Refused(ErrorCode.InvalidTopicException, $"Cannot append to internal topic {topic}");
+        if (batch.Records.IsNull)
+            return ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition.");
+        var verification = transaction?.VerificationOf(partition.TopicPartition);
+        // Only this call uses the memory of the batch: the log patches offsets into it and writes it.
+        var result = verification is { Error: not ErrorCode.None } refused
+            ? ProduceResult.Refused(refused.Error, refused.Message)
+            : partition.Producing.Append(MemoryMarshal.AsMemory(batch.Records.Memory), call.Acks, call.Version, verification?.Guard);
+        if (result.Error != ErrorCode.None)
+            transaction?.ExpectRetry(partition);
+        return result;
+    }
+
+    /// <summary>
+    /// The next leader may have this batch. After NOT_LEADER_OR_FOLLOWER librdkafka treats it as unwritten and merges it with later
+    /// records. The next leader refuses such a batch, and librdkafka then writes the records again under another epoch.
+    /// </summary>
+    private static ErrorCode ErrorAfterAppend(ErrorCode error) =>
+        error is ErrorCode.NotLeaderOrFollower or ErrorCode.KafkaStorageError ? ErrorCode.NotEnoughReplicasAfterAppend : error;
+}
+
+/// <summary>The batches that a client sends at once, on their way through the <see cref="ProduceService"/>. Used once.</summary>
+/// <param name="Acks">-1 waits for all in-sync replicas, 1 for the leader, and 0 for nothing.</param>
+/// <param name="Version">The version of Produce whose rules for batches and transactions apply.</param>
+/// <param name="SizeBytes">The size of the call on the wire, which counts in the client's quota.</param>
+public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string? TransactionalId, short Version, int SizeBytes)
+{
+    internal long StartedAt { get; set; }
+
+    /// <summary>The batches that are appended, but may not be acknowledged yet.</summary>
+    internal List<(Partition Partition, ProducedBatch Batch)>? Pending { get; set; }
+}
+
+/// <summary>One record batch for one partition, and what became of it.</summary>
+public sealed class ProducedBatch(TopicKey topic, int partition, RecordData records)
+{
+    private ProduceResult? _result;
+
+    public TopicKey Topic => topic;
+
+    public int Partition => partition;
+
+    public RecordData Records => records;
+
+    /// <summary>The offsets or the error of the batch. Throws until <see cref="ProduceService.AppendAsync"/> has completed.</summary>
+    public ProduceResult Result
+    {
+        get => _result ?? throw new InvalidOperationException("The batch has not been appended.");
+        internal set => _result = value;
+    }
+
+    internal bool HasResult => _result is not null;
+}

@@ -1,0 +1,35 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Quotas;
+
+namespace LogCluster.Node.Records;
+
+/// <summary>
+/// The guards and the accounts that every service for records uses. Only the services get it: a protocol calls a service, and so can
+/// neither skip a guard nor forget an account. Thread-safe.
+/// </summary>
+/// <param name="Metrics">Null on a node that measures nothing.</param>
+/// <param name="WaitingBudget">The memory of requests that wait for long; see <see cref="Runtime.BudgetedWait"/>.</param>
+public sealed record RecordContext(
+    PartitionFinder Partitions,
+    Authorizer Authorizer,
+    ClientQuotas Quotas,
+    TrafficHistory Traffic,
+    RecordMetrics? Metrics,
+    MemoryBudget WaitingBudget,
+    TimeProvider Time
+)
+{
+    /// <summary>Null if the client may do this to the topic. It uses the current ACLs, and audits a denial.</summary>
+    public Fault? CheckAccess(in Client client, AclOperation operation, in TopicKey topic) =>
+        Authorizer.AccessOf(client).CheckTopic(operation, topic.IsById, topic.Id, topic.Name);
+
+    /// <summary>Counts the bytes that a response carries to a consumer, and mutes a consumer that is above its quota.</summary>
+    public void OnConsumed(in Client client, long bytes)
+    {
+        Traffic.OnFetched(bytes);
+        Quotas.ChargeFetched(client, bytes);
+    }
+}
