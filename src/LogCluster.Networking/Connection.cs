@@ -3,7 +3,6 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
-using LogCluster.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Networking;
@@ -27,8 +26,13 @@ public sealed partial class Connection : IDisposable
     private readonly OffsetMonitor _completed;
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile MemoryBudget _responseBudget;
+
+    /// <summary>Guards the next three fields, because any thread may push a frame.</summary>
+    private readonly Lock _posting = new();
     private ValueTask<Response?> _lastResponse;
     private long _started;
+    private bool _isEnded;
+
     private long _unsentBytes;
     private long _lastActivity;
     private volatile bool _isSending;
@@ -46,6 +50,7 @@ public sealed partial class Connection : IDisposable
         Listener = listener;
         Caller = Caller.Anonymous(channel.Remote.Host);
         _channel = channel;
+        channel.UseFraming(processor.Framing);
         _processor = processor;
         _limits = limits;
         _responseBudget = limits.ResponseBudget;
@@ -121,6 +126,23 @@ public sealed partial class Connection : IDisposable
         _responseBudget = budget;
     }
 
+    /// <summary>
+    /// Sends a frame that no request has asked for, behind all responses that are due, and takes ownership of it. It counts in the same
+    /// limits as a response, so this completes only when the connection has room for more. False if the connection has ended. From any
+    /// thread.
+    /// </summary>
+    public async ValueTask<bool> PushAsync(WireWriter frame)
+    {
+        if (!TryPost(new(frame)))
+        {
+            frame.Dispose();
+            return false;
+        }
+
+        await WaitForCapacityAsync();
+        return !_closing.IsCancellationRequested;
+    }
+
     /// <summary>The memory of the incomplete request and the unsent responses, which closing the connection releases.</summary>
     internal long HeldBytes => _channel.Incoming.HeldBytes + Volatile.Read(ref _unsentBytes);
 
@@ -146,6 +168,8 @@ public sealed partial class Connection : IDisposable
         }
         finally
         {
+            lock (_posting)
+                _isEnded = true;
             _responses.Close();
             // The peer has disconnected, even if requests are still running.
             _closed.TrySetResult();
@@ -167,8 +191,8 @@ public sealed partial class Connection : IDisposable
             // A request that waited may have muted the connection while this frame was being read.
             if (Mute.IsOn)
                 await Mute.WaitAsync(this);
-            // A close ends the wait, but must be no way around it. Only the last records of a producer with acks=0 still count.
-            if (Mute.IsOn && IsAbandoned && frame.Span is not [0, (byte)ApiKey.Produce, ..])
+            // A close ends the wait, but must be no way around it.
+            if (Mute.IsOn && IsAbandoned && !_processor.OutlastsClose(frame))
             {
                 frame.Dispose();
                 continue;
@@ -177,15 +201,13 @@ public sealed partial class Connection : IDisposable
             if (_responseBudget.AwaitedBytes > 0)
                 await WaitForMemoryAsync(frame);
             var reply = Guard is null ? null : await InspectAsync(Guard, frame);
-            // Only the login shows whether the peer is a node, and ApiVersions comes before it.
-            if (MayUseReservation is not null && reply is null && frame.Span is not [0, (byte)ApiKey.ApiVersions, ..])
+            // Only the login shows whether the peer is a node.
+            if (MayUseReservation is not null && reply is null && !_processor.PrecedesLogin(frame))
                 EndTrial(frame);
             if (reply is null)
                 await _processor.ReadyAsync();
             var run = reply is null ? _processor.Start(frame, this) : new RequestRun(default, new(reply.Response));
-            Volatile.Write(ref _started, _started + 1);
-            _lastResponse = AcquireMemoryAsync(run.Response, _lastResponse).Preserve();
-            if (!_responses.TryPost(_lastResponse) || reply is { IsLast: true })
+            if (!TryPost(run.Response) || reply is { IsLast: true })
                 return;
             await run.Ordered;
             if (!HasCapacity)
@@ -193,6 +215,19 @@ public sealed partial class Connection : IDisposable
             // Before the next read, so that a muted client holds no memory.
             if (Mute.IsOn)
                 await Mute.WaitAsync(this);
+        }
+    }
+
+    /// <summary>Queues a response behind all earlier ones. False when the connection has ended.</summary>
+    private bool TryPost(ValueTask<WireWriter?> response)
+    {
+        lock (_posting)
+        {
+            if (_isEnded)
+                return false;
+            Volatile.Write(ref _started, _started + 1);
+            _lastResponse = AcquireMemoryAsync(response, _lastResponse).Preserve();
+            return _responses.TryPost(_lastResponse);
         }
     }
 

@@ -1,5 +1,4 @@
 using System.Security.Cryptography.X509Certificates;
-using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 
@@ -34,8 +33,8 @@ public interface IFrameListener : IDisposable
 }
 
 /// <summary>
-/// One connection that carries frames (Kafka's int32 size, then that many bytes) in both directions. One reader and one writer at a time.
-/// Disposing closes the connection at once and ends a pending receive or send.
+/// One connection that carries frames in both directions. One reader and one writer at a time. Disposing closes the connection at once and
+/// ends a pending receive or send.
 /// </summary>
 public interface IFrameChannel : IDisposable
 {
@@ -53,6 +52,9 @@ public interface IFrameChannel : IDisposable
     /// <summary>True when the peer has closed the connection, also while frames of it are unread. Can be read from any thread.</summary>
     bool HasPeerClosed { get; }
 
+    /// <summary>Call it before the first frame. Without a call the channel has <see cref="Framing.Kafka"/>.</summary>
+    void UseFraming(Framing framing);
+
     /// <summary>From the next frame on, received frames acquire their memory from this budget.</summary>
     void UseReceiveBudget(MemoryBudget budget);
 
@@ -66,13 +68,13 @@ public interface IFrameChannel : IDisposable
     Task SecureAsync(TlsHandshake handshake) => throw new LoginException("This network carries no TLS.");
 
     /// <summary>
-    /// The next frame without its size field; null when the peer closed the connection. The caller disposes the buffer. Throws
+    /// Returns the next frame; null when the peer closed the connection. The caller disposes the buffer. Throws
     /// <see cref="InvalidFrameException"/> for an invalid size, and <see cref="IOException"/> when the connection breaks.
     /// </summary>
     ValueTask<PooledBuffer?> ReceiveAsync();
 
     /// <summary>
-    /// Sends a frame and sets its first four bytes to the size. Takes ownership and disposes the frame after the last byte. Throws
+    /// Completes a frame by its framing, and sends it. Takes ownership and disposes the frame after the last byte. Throws
     /// <see cref="IOException"/> when the connection breaks.
     /// </summary>
     /// <param name="hasMore">The caller sends another frame right away, so this one may wait and leave with it.</param>
@@ -106,28 +108,3 @@ public readonly record struct PeerAddress(string Host, int Port)
     /// <summary>As in Kafka, with IPv6 addresses in brackets.</summary>
     public override string ToString() => Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]:{Port}" : $"{Host}:{Port}";
 }
-
-/// <summary>The size field of four bytes before each message.</summary>
-public static class Frame
-{
-    public const int SizeFieldBytes = sizeof(int);
-
-    /// <summary>A writer that starts with an empty size field.</summary>
-    public static WireWriter Begin(int capacityBytes = 512)
-    {
-        var frame = new WireWriter(capacityBytes);
-        frame.WriteInt32(0);
-        return frame;
-    }
-
-    /// <summary>Sets the size field to the number of bytes after it, including regions.</summary>
-    public static void Complete(WireWriter frame)
-    {
-        var size = frame.TotalLength - SizeFieldBytes;
-        Invariant.Check(size is >= 0 and <= int.MaxValue);
-        frame.PatchInt32(0, (int)size);
-    }
-}
-
-/// <summary>The peer sent an invalid frame; its connection is closed with one log line.</summary>
-public sealed class InvalidFrameException(string message) : IOException(message);

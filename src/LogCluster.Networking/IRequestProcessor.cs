@@ -3,9 +3,11 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.Networking;
 
-/// <summary>Handles the requests of a server; in a broker this is its API table.</summary>
+/// <summary>The protocol of a server: it cuts frames and handles them. For Kafka's protocol this is the API table.</summary>
 public interface IRequestProcessor
 {
+    Framing Framing => Framing.Kafka;
+
     /// <summary>Completes when the next request may start.</summary>
     ValueTask ReadyAsync() => default;
 
@@ -13,6 +15,12 @@ public interface IRequestProcessor
     /// Whether this request comes from another node of the cluster. Asked for the first one of a connection beyond the limits.
     /// </summary>
     bool IsFromNode(PooledBuffer frame, Connection connection) => false;
+
+    /// <summary>Whether a peer sends this request before its login, so that it cannot show yet whether the peer is a node.</summary>
+    bool PrecedesLogin(PooledBuffer frame) => false;
+
+    /// <summary>Whether this request still runs when its peer has closed a connection that a quota has muted.</summary>
+    bool OutlastsClose(PooledBuffer frame) => false;
 
     /// <summary>
     /// Starts a request and takes ownership of its frame. For an invalid frame, this call or one of the stages throws

@@ -42,6 +42,11 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
             && new Access(authorizer, connection.Caller, "a reserved connection").IsNode;
     }
 
+    public bool PrecedesLogin(PooledBuffer frame) => frame.Span is [0, (byte)ApiKey.ApiVersions, ..];
+
+    /// <summary>The last records of a producer with acks=0 still count.</summary>
+    public bool OutlastsClose(PooledBuffer frame) => frame.Span is [0, (byte)ApiKey.Produce, ..];
+
     public RequestRun Start(PooledBuffer frame, Connection connection) => Start(frame, connection, connection.Caller);
 
     /// <summary>For a request that came in an Envelope.</summary>

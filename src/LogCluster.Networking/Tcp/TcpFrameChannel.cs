@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
@@ -24,8 +23,9 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private readonly ISocketTransport _socket;
     private readonly TcpNetworkOptions _options;
 
-    private readonly byte[] _sizeField = new byte[Frame.SizeFieldBytes];
     private readonly CancellationTokenSource _closing = new();
+    private Framing _framing = Framing.Kafka;
+    private byte[] _header = new byte[Framing.Kafka.HeaderBytes];
     private volatile MemoryBudget? _receiveBudget;
     private volatile int _heldBytes;
     private volatile int _receivedBytes;
@@ -55,6 +55,12 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     public bool HasPeerClosed => _socket.HasPeerClosed;
 
+    public void UseFraming(Framing framing)
+    {
+        _framing = framing;
+        _header = new byte[framing.HeaderBytes];
+    }
+
     public void UseReceiveBudget(MemoryBudget budget) => _receiveBudget = budget;
 
     public PeerCertificate? Certificate { get; private set; }
@@ -81,15 +87,16 @@ internal sealed class TcpFrameChannel : IFrameChannel
         // A closed connection must not go on with frames that were read ahead.
         if (_closing.IsCancellationRequested)
             throw ClosedHere();
-        if (!await FillAsync(_sizeField, endAllowed: true))
+        if (!await FillAsync(_header, endAllowed: true))
             return null;
         _receivedBytes = 0;
-        var size = BinaryPrimitives.ReadInt32BigEndian(_sizeField);
-        CheckSize(size);
+        var keptBytes = _framing.KeepsHeader ? _header.Length : 0;
+        var size = keptBytes + CheckedBodyBytes(keptBytes);
         var buffer = await RentAsync(Math.Min(size, FirstPieceBytes), heldBytes: 0, isSmall: size <= FirstPieceBytes);
         try
         {
-            await FillAsync(buffer.Memory, endAllowed: false);
+            _header.AsSpan(0, keptBytes).CopyTo(buffer.Span);
+            await FillAsync(buffer.Memory[keptBytes..], endAllowed: false);
             while (buffer.Length < size)
             {
                 var filled = buffer;
@@ -110,16 +117,18 @@ internal sealed class TcpFrameChannel : IFrameChannel
         }
     }
 
-    private void CheckSize(int size)
+    private int CheckedBodyBytes(int keptBytes)
     {
         // A record of TLS begins with its type and the major version 3.
-        if (!_hasReceived && size >> 16 == ((TlsTransport.AlertRecord << 8) | 3))
+        if (!_hasReceived && _header is [TlsTransport.AlertRecord, 3, ..])
             throw new InvalidFrameException($"{Remote} speaks TLS: set security.protocol to SSL or SASL_SSL.");
-        if (!_hasReceived && size >> 16 == ((TlsTransport.HandshakeRecord << 8) | 3))
+        if (!_hasReceived && _header is [TlsTransport.HandshakeRecord, 3, ..])
             throw new InvalidFrameException("The client speaks TLS, but this listener does not.");
-        var sizeMax = Math.Min(_restriction?.BytesMax ?? int.MaxValue, _options.FrameBytesMax);
+        var size = _framing.BodyBytesOf(_header);
+        var sizeMax = Math.Min(_restriction?.BytesMax ?? int.MaxValue, _options.FrameBytesMax) - keptBytes;
         if (size < 0 || size > sizeMax)
             throw new InvalidFrameException($"The frame size {size} is not between 0 and {sizeMax}.");
+        return size;
     }
 
     private async ValueTask<PooledBuffer> GrowAsync(PooledBuffer filled, int size)
@@ -198,7 +207,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     public async ValueTask SendAsync(WireWriter frame, bool hasMore = false)
     {
-        Frame.Complete(frame);
+        _framing.Complete(frame);
         using (frame)
         {
             try

@@ -66,6 +66,8 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
 
         public PeerCertificate? Certificate => channel.Certificate;
 
+        public void UseFraming(Framing framing) => channel.UseFraming(framing);
+
         public void UseReceiveBudget(MemoryBudget budget) => channel.UseReceiveBudget(budget);
 
         public void Restrict(FrameRestriction? restriction) => channel.Restrict(restriction);

@@ -105,8 +105,9 @@ internal sealed class TestBroker : IDisposable
             await scenario(connection);
         });
 
-    public async Task<TestConnection> ConnectAsync() =>
-        new(await _client.Network.ConnectAsync(new PeerAddress(_machine.Name, Port), CancellationToken.None));
+    public async Task<TestConnection> ConnectAsync() => new(await OpenChannelAsync(Port));
+
+    public ValueTask<IFrameChannel> OpenChannelAsync(int port) => _client.Network.ConnectAsync(new(_machine.Name, port), CancellationToken.None);
 
     public Task Delay(TimeSpan delay) => Task.Delay(delay, _client.Time);
 

@@ -32,6 +32,8 @@ internal sealed class CountingNetwork : INetwork
 
         public void Dispose() => real.Dispose();
 
+        public void UseFraming(Framing framing) => real.UseFraming(framing);
+
         public void UseReceiveBudget(MemoryBudget budget) => real.UseReceiveBudget(budget);
 
         public ValueTask SendAsync(WireWriter frame, bool hasMore = false)

@@ -10,6 +10,7 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
     : IFrameChannel
 {
     private readonly Mailbox<byte[]> _arrived = new();
+    private Framing _framing = Framing.Kafka;
     private SimulatedChannel? _peer;
     private TimeSpan _lastArrival;
 
@@ -25,6 +26,8 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
     public bool HasPeerClosed => IsBroken;
 
     public bool IsBroken { get; private set; }
+
+    public void UseFraming(Framing framing) => _framing = framing;
 
     /// <summary>The simulation does not limit memory.</summary>
     public void UseReceiveBudget(MemoryBudget budget) { }
@@ -44,8 +47,12 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
             throw new IOException("The connection broke.");
         if (!_arrived.TryTake(out var bytes))
             return null;
-        var buffer = new PooledBuffer(bytes.Length);
-        bytes.CopyTo(buffer.Memory);
+        var headerBytes = _framing.HeaderBytes;
+        if (bytes.Length < headerBytes || _framing.BodyBytesOf(bytes.AsSpan(0, headerBytes)) != bytes.Length - headerBytes)
+            throw new InvalidFrameException("The peer has another framing.");
+        var frame = bytes.AsSpan(_framing.KeepsHeader ? 0 : headerBytes);
+        var buffer = new PooledBuffer(frame.Length);
+        frame.CopyTo(buffer.Span);
         return buffer;
     }
 
@@ -55,6 +62,7 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
         {
             if (IsBroken)
                 throw new IOException("The connection broke.");
+            _framing.Complete(frame);
             var bytes = Bytes(frame);
             world.Links.Pass(Local.Host, Remote.Host, () => _peer!.ArriveLater(bytes));
         }
@@ -62,7 +70,7 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
         return default;
     }
 
-    /// <summary>The bytes of the frame without the size field. Reads the regions from their files.</summary>
+    /// <summary>The bytes of the frame, with those of its regions from their files.</summary>
     private static byte[] Bytes(WireWriter frame)
     {
         var bytes = new byte[frame.TotalLength];
@@ -77,7 +85,7 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
         }
 
         frame.WrittenSpan[from..].CopyTo(bytes.AsSpan(to));
-        return bytes[Frame.SizeFieldBytes..];
+        return bytes;
     }
 
     /// <summary>A frame never overtakes an earlier one.</summary>

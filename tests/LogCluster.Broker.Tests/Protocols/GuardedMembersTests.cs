@@ -1,0 +1,57 @@
+using System.Reflection.Metadata;
+using System.Reflection.PortableExecutable;
+using LogCluster.KafkaApi.Requests;
+
+namespace LogCluster.Broker.Tests.Protocols;
+
+/// <summary>
+/// A protocol reaches records only through the services, which guard them. This reads which members its assembly calls, so no other way
+/// of spelling a call gets past it. A new protocol adds its assembly here.
+/// </summary>
+public sealed class GuardedMembersTests
+{
+    /// <summary>The types through which records can be read or written without a guard, and the harmless members of each.</summary>
+    private static readonly Dictionary<string, string[]> Harmless = new()
+    {
+        ["Partition"] = [],
+        ["PartitionReads"] = [],
+        ["PartitionLog"] = [],
+        ["LeaderAppends"] = [],
+        ["FollowerAppends"] = [],
+        ["RecordDeletion"] = [],
+        ["RecordContext"] = [],
+        ["SharePartition"] = [],
+        ["SharePartitionTable"] = [],
+        ["InternalProducer"] = [],
+        ["InternalConsumer"] = [],
+    };
+
+    [Theory]
+    [InlineData(typeof(ApiTable))]
+    public void A_protocol_touches_no_records_past_the_services(Type ofProtocol)
+    {
+        var used = MembersUsedBy(ofProtocol.Assembly.Location).Where(member => Harmless.ContainsKey(member.Type)).ToList();
+        Assert.NotEmpty(used);
+        Assert.Equal("", string.Join(' ', used.Where(member => !Harmless[member.Type].Contains(member.Name)).Distinct().Order()));
+    }
+
+    [Fact]
+    public void The_guarded_types_exist()
+    {
+        var types = Directory
+            .GetFiles(AppContext.BaseDirectory, "LogCluster.*.dll")
+            .SelectMany(file => System.Reflection.Assembly.LoadFrom(file).GetTypes(), (_, type) => type.Name);
+        Assert.Empty(Harmless.Keys.Except(types));
+    }
+
+    private static IEnumerable<(string Type, string Name)> MembersUsedBy(string assembly)
+    {
+        using var file = new PEReader(File.OpenRead(assembly));
+        var metadata = file.GetMetadataReader();
+        foreach (var member in metadata.MemberReferences.Select(metadata.GetMemberReference))
+        {
+            if (member.Parent.Kind == HandleKind.TypeReference)
+                yield return (metadata.GetString(metadata.GetTypeReference((TypeReferenceHandle)member.Parent).Name), metadata.GetString(member.Name));
+        }
+    }
+}
