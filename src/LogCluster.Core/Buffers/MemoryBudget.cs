@@ -4,6 +4,10 @@ namespace LogCluster.Core.Buffers;
 /// A named limit for memory that many owners share, such as all requests in memory. Granted in the order of the calls. An amount above the
 /// whole budget is granted when no other owner holds memory, so that one large request always passes. When every owner waits for more, none
 /// could ever release its memory: then the owner that holds most gets what it needs. Thread-safe.
+/// <para>
+/// Every request passes here, so the lock is only for the queue of waiters. A waiter enters the queue and then looks at the used bytes; a
+/// release changes the used bytes and then looks at the queue. Both steps are interlocked, so at least one of them sees the other.
+/// </para>
 /// </summary>
 public sealed class MemoryBudget(string name, long limitBytes)
 {
@@ -19,24 +23,10 @@ public sealed class MemoryBudget(string name, long limitBytes)
     /// <summary>Memory for small amounts while this budget is exhausted, so that they do not queue behind large ones.</summary>
     public MemoryBudget? Spare { get; init; }
 
-    public long UsedBytes
-    {
-        get
-        {
-            lock (_lock)
-                return _usedBytes;
-        }
-    }
+    public long UsedBytes => Volatile.Read(ref _usedBytes);
 
-    /// <summary>The bytes that callers wait for; 0 unless the budget is exhausted.</summary>
-    public long AwaitedBytes
-    {
-        get
-        {
-            lock (_lock)
-                return _waiting.Count == 0 ? 0 : Math.Max(_awaitedBytes, 1);
-        }
-    }
+    /// <summary>The bytes that callers wait for, at least 1 for each of them. So it is 0 unless the budget is exhausted.</summary>
+    public long AwaitedBytes => Volatile.Read(ref _awaitedBytes);
 
     /// <summary>
     /// Completes when the bytes are granted. The caller returns them with <see cref="Release"/>. A cancelled call acquires nothing.
@@ -44,33 +34,21 @@ public sealed class MemoryBudget(string name, long limitBytes)
     /// <param name="heldBytes">The bytes that the caller already holds, as it cannot wait for itself.</param>
     public ValueTask AcquireAsync(long bytes, long heldBytes = 0, CancellationToken cancellation = default)
     {
+        if (AwaitedBytes == 0 && TryUse(bytes, heldBytes))
+            return default;
+        var waiter = new Waiter(bytes, heldBytes);
         lock (_lock)
         {
-            if (_waiting.Count == 0 && Fits(bytes, heldBytes))
-            {
-                _usedBytes += bytes;
-                return default;
-            }
-
-            var waiter = new Waiter(bytes, heldBytes);
             _waiting.AddLast(waiter);
-            _awaitedBytes += bytes;
+            Interlocked.Add(ref _awaitedBytes, waiter.AwaitedBytes);
             GrantWaiting();
-            return WaitAsync(waiter, cancellation);
         }
+
+        return WaitAsync(waiter, cancellation);
     }
 
     /// <summary>Acquires the bytes only if they are within the limit now, and no other caller waits.</summary>
-    public bool TryAcquire(long bytes)
-    {
-        lock (_lock)
-        {
-            if (_waiting.Count > 0 || _usedBytes + bytes > LimitBytes)
-                return false;
-            _usedBytes += bytes;
-            return true;
-        }
-    }
+    public bool TryAcquire(long bytes) => AwaitedBytes == 0 && TryUse(bytes, heldBytes: null);
 
     /// <summary>Returns the budget that granted the bytes at once, this one or its <see cref="Spare"/>; null if neither could.</summary>
     public MemoryBudget? TryAcquireOrSpare(long bytes) => TryAcquire(bytes) ? this : Spare?.TryAcquireOrSpare(bytes);
@@ -87,7 +65,7 @@ public sealed class MemoryBudget(string name, long limitBytes)
         {
             if (!_waiting.Remove(waiter))
                 return;
-            _awaitedBytes -= waiter.Bytes;
+            Interlocked.Add(ref _awaitedBytes, -waiter.AwaitedBytes);
             waiter.Granted.SetCanceled(CancellationToken.None);
             GrantWaiting();
         }
@@ -95,36 +73,55 @@ public sealed class MemoryBudget(string name, long limitBytes)
 
     public void Release(long bytes)
     {
+        var usedBytes = Interlocked.Add(ref _usedBytes, -bytes);
+        Invariant.Check(usedBytes >= 0);
+        if (AwaitedBytes == 0)
+            return;
         lock (_lock)
-        {
-            _usedBytes -= bytes;
-            Invariant.Check(_usedBytes >= 0);
             GrantWaiting();
-        }
     }
 
     private void GrantWaiting()
     {
-        while (_waiting.First?.Value is { } next && Fits(next.Bytes, next.HeldBytes))
-            Grant(next);
+        while (_waiting.First?.Value is { } next)
+        {
+            if (!TryUse(next.Bytes, next.HeldBytes))
+                break;
+            Wake(next);
+        }
 
-        if (_waiting.Count > 0 && _usedBytes == _waiting.Sum(waiter => waiter.HeldBytes))
-            Grant(_waiting.MaxBy(waiter => waiter.HeldBytes)!);
+        if (_waiting.Count == 0 || UsedBytes != _waiting.Sum(waiter => waiter.HeldBytes))
+            return;
+        var largest = _waiting.MaxBy(waiter => waiter.HeldBytes)!;
+        Interlocked.Add(ref _usedBytes, largest.Bytes);
+        Wake(largest);
     }
 
-    private void Grant(Waiter waiter)
+    private void Wake(Waiter waiter)
     {
         _waiting.Remove(waiter);
-        _awaitedBytes -= waiter.Bytes;
-        _usedBytes += waiter.Bytes;
+        Interlocked.Add(ref _awaitedBytes, -waiter.AwaitedBytes);
         waiter.Granted.SetResult();
     }
 
-    private bool Fits(long bytes, long heldBytes) => _usedBytes == heldBytes || _usedBytes + bytes <= LimitBytes;
+    /// <param name="heldBytes">The only owner of memory may exceed the limit; null for a caller that must not.</param>
+    private bool TryUse(long bytes, long? heldBytes)
+    {
+        while (true)
+        {
+            var usedBytes = UsedBytes;
+            if (usedBytes != heldBytes && usedBytes + bytes > LimitBytes)
+                return false;
+            if (Interlocked.CompareExchange(ref _usedBytes, usedBytes + bytes, usedBytes) == usedBytes)
+                return true;
+        }
+    }
 
     private sealed class Waiter(long bytes, long heldBytes)
     {
         public long Bytes { get; } = bytes;
+
+        public long AwaitedBytes => Math.Max(Bytes, 1);
 
         public long HeldBytes { get; } = heldBytes;
 

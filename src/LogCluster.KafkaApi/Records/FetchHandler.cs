@@ -67,8 +67,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
         }
         finally
         {
-            if (session is not null)
-                sessions.Release(session);
+            session?.EndFetch();
         }
     }
 

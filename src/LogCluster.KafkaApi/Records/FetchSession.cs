@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Networking;
@@ -8,11 +9,22 @@ namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
 /// An incremental fetch session (KIP-227): the partitions that a client fetches, so that its requests have only changes. A partition whose
-/// records were sent moves to the end, so each gets its turn. One fetch at a time: see <see cref="FetchSessionCache"/>.
+/// records were sent moves to the end, so each gets its turn. Thread-safe; one fetch at a time uses it.
 /// </summary>
 public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, TimeProvider time)
 {
+    private readonly Lock _lock = new();
     private readonly Dictionary<FetchKey, FetchTarget> _byKey = [];
+
+    /// <summary>The number of the last fetch that ended.</summary>
+    private readonly OffsetMonitor _released = new(time);
+
+    /// <summary>The connection of the fetch in progress; null without one.</summary>
+    private volatile Connection? _usedBy;
+
+    /// <summary>The epoch that the next request must have. The first has 0, and 1 follows the largest int32.</summary>
+    private int _nextEpoch;
+    private long _fetches;
     private bool _isClosed;
 
     public int Id { get; } = id;
@@ -20,47 +32,15 @@ public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, Tim
     /// <summary>No other user may continue or end the session: its responses name its topics.</summary>
     public Principal Owner { get; } = owner;
 
-    /// <summary>Whether the session names topics by id. It cannot change.</summary>
-    public bool UsesTopicIds { get; } = usesTopicIds;
-
-    /// <summary>The epoch that the next request must have. 1 follows the largest int32.</summary>
-    public int NextEpoch { get; private set; } = 1;
-
-    public long LastUsed { get; set; }
+    /// <summary>The timestamp at which the session began, or its last fetch ended.</summary>
+    public long LastUsed { get; private set; } = time.GetTimestamp();
 
     /// <summary>How many of its targets the cache has counted.</summary>
     public int CountedTargets { get; set; }
 
-    public bool IsInUse => UsedBy is not null;
-
-    /// <summary>The connection of the fetch in progress; null without one.</summary>
-    public Connection? UsedBy { get; private set; }
-
-    /// <summary>The number of the current or last fetch.</summary>
-    public long Fetches { get; private set; }
-
-    /// <summary>The number of the last fetch that ended.</summary>
-    public OffsetMonitor Released { get; } = new(time);
+    public bool IsInUse => _usedBy is not null;
 
     public FetchTargets Targets { get; } = new(time);
-
-    public void Advance() => NextEpoch = NextEpoch == int.MaxValue ? 1 : NextEpoch + 1;
-
-    /// <summary>Applies the changes of the request.</summary>
-    public void BeginFetch(FetchRequest request, Connection connection)
-    {
-        UsedBy = connection;
-        Fetches++;
-        if (request.ForgottenTopicsData.Count > 0)
-            Forget(request.ForgottenTopicsData);
-        foreach (var topic in request.Topics)
-        {
-            foreach (var partition in topic.Partitions)
-                Set(new FetchKey(topic.TopicId, topic.Topic, partition.Partition), PositionOf(partition));
-        }
-
-        Targets.BeginFetch();
-    }
 
     public static FetchPosition PositionOf(FetchRequest.FetchPartition wanted) =>
         new(
@@ -71,21 +51,74 @@ public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, Tim
             wanted.LogStartOffset
         );
 
+    /// <summary>Applies the changes of the request. Unless this returns an error, the caller must call <see cref="EndFetch"/>.</summary>
+    /// <param name="hasTopicIds">Whether the request names topics by id. That cannot change within a session.</param>
+    public ErrorCode BeginFetch(FetchRequest request, bool hasTopicIds, Connection connection)
+    {
+        lock (_lock)
+        {
+            if (_isClosed)
+                return ErrorCode.FetchSessionIdNotFound;
+            if (hasTopicIds != usesTopicIds)
+                return ErrorCode.FetchSessionTopicIdError;
+            if (request.SessionEpoch != _nextEpoch || IsInUse)
+                return ErrorCode.InvalidFetchSessionEpoch;
+            _nextEpoch = _nextEpoch == int.MaxValue ? 1 : _nextEpoch + 1;
+            _usedBy = connection;
+            _fetches++;
+            if (request.ForgottenTopicsData.Count > 0)
+                Forget(request.ForgottenTopicsData);
+            foreach (var topic in request.Topics)
+            {
+                foreach (var partition in topic.Partitions)
+                    Set(new FetchKey(topic.TopicId, topic.Topic, partition.Partition), PositionOf(partition));
+            }
+
+            Targets.BeginFetch();
+            return ErrorCode.None;
+        }
+    }
+
+    /// <summary>
+    /// Ends the long poll of the current fetch if this request follows it on the same connection, and completes when that fetch has ended.
+    /// A replica adds partitions in this way. KIP-227 allows one fetch of a session at a time.
+    /// </summary>
+    public async ValueTask EndPreviousFetchAsync(FetchRequest request, Connection connection)
+    {
+        long fetch;
+        lock (_lock)
+        {
+            if (_usedBy != connection || _nextEpoch != request.SessionEpoch)
+                return;
+            fetch = _fetches;
+            Targets.Interrupt();
+        }
+
+        await _released.WaitForAsync(fetch, Timeout.InfiniteTimeSpan);
+    }
+
     public void EndFetch()
     {
-        UsedBy = null;
-        Targets.EndFetch();
-        if (_isClosed)
-            Targets.Dispose();
-        Released.Advance(Fetches);
+        lock (_lock)
+        {
+            LastUsed = time.GetTimestamp();
+            _usedBy = null;
+            Targets.EndFetch();
+            if (_isClosed)
+                Targets.Dispose();
+            _released.Advance(_fetches);
+        }
     }
 
     /// <summary>Stops watching the partitions, as soon as no fetch uses them.</summary>
     public void Close()
     {
-        _isClosed = true;
-        if (!IsInUse)
-            Targets.Dispose();
+        lock (_lock)
+        {
+            _isClosed = true;
+            if (!IsInUse)
+                Targets.Dispose();
+        }
     }
 
     private void Set(FetchKey key, FetchPosition wanted)

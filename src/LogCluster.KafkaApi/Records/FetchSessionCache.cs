@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Networking;
@@ -7,7 +8,8 @@ namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
 /// The fetch sessions of all clients (KIP-227), at most <c>max.incremental.fetch.session.cache.slots</c>. A new session replaces the one
-/// that was unused for longest, if that is at least <see cref="EvictAfter"/>. Otherwise its client fetches without a session. Thread-safe.
+/// that was unused for longest, if that is at least <see cref="EvictAfter"/>. Otherwise its client fetches without a session. Thread-safe:
+/// the lock is for sessions that begin, end or change their size, so a steady fetch does not take it.
 /// </summary>
 public sealed class FetchSessionCache(int slots, TimeProvider time, Random random)
 {
@@ -21,120 +23,96 @@ public sealed class FetchSessionCache(int slots, TimeProvider time, Random rando
     private const int InitialEpoch = 0;
 
     private readonly Lock _lock = new();
-    private readonly SortedDictionary<int, FetchSession> _sessions = [];
+    private volatile ImmutableSortedDictionary<int, FetchSession> _sessions = ImmutableSortedDictionary<int, FetchSession>.Empty;
     private long _targetCount;
 
     /// <summary>The partitions of all sessions together. Beyond that the largest session ends, and its client sends full fetches.</summary>
     public long TargetsMax { get; init; } = long.MaxValue;
 
-    public int Count
-    {
-        get
-        {
-            lock (_lock)
-                return _sessions.Count;
-        }
-    }
+    public int Count => _sessions.Count;
 
     /// <summary>
     /// Finds or creates the session of a request, and applies the request's changes. A null session without an error means a fetch without
-    /// one. Call <see cref="Release"/> when the response is ready.
+    /// one. Call <see cref="FetchSession.EndFetch"/> when the response is ready.
     /// </summary>
     public ErrorCode Begin(FetchRequest request, bool usesTopicIds, Connection connection, out FetchSession? session)
     {
-        lock (_lock)
+        session = _sessions.GetValueOrDefault(request.SessionId) is { } found && found.Owner == connection.Caller.Principal ? found : null;
+        if (request.SessionEpoch is FinalEpoch or InitialEpoch)
         {
-            session = null;
-            if (request.SessionEpoch is FinalEpoch or InitialEpoch)
-            {
-                if (_sessions.GetValueOrDefault(request.SessionId)?.Owner == connection.Caller.Principal)
-                    TryRemove(request.SessionId);
-                if (request.SessionEpoch == InitialEpoch)
-                    session = TryAdd(connection.Caller.Principal, usesTopicIds);
-            }
-            else
-            {
-                if (!_sessions.TryGetValue(request.SessionId, out session) || session.Owner != connection.Caller.Principal)
-                    return ErrorCode.FetchSessionIdNotFound;
-                if (session.UsesTopicIds != usesTopicIds)
-                    return ErrorCode.FetchSessionTopicIdError;
-                if (session.NextEpoch != request.SessionEpoch || session.IsInUse)
-                    return ErrorCode.InvalidFetchSessionEpoch;
-                session.Advance();
-            }
-
-            session?.BeginFetch(request, connection);
-            if (session is not null && session.Targets.Count != session.CountedTargets)
-                Recount(session);
-            // A session without partitions ends: otherwise its client would wait for nothing.
-            if (session is { Targets.Count: 0 } && request.SessionEpoch > InitialEpoch)
-            {
-                _sessions.Remove(session.Id);
-                session = null;
-            }
-
+            if (session is not null)
+                Remove(session);
+            session = request.SessionEpoch == InitialEpoch ? TryBegin(request, usesTopicIds, connection) : null;
             return ErrorCode.None;
         }
-    }
 
-    /// <summary>
-    /// Ends the long poll of the previous fetch of the same session and connection, and completes when that fetch has ended. A replica adds
-    /// partitions in this way. KIP-227 allows one fetch of a session at a time.
-    /// </summary>
-    public async ValueTask EndPreviousFetchAsync(FetchRequest request, Connection connection)
-    {
-        FetchSession? session;
-        long fetch;
-        lock (_lock)
+        var error = session?.BeginFetch(request, usesTopicIds, connection) ?? ErrorCode.FetchSessionIdNotFound;
+        if (session is null || error != ErrorCode.None)
+            return error;
+        if (session.Targets.Count != session.CountedTargets)
+            Recount(session);
+        // A session without partitions ends: otherwise its client would wait for nothing.
+        if (session.Targets.Count == 0)
         {
-            if (
-                !_sessions.TryGetValue(request.SessionId, out session)
-                || session.UsedBy != connection
-                || session.NextEpoch != request.SessionEpoch
-            )
-                return;
-            fetch = session.Fetches;
-            session.Targets.Interrupt();
+            Remove(session);
+            session = null;
         }
 
-        await session.Released.WaitForAsync(fetch, Timeout.InfiniteTimeSpan);
+        return ErrorCode.None;
     }
 
-    public void Release(FetchSession session)
+    /// <inheritdoc cref="FetchSession.EndPreviousFetchAsync"/>
+    public ValueTask EndPreviousFetchAsync(FetchRequest request, Connection connection) =>
+        _sessions.GetValueOrDefault(request.SessionId)?.EndPreviousFetchAsync(request, connection) ?? default;
+
+    private FetchSession? TryBegin(FetchRequest request, bool usesTopicIds, Connection connection)
     {
         lock (_lock)
         {
-            session.EndFetch();
-            session.LastUsed = time.GetTimestamp();
+            if (TryAdd(connection.Caller.Principal, usesTopicIds) is not { } session)
+                return null;
+            var error = session.BeginFetch(request, usesTopicIds, connection);
+            Invariant.Check(error == ErrorCode.None);
+            Recount(session);
+            return session;
         }
     }
 
     private void Recount(FetchSession session)
     {
-        _targetCount += session.Targets.Count - session.CountedTargets;
-        session.CountedTargets = session.Targets.Count;
-        while (_targetCount > TargetsMax)
-            TryRemove(_sessions.Values.MaxBy(known => known.CountedTargets)!.Id);
+        lock (_lock)
+        {
+            if (_sessions.GetValueOrDefault(session.Id) != session)
+                return;
+            _targetCount += session.Targets.Count - session.CountedTargets;
+            session.CountedTargets = session.Targets.Count;
+            while (_targetCount > TargetsMax)
+                Remove(_sessions.Values.MaxBy(known => known.CountedTargets)!);
+        }
     }
 
-    private bool TryRemove(int id)
+    private void Remove(FetchSession session)
     {
-        if (!_sessions.Remove(id, out var session))
-            return false;
-        _targetCount -= session.CountedTargets;
-        session.Close();
-        return true;
+        lock (_lock)
+        {
+            if (_sessions.GetValueOrDefault(session.Id) != session)
+                return;
+            _sessions = _sessions.Remove(session.Id);
+            _targetCount -= session.CountedTargets;
+            session.Close();
+        }
     }
 
     private FetchSession? TryAdd(Principal owner, bool usesTopicIds)
     {
-        foreach (var idle in _sessions.Values.Where(other => !other.IsInUse && time.GetElapsedTime(other.LastUsed) > ExpireAfter).ToList())
-            TryRemove(idle.Id);
+        foreach (var idle in _sessions.Values.Where(other => !other.IsInUse && time.GetElapsedTime(other.LastUsed) > ExpireAfter))
+            Remove(idle);
         if (_sessions.Count >= slots)
         {
-            var hasEvicted = TryEvict();
-            if (!hasEvicted)
+            var oldest = _sessions.Values.Where(other => !other.IsInUse).MinBy(other => other.LastUsed);
+            if (oldest is null || time.GetElapsedTime(oldest.LastUsed) <= EvictAfter)
                 return null;
+            Remove(oldest);
         }
 
         int id;
@@ -142,12 +120,8 @@ public sealed class FetchSessionCache(int slots, TimeProvider time, Random rando
         {
             id = random.Next(1, int.MaxValue);
         } while (_sessions.ContainsKey(id));
-        return _sessions[id] = new FetchSession(id, owner, usesTopicIds, time) { LastUsed = time.GetTimestamp() };
-    }
-
-    private bool TryEvict()
-    {
-        var oldest = _sessions.Values.Where(session => !session.IsInUse).MinBy(session => session.LastUsed);
-        return oldest is not null && time.GetElapsedTime(oldest.LastUsed) > EvictAfter && TryRemove(oldest.Id);
+        var session = new FetchSession(id, owner, usesTopicIds, time);
+        _sessions = _sessions.Add(id, session);
+        return session;
     }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Networking;
@@ -18,8 +19,10 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     public const int CloseEpoch = -1;
 
     private readonly int _sessionsMax = config.Current.Int("group.share.max.share.sessions");
+
+    /// <summary>Held while a session opens or ends. The other requests of a session need no lock: they come one at a time.</summary>
     private readonly Lock _lock = new();
-    private readonly Dictionary<(string GroupId, string MemberId), ShareSession> _sessions = [];
+    private readonly ConcurrentDictionary<(string GroupId, string MemberId), ShareSession> _sessions = new();
     private readonly HashSet<Connection> _watched = [];
 
     /// <summary>Null if the client may be a member of the group. <see cref="Begin"/> checks it too.</summary>
@@ -47,24 +50,28 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     {
         if (string.IsNullOrEmpty(groupId) || string.IsNullOrEmpty(memberId))
             return (ErrorCode.InvalidRequest, null);
+        var session = epoch == OpenEpoch ? TryOpen(groupId, memberId, connection) : _sessions.GetValueOrDefault((groupId, memberId));
+        if (session?.Connection != connection)
+            return (epoch == OpenEpoch ? ErrorCode.ShareSessionLimitReached : ErrorCode.ShareSessionNotFound, null);
+        if (epoch != CloseEpoch && epoch != session.NextEpoch)
+            return (ErrorCode.InvalidShareSessionEpoch, null);
+        session.NextEpoch = epoch == int.MaxValue ? 1 : epoch + 1;
+        return (ErrorCode.None, session);
+    }
+
+    /// <summary>Replaces the former session of the member. Null if the broker has too many sessions.</summary>
+    private ShareSession? TryOpen(string groupId, string memberId, Connection connection)
+    {
         lock (_lock)
         {
-            var session = _sessions.GetValueOrDefault((groupId, memberId));
-            if (epoch == OpenEpoch)
-            {
-                if (session is null && _sessions.Count >= _sessionsMax)
-                    return (ErrorCode.ShareSessionLimitReached, null);
-                session?.IsEnded = true;
-                _sessions[(groupId, memberId)] = session = new ShareSession(groupId, memberId, connection);
-                if (_watched.Add(connection))
-                    Watch(connection);
-            }
-            if (session?.Connection != connection)
-                return (ErrorCode.ShareSessionNotFound, null);
-            if (epoch != CloseEpoch && epoch != session.NextEpoch)
-                return (ErrorCode.InvalidShareSessionEpoch, null);
-            session.NextEpoch = epoch == int.MaxValue ? 1 : epoch + 1;
-            return (ErrorCode.None, session);
+            if (_sessions.TryGetValue((groupId, memberId), out var former))
+                former.IsEnded = true;
+            else if (_sessions.Count >= _sessionsMax)
+                return null;
+            var session = _sessions[(groupId, memberId)] = new ShareSession(groupId, memberId, connection);
+            if (_watched.Add(connection))
+                Watch(connection);
+            return session;
         }
     }
 
@@ -77,7 +84,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
             if (session.IsEnded)
                 return;
             session.IsEnded = true;
-            _sessions.Remove((session.GroupId, session.MemberId));
+            _sessions.TryRemove((session.GroupId, session.MemberId), out _);
         }
         foreach (var queue in queues.Of(session.GroupId).Where(queue => !mayStillWork || !queue.Group.Settings.Scan.OrdersByKey))
             queue.ReleaseAll(session.MemberId);
@@ -91,7 +98,13 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
         lock (_lock)
         {
             _watched.Remove(connection);
-            orphans = [.. _sessions.Values.Where(session => session.Connection == connection)];
+            // Sorted, because the order of hashes differs from run to run.
+            orphans =
+            [
+                .. _sessions
+                    .Values.Where(session => session.Connection == connection)
+                    .OrderBy(session => $"{session.GroupId} {session.MemberId}", StringComparer.Ordinal),
+            ];
         }
         orphans.ForEach(session => End(session, mayStillWork: true));
     }

@@ -3,47 +3,39 @@ using LogCluster.Protocol;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The traffic of this broker's clients in the last three hours, for charts that need no Prometheus. It has no timer. Thread-safe.
+/// The traffic of this broker's clients in the last three hours, for charts that need no Prometheus. It has no timer. Thread-safe: a
+/// request only adds to counters, and the lock is taken once in a period.
 /// </summary>
 public sealed class TrafficHistory(TimeProvider time)
 {
     private const int PeriodMs = 5_000;
     private const int PeriodsMax = 3 * 3_600_000 / PeriodMs;
 
-    private readonly Queue<TrafficReport.Period> _periods = new();
+    private readonly Queue<Period> _periods = new();
     private readonly long _firstMs = StartOf(time);
-    private TrafficReport.Period _current = new() { StartMs = -1 };
+    private volatile Period _current = new(startMs: -1);
 
     public void OnAppended(long records, int bytes)
     {
-        lock (_periods)
-        {
-            var period = Current();
-            period.Records += records;
-            period.ProducedBytes += bytes;
-        }
+        var period = Current();
+        Interlocked.Add(ref period.Records, records);
+        Interlocked.Add(ref period.ProducedBytes, bytes);
     }
 
-    /// <param name="startedAt">The timestamp at which the handler got the produce request.</param>
+    /// <param name="startedAt">The timestamp at which the node got the produce request.</param>
     public void OnAcknowledged(long startedAt)
     {
         var micros = (long)time.GetElapsedTime(startedAt).TotalMicroseconds;
-        lock (_periods)
-        {
-            var period = Current();
-            period.Requests++;
-            period.LatencyMicros += micros;
-            period.LatencyMicrosMax = Math.Max(period.LatencyMicrosMax, micros);
-        }
+        var period = Current();
+        Interlocked.Increment(ref period.Requests);
+        Interlocked.Add(ref period.LatencyMicros, micros);
+        while (Volatile.Read(ref period.LatencyMicrosMax) is var longest && longest < micros)
+            Interlocked.CompareExchange(ref period.LatencyMicrosMax, micros, longest);
     }
 
-    public void OnFetched(long bytes)
-    {
-        lock (_periods)
-            Current().FetchedBytes += bytes;
-    }
+    public void OnFetched(long bytes) => Interlocked.Add(ref Current().FetchedBytes, bytes);
 
-    /// <summary>Only periods that have ended.</summary>
+    /// <summary>Reports the periods from this time on that have ended.</summary>
     public TrafficReport Since(long sinceMs)
     {
         var toMs = StartOf(time);
@@ -54,21 +46,54 @@ public sealed class TrafficHistory(TimeProvider time)
                 PeriodMs = PeriodMs,
                 FromMs = fromMs,
                 ToMs = toMs,
-                Periods = [.. _periods.Where(period => period.StartMs >= fromMs && period.StartMs < toMs)],
+                Periods =
+                [
+                    .. _periods.Where(period => period.StartMs >= fromMs && period.StartMs < toMs).Select(period => period.ToReport()),
+                ],
             };
     }
 
-    private TrafficReport.Period Current()
+    private Period Current()
     {
-        var startMs = StartOf(time);
-        if (startMs == _current.StartMs)
+        if (_current is var current && current.StartMs == StartOf(time))
+            return current;
+        lock (_periods)
+        {
+            // Read the time again: another thread may have begun a period meanwhile.
+            var startMs = StartOf(time);
+            if (startMs == _current.StartMs)
+                return _current;
+            while (_periods.Count > PeriodsMax || (_periods.Count > 0 && _periods.Peek().StartMs < startMs - (PeriodMs * PeriodsMax)))
+                _periods.Dequeue();
+            _current = new(startMs);
+            _periods.Enqueue(_current);
             return _current;
-        while (_periods.Count > PeriodsMax || (_periods.Count > 0 && _periods.Peek().StartMs < startMs - (PeriodMs * PeriodsMax)))
-            _periods.Dequeue();
-        _current = new() { StartMs = startMs };
-        _periods.Enqueue(_current);
-        return _current;
+        }
     }
 
     private static long StartOf(TimeProvider time) => time.GetUtcNow().ToUnixTimeMilliseconds() / PeriodMs * PeriodMs;
+
+    private sealed class Period(long startMs)
+    {
+        public long Records;
+        public long ProducedBytes;
+        public long FetchedBytes;
+        public long Requests;
+        public long LatencyMicros;
+        public long LatencyMicrosMax;
+
+        public long StartMs => startMs;
+
+        public TrafficReport.Period ToReport() =>
+            new()
+            {
+                StartMs = startMs,
+                Records = Records,
+                ProducedBytes = ProducedBytes,
+                FetchedBytes = FetchedBytes,
+                Requests = Requests,
+                LatencyMicros = LatencyMicros,
+                LatencyMicrosMax = LatencyMicrosMax,
+            };
+    }
 }

@@ -1,9 +1,11 @@
+using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 
 namespace LogCluster.Server.Metrics;
 
 /// <summary>
-/// One instrument with its series. Thread-safe: every request adds measurements, so a known series costs one look-up and no allocation.
+/// One instrument with its series. Thread-safe: every request adds measurements, so a known series costs one look-up, no allocation,
+/// and no lock that other processors want.
 /// </summary>
 internal sealed class MetricFamily
 {
@@ -13,10 +15,11 @@ internal sealed class MetricFamily
     /// <summary>Upper bounds in seconds, from a read of the page cache to a client's timeout.</summary>
     private static readonly double[] DefaultBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
-    private readonly Lock _lock = new();
-    private readonly Dictionary<MetricLabels, MetricSeries> _series = new(MetricLabels.Comparer);
-    private readonly Dictionary<MetricLabels, MetricSeries>.AlternateLookup<ReadOnlySpan<KeyValuePair<string, object?>>> _byTags;
+    private readonly Lock _creating = new();
+    private readonly ConcurrentDictionary<MetricLabels, MetricSeries> _series = new(MetricLabels.Comparer);
+    private readonly ConcurrentDictionary<MetricLabels, MetricSeries>.AlternateLookup<ReadOnlySpan<KeyValuePair<string, object?>>> _byTags;
     private readonly bool _isAbsolute;
+    private int _seriesCount;
     private int _observation;
 
     public MetricFamily(Instrument instrument)
@@ -46,27 +49,24 @@ internal sealed class MetricFamily
 
     public void Add(double value, ReadOnlySpan<KeyValuePair<string, object?>> tags)
     {
-        lock (_lock)
-        {
-            if (!_byTags.TryGetValue(tags, out var series))
-                series = Create(tags);
-            series.Observation = _observation;
-            series.Count++;
-            series.Value = _isAbsolute ? value : series.Value + value;
-            if (Kind == MetricKind.Histogram)
-            {
-                ref var bucket = ref series.Buckets[BucketOf(value)];
-                bucket = new MetricBucket(bucket.Count + 1, bucket.Sum + value);
-            }
-        }
+        if (!_byTags.TryGetValue(tags, out var series))
+            series = Create(tags);
+        if (_isAbsolute)
+            series.Observe(value, _observation);
+        else
+            series.Add(value, Kind == MetricKind.Histogram ? BucketOf(value) : 0);
     }
 
     private MetricSeries Create(ReadOnlySpan<KeyValuePair<string, object?>> tags)
     {
-        var labels = MetricLabels.Of(_series.Count < SeriesMax ? tags : []);
-        if (!_series.TryGetValue(labels, out var series))
-            _series[labels] = series = new MetricSeries(labels, Kind == MetricKind.Histogram ? new MetricBucket[Bounds.Length + 1] : []);
-        return series;
+        lock (_creating)
+        {
+            var labels = MetricLabels.Of(_seriesCount < SeriesMax ? tags : []);
+            if (_series.TryGetValue(labels, out var series))
+                return series;
+            _seriesCount++;
+            return _series[labels] = new MetricSeries(labels, _isAbsolute ? 0 : Bounds.Length + 1);
+        }
     }
 
     private int BucketOf(double value)
@@ -75,35 +75,24 @@ internal sealed class MetricFamily
         return at >= 0 ? at : ~at;
     }
 
-    /// <summary>Observed series are measured again each time. One that is not measured any more has ended.</summary>
+    /// <summary>
+    /// Ends the observed series that the last collection did not measure. Only a collection measures them, and one runs at a time.
+    /// </summary>
     public void BeginObservation()
     {
         if (!_isAbsolute)
             return;
-        lock (_lock)
+        foreach (var (labels, _) in _series.Where(entry => entry.Value.Observation != _observation))
         {
-            foreach (var (labels, series) in _series)
-            {
-                if (series.Observation != _observation)
-                    _series.Remove(labels);
-            }
-
-            _observation++;
+            _series.TryRemove(labels, out _);
+            _seriesCount--;
         }
+
+        _observation++;
     }
 
-    /// <summary>Calls <paramref name="read"/> for each series, under the lock.</summary>
-    public void Read(Action<MetricSeries> read)
-    {
-        lock (_lock)
-        {
-            foreach (var series in _series.Values)
-            {
-                if (series.Observation == _observation)
-                    read(series);
-            }
-        }
-    }
+    /// <summary>The series that have a value now.</summary>
+    public IEnumerable<MetricSeries> Series => _series.Select(entry => entry.Value).Where(series => series.Observation == _observation);
 }
 
 internal enum MetricKind
@@ -113,23 +102,55 @@ internal enum MetricKind
     Histogram,
 }
 
-/// <summary>The measurements of a histogram between two bounds.</summary>
+/// <summary>The measurements of a histogram between two bounds. Any other instrument has one bucket for all its measurements.</summary>
 internal readonly record struct MetricBucket(long Count, double Sum);
 
-/// <summary>The value of an instrument for one set of labels. Guarded by the lock of its <see cref="MetricFamily"/>.</summary>
-internal sealed class MetricSeries(MetricLabels labels, MetricBucket[] buckets)
+/// <summary>
+/// The measurements of an instrument for one set of labels. Each processor adds to buckets of its own, and a reader sums them. Thread-safe.
+/// </summary>
+/// <param name="bucketCount">0 for an observed instrument, which has only its last value.</param>
+internal sealed class MetricSeries(MetricLabels labels, int bucketCount)
 {
+    /// <summary>Beyond this number processors share their buckets, which bounds the memory of a series.</summary>
+    private static readonly int StripesMax = Math.Min(Environment.ProcessorCount, 16);
+
+    private readonly MetricBucket[]?[] _stripes = bucketCount == 0 ? [] : new MetricBucket[]?[StripesMax];
+    private double _observed;
+
     public MetricLabels Labels => labels;
 
-    /// <summary>Measurements by bucket of a histogram.</summary>
-    public MetricBucket[] Buckets => buckets;
+    /// <summary>The number of the collection that observed it last.</summary>
+    public int Observation { get; private set; }
 
-    /// <summary>The sum of a histogram.</summary>
-    public double Value { get; set; }
+    public void Observe(double value, int observation)
+    {
+        _observed = value;
+        Observation = observation;
+    }
 
-    /// <summary>The number of measurements.</summary>
-    public long Count { get; set; }
+    public void Add(double value, int bucket)
+    {
+        ref var own = ref _stripes[Thread.GetCurrentProcessorId() % _stripes.Length];
+        if (Volatile.Read(ref own) is null)
+            Interlocked.CompareExchange(ref own, new MetricBucket[bucketCount], null);
+        // Only a reader, or a thread that has just moved to another processor, competes for this lock.
+        lock (own!)
+            own[bucket] = new(own[bucket].Count + 1, own[bucket].Sum + value);
+    }
 
-    /// <summary>The observation that measured it last.</summary>
-    public int Observation { get; set; }
+    /// <summary>Returns the buckets, and the observed value or the sum of all measurements.</summary>
+    public (double Value, MetricBucket[] Buckets) Read()
+    {
+        var buckets = new MetricBucket[bucketCount];
+        foreach (var stripe in _stripes.OfType<MetricBucket[]>())
+        {
+            lock (stripe)
+            {
+                for (var i = 0; i < buckets.Length; i++)
+                    buckets[i] = new(buckets[i].Count + stripe[i].Count, buckets[i].Sum + stripe[i].Sum);
+            }
+        }
+
+        return (_observed + buckets.Sum(bucket => bucket.Sum), buckets);
+    }
 }

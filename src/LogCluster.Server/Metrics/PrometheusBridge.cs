@@ -75,7 +75,8 @@ internal sealed class PrometheusBridge : IDisposable
         public void Update()
         {
             _scrape++;
-            family.Read(Copy);
+            foreach (var series in family.Series)
+                Copy(series);
             foreach (var (labels, bridged) in _series)
             {
                 if (bridged.Scrape == _scrape)
@@ -87,9 +88,10 @@ internal sealed class PrometheusBridge : IDisposable
 
         private void Copy(MetricSeries series)
         {
+            var (value, buckets) = series.Read();
             if (!_series.TryGetValue(series.Labels, out var bridged))
                 bridged = Register(series);
-            if (bridged.Child is Counter.Child former && series.Value < former.Value)
+            if (bridged.Child is Counter.Child former && value < former.Value)
             {
                 // An observed counter began again, and one of prometheus-net cannot decrease.
                 former.Remove();
@@ -100,13 +102,13 @@ internal sealed class PrometheusBridge : IDisposable
             switch (bridged.Child)
             {
                 case Counter.Child counter:
-                    counter.IncTo(series.Value);
+                    counter.IncTo(value);
                     break;
                 case Gauge.Child gauge:
-                    gauge.Set(series.Value);
+                    gauge.Set(value);
                     break;
                 case Histogram.Child histogram:
-                    CopyBuckets(series.Buckets, bridged.CopiedBuckets, histogram);
+                    CopyBuckets(buckets, bridged.CopiedBuckets, histogram);
                     break;
             }
         }
@@ -144,7 +146,7 @@ internal sealed class PrometheusBridge : IDisposable
                     .WithLabels(values),
                 _ => factory.CreateGauge(_name, help, names, new() { SuppressInitialValue = true }).WithLabels(values),
             };
-            return _series[series.Labels] = new BridgedSeries(child, new MetricBucket[series.Buckets.Length]);
+            return _series[series.Labels] = new BridgedSeries(child, new MetricBucket[family.Bounds.Length + 1]);
         }
     }
 

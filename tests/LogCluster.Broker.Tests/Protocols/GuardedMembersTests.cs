@@ -51,7 +51,10 @@ public sealed class GuardedMembersTests
         foreach (var member in metadata.MemberReferences.Select(metadata.GetMemberReference))
         {
             if (member.Parent.Kind == HandleKind.TypeReference)
-                yield return (metadata.GetString(metadata.GetTypeReference((TypeReferenceHandle)member.Parent).Name), metadata.GetString(member.Name));
+                yield return (
+                    metadata.GetString(metadata.GetTypeReference((TypeReferenceHandle)member.Parent).Name),
+                    metadata.GetString(member.Name)
+                );
         }
     }
 }

@@ -3,6 +3,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -99,7 +99,9 @@ internal sealed class TextFraming : Framing
     public static string Read(PooledBuffer frame)
     {
         using (frame)
-            return frame.Span is [Type, _, _, _, _, .. var text, End] ? Encoding.UTF8.GetString(text) : throw new InvalidFrameException("No end.");
+            return frame.Span is [Type, _, _, _, _, .. var text, End]
+                ? Encoding.UTF8.GetString(text)
+                : throw new InvalidFrameException("No end.");
     }
 
     public override int BodyBytesOf(ReadOnlySpan<byte> header) =>

@@ -107,7 +107,8 @@ internal sealed class TestBroker : IDisposable
 
     public async Task<TestConnection> ConnectAsync() => new(await OpenChannelAsync(Port));
 
-    public ValueTask<IFrameChannel> OpenChannelAsync(int port) => _client.Network.ConnectAsync(new(_machine.Name, port), CancellationToken.None);
+    public ValueTask<IFrameChannel> OpenChannelAsync(int port) =>
+        _client.Network.ConnectAsync(new(_machine.Name, port), CancellationToken.None);
 
     public Task Delay(TimeSpan delay) => Task.Delay(delay, _client.Time);
 

@@ -63,11 +63,17 @@ public sealed class OtherFramingTests : IRequestProcessor, IAsyncLifetime
         channel.UseFraming(Framing);
         await channel.SendAsync(FrameOf(BytesOf(0, 0)));
         var connection = await _connected.Task.WaitAsync(Limit);
-        var pushers = Task.WhenAll(Enumerable.Range(1, 3).Select(type => Task.Run(async () =>
-        {
-            for (var length = 0; length < Count; length++)
-                Assert.True(await connection.PushAsync(FrameOf(BytesOf((byte)type, length))));
-        })));
+        var pushers = Task.WhenAll(
+            Enumerable
+                .Range(1, 3)
+                .Select(type =>
+                    Task.Run(async () =>
+                    {
+                        for (var length = 0; length < Count; length++)
+                            Assert.True(await connection.PushAsync(FrameOf(BytesOf((byte)type, length))));
+                    })
+                )
+        );
         var next = new int[4];
         for (var i = 0; i <= 3 * Count; i++)
         {
