@@ -1,6 +1,8 @@
 using System.Net;
 using System.Text.Json;
 using LogCluster.Admin.Connections;
+using LogCluster.Core.Security;
+using LogCluster.Http;
 using LogCluster.WebConsole.Api;
 using LogCluster.WebConsole.Sessions;
 
@@ -39,7 +41,7 @@ internal sealed class RequestGuard(SessionTable sessions, IReadOnlyList<string> 
             if (status == StatusCodes.Status401Unauthorized)
                 sessions.LogOut(context);
             if (status == StatusCodes.Status500InternalServerError)
-                sessions.Login.OnFailure(e);
+                sessions.Access.OnFailure(e);
             await context.Response.WriteAsJsonAsync(
                 new Outcome((e.InnerException as JsonException ?? e).Message),
                 ApiJson.Default.Outcome,
@@ -70,7 +72,7 @@ internal sealed class RequestGuard(SessionTable sessions, IReadOnlyList<string> 
         if (request.Path.Value is "/api/session")
             return;
         var session = await sessions.FindAsync(context) ?? throw new RefusedException(StatusCodes.Status401Unauthorized, "Log in first.");
-        if (sessions.Login.RefusalOf(session.User, SessionTable.BrowserOf(context)) is { } refusal)
+        if (sessions.Access.RefusalOf(new(Principal.User(session.User), HttpCaller.PeerOf(context).Host)) is { } refusal)
             throw new RefusedException(StatusCodes.Status403Forbidden, refusal);
         context.Features.Set(session);
     }
@@ -80,7 +82,7 @@ internal sealed class RequestGuard(SessionTable sessions, IReadOnlyList<string> 
         {
             RefusedException e => e.Status,
             BadHttpRequestException e => e.StatusCode,
-            NoBrokerException { IsLoginRefused: true } when sessions.Login.Kind == LoginKind.Password => StatusCodes.Status401Unauthorized,
+            NoBrokerException { IsLoginRefused: true } when sessions.Access.Kind == LoginKind.Password => StatusCodes.Status401Unauthorized,
             AdminException e when e.Error.IsDenial() => StatusCodes.Status403Forbidden,
             UnusableTopicException => StatusCodes.Status404NotFound,
             NoBrokerException or IOException or TimeoutException or OperationCanceledException => StatusCodes.Status503ServiceUnavailable,

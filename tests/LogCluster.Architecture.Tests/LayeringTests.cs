@@ -26,7 +26,8 @@ public sealed class LayeringTests
         ["Broker"] = ["KafkaApi"],
         ["MultiCall"] = ["Server", "Cli"],
         ["Wording"] = ["Admin"],
-        ["WebConsole"] = ["Wording"],
+        ["Http"] = ["Security"],
+        ["WebConsole"] = ["Wording", "Http"],
         ["Server"] = ["Broker", "WebConsole"],
         ["Testing"] = ["Broker", "Admin"],
         ["Aspire.Hosting"] = [],
@@ -41,6 +42,7 @@ public sealed class LayeringTests
     [
         "MultiCall",
         "Wording",
+        "Http",
         "WebConsole",
         "Testing",
         "Aspire.Hosting",

@@ -104,13 +104,17 @@ public abstract class SocketNetwork(TcpNetworkOptions options) : INetwork
         return new TcpFrameChannel(transport, options) { Local = AddressOf(socket.LocalEndPoint), Remote = AddressOf(remote) };
     }
 
-    internal static PeerAddress AddressOf(EndPoint? endPoint) =>
+    /// <summary>Spells an address as ACLs and quotas do: an IPv4 client of an IPv6 socket has its IPv4 address.</summary>
+    public static PeerAddress AddressOf(EndPoint? endPoint) =>
         endPoint is IPEndPoint { Address: var address, Port: var port }
             ? new PeerAddress((address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address).ToString(), port)
             : throw new SocketException((int)SocketError.NotConnected);
 
-    /// <summary>An empty host stands for all addresses of the machine, as in <c>PLAINTEXT://:9092</c>.</summary>
-    private static IPEndPoint Resolve(PeerAddress address)
+    /// <summary>
+    /// Finds where to listen. An empty host stands for all addresses of the machine, as in <c>PLAINTEXT://:9092</c>. Throws
+    /// <see cref="IOException"/> for an unknown host.
+    /// </summary>
+    public static IPEndPoint Resolve(PeerAddress address)
     {
         if (address.Host.Length == 0)
             return new IPEndPoint(Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any, address.Port);

@@ -1,10 +1,7 @@
-using System.Text;
-using System.Text.Json;
 using LogCluster.Broker;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Node.Authorization;
-using LogCluster.Node.Groups;
 using LogCluster.Rules;
 
 namespace LogCluster.Server.Http;
@@ -15,107 +12,52 @@ namespace LogCluster.Server.Http;
 /// </summary>
 internal sealed class GroupPages(BrokerNode node)
 {
-    private const string Prefix = "/groups/";
-    private const string Suffix = "/lag";
+    private static readonly HttpPage Starting = HttpPage.Error(503, "The node is starting.");
 
-    public static bool Knows(string path) =>
-        path == "/groups"
-        || (
-            path.Length > Prefix.Length + Suffix.Length
-            && path.StartsWith(Prefix, StringComparison.Ordinal)
-            && path.EndsWith(Suffix, StringComparison.Ordinal)
-        );
-
-    public async Task<HttpPage> FindAsync(Access access, string path)
+    public async Task<HttpPage> ListAsync(Access access)
     {
         if (node.Groups is not { } groups)
-            return Error(503, "The node is starting.");
-        return path == "/groups" ? await ListAsync(groups, access) : await LagAsync(groups, access, path[Prefix.Length..^Suffix.Length]);
-    }
-
-    private static async Task<HttpPage> ListAsync(GroupReports groups, Access access)
-    {
+            return Starting;
         var listed = await groups.ListAsync();
         if (listed.ErrorCode != ErrorCode.None)
-            return Error(503, $"{listed.ErrorCode}");
-        return Page(json =>
-        {
-            json.WriteStartArray("groups");
-            foreach (var group in listed.Groups.Where(group => access.ListsGroup(group.GroupId)))
-            {
-                json.WriteStartObject();
-                json.WriteString("group", group.GroupId);
-                json.WriteString("state", group.GroupState);
-                json.WriteString("type", group.GroupType);
-                json.WriteString("protocolType", group.ProtocolType);
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-        });
+            return HttpPage.Error(503, $"{listed.ErrorCode}");
+        var rows = listed
+            .Groups.Where(group => access.ListsGroup(group.GroupId))
+            .Select(group => new GroupList.Row(group.GroupId, group.GroupState, group.GroupType, group.ProtocolType));
+        return HttpPage.Json(200, new GroupList([.. rows]));
     }
 
-    private static async Task<HttpPage> LagAsync(GroupReports groups, Access access, string group)
+    public async Task<HttpPage> LagAsync(Access access, string group)
     {
+        if (node.Groups is not { } groups)
+            return Starting;
         if (access.Check(AclOperation.Describe, Resource.Group(group)) is not null)
-            return Error(403, $"This needs the permission to describe the group {group}.");
+            return HttpPage.Error(403, $"This needs the permission to describe the group {group}.");
         var (error, all) = await groups.LagAsync(group);
-        var lags = all.Where(lag => access.Allows(AclOperation.Describe, Resource.Topic(lag.Partition.Topic))).ToList();
+        if (error == ErrorCode.GroupIdNotFound)
+            return HttpPage.Error(404, $"This node coordinates no group {group}. If it exists, another node reports it.");
         if (error != ErrorCode.None)
-            return Error(
-                error == ErrorCode.GroupIdNotFound ? 404 : 503,
-                error == ErrorCode.GroupIdNotFound
-                    ? $"This node coordinates no group {group}. If it exists, another node reports it."
-                    : $"{error}"
-            );
-        return Page(json =>
-        {
-            json.WriteString("group", group);
-            WriteNumber(json, "lag", PartitionLag.TotalOf(lags));
-            json.WriteStartArray("partitions");
-            foreach (var lag in lags)
-                Write(json, lag);
-            json.WriteEndArray();
-        });
+            return HttpPage.Error(503, $"{error}");
+        var lags = all.Where(lag => access.Allows(AclOperation.Describe, Resource.Topic(lag.Partition.Topic))).ToList();
+        var rows = lags.ConvertAll(lag => new GroupLag.LagRow(
+            lag.Partition.Topic,
+            lag.Partition.Partition,
+            lag.Committed,
+            lag.EndOffset,
+            lag.Records,
+            lag.LagSeconds
+        ));
+        return HttpPage.Json(200, new GroupLag(group, PartitionLag.TotalOf(lags), rows));
     }
+}
 
-    private static void Write(Utf8JsonWriter json, PartitionLag lag)
-    {
-        json.WriteStartObject();
-        json.WriteString("topic", lag.Partition.Topic);
-        json.WriteNumber("partition", lag.Partition.Partition);
-        if (lag.Committed is { } committed)
-            json.WriteNumber("committed", committed);
-        else
-            json.WriteNull("committed");
-        WriteNumber(json, "end", lag.EndOffset);
-        WriteNumber(json, "lag", lag.Records);
-        WriteNumber(json, "lagSeconds", lag.LagSeconds);
-        json.WriteEndObject();
-    }
+internal sealed record GroupList(List<GroupList.Row> Groups)
+{
+    public sealed record Row(string Group, string State, string Type, string ProtocolType);
+}
 
-    private static void WriteNumber(Utf8JsonWriter json, string name, double? value)
-    {
-        if (value is { } number)
-            json.WriteNumber(name, number);
-        else
-            json.WriteNull(name);
-    }
-
-    private static HttpPage Page(Action<Utf8JsonWriter> content) => HttpPage.Json(200, Text(content));
-
-    private static HttpPage Error(int status, string reason) => HttpPage.Json(status, Text(json => json.WriteString("error", reason)));
-
-    private static string Text(Action<Utf8JsonWriter> content)
-    {
-        using var stream = new MemoryStream();
-        using (var json = new Utf8JsonWriter(stream))
-        {
-            json.WriteStartObject();
-            content(json);
-            json.WriteEndObject();
-        }
-
-        return Encoding.UTF8.GetString(stream.GetBuffer(), 0, (int)stream.Length);
-    }
+/// <summary>How far a group is behind, in records. A figure is null while the leader of its partition does not respond.</summary>
+internal sealed record GroupLag(string Group, long? Lag, List<GroupLag.LagRow> Partitions)
+{
+    public sealed record LagRow(string Topic, int Partition, long? Committed, long? End, long? Lag, double? LagSeconds);
 }

@@ -2,62 +2,85 @@ using System.Globalization;
 using System.Net;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using LogCluster.Broker;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Http;
 using LogCluster.Node.Authorization;
 using LogCluster.Rules;
 using LogCluster.Server.Logging;
 using LogCluster.Server.Metrics;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
 
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// The pages: <c>/health/live</c>, <c>/health/ready</c> (503 with the reasons while the node should get no work),
-/// <c>/health/safe-to-stop</c> (503 with the reasons while its stop would harm the cluster), <c>/metrics</c>, <c>/log</c> with the last
-/// lines, and those of <see cref="GroupPages"/>. Thread-safe.
+/// The pages of <c>logcluster.http.listener</c>: <c>/health/live</c>, <c>/health/ready</c> (503 with the reasons while the node should get
+/// no work), <c>/health/safe-to-stop</c> (503 with the reasons while its stop would harm the cluster), <c>/metrics</c>, <c>/log</c> with
+/// the last lines, and those of <see cref="GroupPages"/>. Thread-safe.
 /// </summary>
 internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, RecentLines log)
 {
     private const string WaitParameter = "?wait=";
     private const int WaitSecondsMax = 600;
 
-    private readonly GroupPages _groups = new(node);
+    private static readonly HttpPage Unknown = HttpPage.Error(
+        404,
+        "There are /health/live, /health/ready, /health/safe-to-stop, /metrics, /log, /groups and /groups/NAME/lag."
+    );
 
-    public NodeId Node => node.Self;
-
-    /// <param name="query">With its question mark; empty without one.</param>
-    /// <param name="aborted">Cancelled when the client no longer waits.</param>
-    public ValueTask<HttpPage> FindAsync(Caller caller, string method, string path, string query, CancellationToken aborted)
+    public void Map(WebApplication app)
     {
-        if (method is not ("GET" or "HEAD"))
-            return new(HttpPage.Json(405, """{"error":"Only GET and HEAD are allowed."}"""));
-        var access = node.AccessOf(caller, $"HTTP {Excerpt.Of(path)}");
-        if (GroupPages.Knows(path))
-            return new(_groups.FindAsync(access, path));
-        if (path == "/metrics")
-            return new(MetricsAsync(access));
-        if (path == "/health/safe-to-stop")
-            return new(SafeToStopAsync(caller, access, query, aborted));
-        return new(
-            path switch
-            {
-                "/log" => Log(access),
-                "/health/live" => HttpPage.Json(200, """{"live":true}"""),
-                "/health/ready" => Health(access, "ready", ("reasons", node.ReasonsNotReady)),
-                _ => HttpPage.Json(
-                    404,
-                    """{"error":"There are /health/live, /health/ready, /health/safe-to-stop, /metrics, """
-                        + """/log, /groups and /groups/NAME/lag."}"""
-                ),
-            }
+        var groups = new GroupPages(node);
+        app.Use(HttpCaller.UseBasicLoginAsync);
+        Page("/health/live", (_, _) => Task.FromResult(HttpPage.Json(200, new Liveness(Live: true))));
+        Page("/health/ready", (_, access) => Task.FromResult(Ready(access)));
+        Page("/health/safe-to-stop", SafeToStopAsync);
+        Page("/metrics", (_, access) => MetricsAsync(access));
+        Page("/log", (_, access) => Task.FromResult(Log(access)));
+        Page("/groups", (_, access) => groups.ListAsync(access));
+        // The name of a group may have slashes.
+        Page("/groups/{**rest}", (context, access) =>
+            context.Request.RouteValues["rest"] is string and [_, .., '/', 'l', 'a', 'g'] and var rest
+                ? groups.LagAsync(access, rest[..^"/lag".Length])
+                : Task.FromResult(Unknown)
         );
+        Page("/{**rest}", (_, _) => Task.FromResult(Unknown));
+
+        void Page(string route, Func<HttpContext, Access, Task<HttpPage>> page) => app.Map(route, context => ServeAsync(context, page));
+    }
+
+    /// <summary>An announcement holds up the stops of other nodes.</summary>
+    internal static bool MayAnnounceStop(Caller caller, bool hasClusterAction) =>
+        hasClusterAction || (IPAddress.TryParse(caller.Host, out var address) && IPAddress.IsLoopback(address));
+
+    private async Task ServeAsync(HttpContext context, Func<HttpContext, Access, Task<HttpPage>> find)
+    {
+        var page = context.Request.Method is "GET" or "HEAD"
+            ? await find(context, node.AccessOf(HttpCaller.Of(context), $"HTTP {Excerpt.Of(context.Request.Path.Value ?? "/")}"))
+            : HttpPage.Error(405, "Only GET and HEAD are allowed.");
+        var response = context.Response;
+        response.StatusCode = page.Status;
+        // Through a loopback address a program cannot know which node it reached.
+        response.Headers["LogCluster-Node"] = $"{node.Self}";
+        response.ContentType = page.ContentType;
+        response.ContentLength = page.Body.Length;
+        if (!HttpMethods.IsHead(context.Request.Method))
+            await response.Body.WriteAsync(page.Body, CancellationToken.None);
+    }
+
+    private HttpPage Ready(Access access)
+    {
+        var reasons = node.ReasonsNotReady;
+        return HttpPage.Json(reasons is [] ? 200 : 503, new Readiness(reasons is [], Shown(reasons, access)));
     }
 
     private HttpPage Log(Access access) =>
         access.Check(AclOperation.Describe, Resource.Cluster) is null && access.SeesEverything()
             ? new HttpPage(200, "text/plain; charset=utf-8", Encoding.UTF8.GetBytes(log.ToString()))
-            : HttpPage.Json(403, $$"""{"error":"{{PageAccess.Hidden}}"}""");
+            : HttpPage.Error(403, PageAccess.Hidden);
 
     private async Task<HttpPage> MetricsAsync(Access access)
     {
@@ -69,32 +92,27 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
     /// <c>?wait=60</c> announces that the node will stop, and waits until it may, but at most for so many seconds: a preStop hook of
     /// Kubernetes asks only once. A caller that may not announce it only waits.
     /// </summary>
-    private async Task<HttpPage> SafeToStopAsync(Caller caller, Access access, string query, CancellationToken aborted)
+    private async Task<HttpPage> SafeToStopAsync(HttpContext context, Access access)
     {
-        var waitSeconds = 0;
-        if (
-            query.Length > 0
-            && !(
-                query.StartsWith(WaitParameter, StringComparison.Ordinal)
-                && int.TryParse(query.AsSpan(WaitParameter.Length), NumberStyles.None, CultureInfo.InvariantCulture, out waitSeconds)
-                && waitSeconds <= WaitSecondsMax
-            )
-        )
-        {
-            return HttpPage.Json(400, $$"""{"error":"The only parameter is wait, with up to {{WaitSecondsMax}} seconds."}""");
-        }
-
-        var limit = TimeSpan.FromSeconds(waitSeconds);
+        var query = context.Request.QueryString.Value ?? "";
+        if (WaitOf(query) is not { } limit)
+            return HttpPage.Error(400, $"The only parameter is wait, with up to {WaitSecondsMax} seconds.");
         var safety =
-            query.Length > 0 && MayAnnounceStop(caller, access.IsNode)
-                ? await node.WaitForStopAsync(limit, aborted)
-                : await WatchStopAsync(limit, aborted);
-        return Health(access, "safe", ("reasons", safety.Reasons), ("interruptions", safety.Interruptions));
+            query.Length > 0 && MayAnnounceStop(HttpCaller.Of(context), access.IsNode)
+                ? await node.WaitForStopAsync(limit, context.RequestAborted)
+                : await WatchStopAsync(limit, context.RequestAborted);
+        var report = new StopReport(safety.IsSafe, Shown(safety.Reasons, access), Shown(safety.Interruptions, access));
+        return HttpPage.Json(safety.IsSafe ? 200 : 503, report);
     }
 
-    /// <summary>An announcement holds up the stops of other nodes.</summary>
-    internal static bool MayAnnounceStop(Caller caller, bool hasClusterAction) =>
-        hasClusterAction || (IPAddress.TryParse(caller.Host, out var address) && IPAddress.IsLoopback(address));
+    /// <summary>Null for a query that is not valid.</summary>
+    private static TimeSpan? WaitOf(string query) =>
+        query.Length == 0 ? TimeSpan.Zero
+        : query.StartsWith(WaitParameter, StringComparison.Ordinal)
+        && int.TryParse(query.AsSpan(WaitParameter.Length), NumberStyles.None, CultureInfo.InvariantCulture, out var seconds)
+        && seconds <= WaitSecondsMax
+            ? TimeSpan.FromSeconds(seconds)
+        : null;
 
     private async Task<StopSafety> WatchStopAsync(TimeSpan limit, CancellationToken aborted)
     {
@@ -102,42 +120,40 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         while (true)
         {
             var safety = await node.CheckStopAsync();
-            if (safety.Reasons.Count == 0 || aborted.IsCancellationRequested || TimeProvider.System.GetElapsedTime(started) >= limit)
+            if (safety.IsSafe || aborted.IsCancellationRequested || TimeProvider.System.GetElapsedTime(started) >= limit)
                 return safety;
             await Task.Delay(TimeSpan.FromSeconds(1), CancellationToken.None);
         }
     }
 
-    /// <summary>Status 200 if the first list is empty, otherwise 503. Everybody gets the status: probes do not log in.</summary>
-    private static HttpPage Health(Access access, string name, params (string Name, IReadOnlyList<string> Sentences)[] lists)
-    {
-        var isGood = lists[0].Sentences.Count == 0;
-        using var stream = new MemoryStream();
-        using (var json = new Utf8JsonWriter(stream))
-        {
-            json.WriteStartObject();
-            json.WriteBoolean(name, isGood);
-            foreach (var list in lists)
-            {
-                json.WriteStartArray(list.Name);
-                foreach (
-                    var sentence in list.Sentences.Count == 0 || access.SeesEverything()
-                        ? list.Sentences
-                        : [$"The details are hidden. {PageAccess.Hidden}"]
-                )
-                    json.WriteStringValue(sentence);
-                json.WriteEndArray();
-            }
-
-            json.WriteEndObject();
-        }
-
-        return HttpPage.Json(isGood ? 200 : 503, Encoding.UTF8.GetString(stream.ToArray()));
-    }
+    /// <summary>Everybody gets the status of a health page, because probes do not log in. Its sentences may name anything.</summary>
+    private static IReadOnlyList<string> Shown(IReadOnlyList<string> sentences, Access access) =>
+        sentences is [] || access.SeesEverything() ? sentences : [$"The details are hidden. {PageAccess.Hidden}"];
 }
 
-/// <summary>A response over HTTP.</summary>
+/// <summary>The response to the request for a page.</summary>
 internal sealed record HttpPage(int Status, string ContentType, ReadOnlyMemory<byte> Body)
 {
-    public static HttpPage Json(int status, string body) => new(status, "application/json", Encoding.UTF8.GetBytes(body + "\n"));
+    /// <summary>The text ends with a line break, for people who use curl.</summary>
+    public static HttpPage Json(int status, object body) =>
+        new(status, "application/json", (byte[])[.. JsonSerializer.SerializeToUtf8Bytes(body, body.GetType(), PageJson.Default), (byte)'\n']);
+
+    public static HttpPage Error(int status, string reason) => Json(status, new PageError(reason));
 }
+
+internal sealed record PageError(string Error);
+
+internal sealed record Liveness(bool Live);
+
+internal sealed record Readiness(bool Ready, IReadOnlyList<string> Reasons);
+
+internal sealed record StopReport(bool Safe, IReadOnlyList<string> Reasons, IReadOnlyList<string> Interruptions);
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
+[JsonSerializable(typeof(PageError))]
+[JsonSerializable(typeof(Liveness))]
+[JsonSerializable(typeof(Readiness))]
+[JsonSerializable(typeof(StopReport))]
+[JsonSerializable(typeof(GroupList))]
+[JsonSerializable(typeof(GroupLag))]
+internal sealed partial class PageJson : JsonSerializerContext;

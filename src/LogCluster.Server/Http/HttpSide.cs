@@ -1,4 +1,5 @@
 using LogCluster.Broker;
+using LogCluster.Http;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
@@ -58,12 +59,9 @@ internal sealed class HttpSide : IAsyncDisposable
         if (!IsSet(_config, HttpListenerAddress.Key))
             return;
         _bridge = new PrometheusBridge(Metrics);
-        _server = new HttpServer(
-            _config.Text(HttpListenerAddress.Key)!,
-            new HttpPages(node, _bridge, _log.Recent),
-            node.Authentication,
-            _log.Loggers
-        );
+        var endpoint = NodeLogin.EndpointOf(node.Authentication, HttpListenerAddress.Key, _config.Text(HttpListenerAddress.Key)!);
+        _server = new(endpoint, new(ConnectionsMax: 64, HeaderBytesMax: 16 << 10, BodyBytesMax: 0), PageJson.Default, _log.Loggers);
+        new HttpPages(node, _bridge, _log.Recent).Map(_server.App);
         await _server.StartAsync();
     }
 

@@ -1,5 +1,6 @@
 using LogCluster.Broker;
 using LogCluster.Core;
+using LogCluster.Http;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Node.Logging;
@@ -27,17 +28,13 @@ internal static partial class NodeConsole
         ConsoleServer? server = null;
         try
         {
-            var login = new NodeLogin(node, config);
-            if (address.Host.Length == 0 && login.Kind == LoginKind.None)
+            var access = new NodeConsoleAccess(node, config);
+            if (address.Host.Length == 0 && access.Kind == LoginKind.None)
                 address = address with { Host = "127.0.0.1" };
-            var https = HttpListenerAddress.HasTls(config.Text(ListenerKey)!) ? new HttpsConnections(node.Authentication) : null;
-            server = new(
-                HttpServer.EndPointOf(address),
-                login,
-                [address.Host, .. config.List("logcluster.console.hosts")],
-                https is null ? null : listener => listener.Use(next => connection => https.ServeAsync(connection, next))
-            );
-            var (log, bound) = (node.LogOf(LogArea.Node), (address with { Port = await server.StartAsync() }).ToString());
+            var endpoint = NodeLogin.EndpointOf(node.Authentication, ListenerKey, config.Text(ListenerKey)!) with { Address = address };
+            server = new(endpoint, access, [address.Host, .. config.List("logcluster.console.hosts")]);
+            var bound = (address with { Port = await server.StartAsync() }).ToString();
+            var log = node.LogOf(LogArea.Node);
             LogConsoleStarted(log, bound);
             return server;
         }

@@ -13,7 +13,7 @@ internal static class ConsoleApi
     {
         var api = app.MapGroup("/api").WithTags("console");
         api.MapGet("/session", async (HttpRequest request) =>
-                new LoginState(sessions.Login.Kind, (await sessions.FindAsync(request.HttpContext))?.User)
+                new LoginState(sessions.Access.Kind, (await sessions.FindAsync(request.HttpContext))?.User)
             )
             .WithSummary("Returns the user of this session.");
         api.MapPost("/session", (HttpRequest request, Credentials body) =>

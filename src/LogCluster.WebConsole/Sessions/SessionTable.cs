@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using LogCluster.Admin.Connections;
 using LogCluster.Core.Security;
-using LogCluster.Networking;
+using LogCluster.Http;
 
 namespace LogCluster.WebConsole.Sessions;
 
@@ -20,28 +20,36 @@ internal sealed class SessionTable : IDisposable
     private readonly ReadThrottle _throttle;
     private readonly ITimer _sweep;
 
-    public SessionTable(IConsoleLogin login, TimeProvider time)
+    public SessionTable(IConsoleAccess access, TimeProvider time)
     {
-        (Login, _throttle) = (login, new(ReadBytesPerSecond, time));
+        Access = access;
+        _throttle = new(ReadBytesPerSecond, time);
         _sweep = time.CreateTimer(_ => Sweep(), null, SweepInterval, SweepInterval);
     }
 
-    public IConsoleLogin Login { get; }
+    public IConsoleAccess Access { get; }
 
     /// <summary>Null if the browser has to log in. Without logins all browsers share one session.</summary>
     public async Task<Session?> FindAsync(HttpContext context)
     {
-        if (_sessions.TryGetValue(SecretOf(context), out var session) || Login.Kind != LoginKind.None)
+        if (_sessions.TryGetValue(SecretOf(context), out var session) || Access.Kind != LoginKind.None)
             return session;
-        return _sessions.GetOrAdd("", await OpenAsync(context, Principal.Anonymous.Name, ""));
+        return _sessions.GetOrAdd("", await OpenAsync(Caller.Anonymous(HttpCaller.PeerOf(context).Host), ""));
     }
 
     /// <summary>Sets the cookie of a new session. Throws <see cref="RefusedException"/>.</summary>
     public async Task LogInAsync(HttpContext context, string user, string password)
     {
-        if (Login.Kind == LoginKind.None)
+        if (Access.Kind == LoginKind.None)
             throw new RefusedException(StatusCodes.Status400BadRequest, "This cluster has no logins.");
-        var session = await OpenAsync(context, Login.Kind == LoginKind.Token ? "" : user, password);
+        var isToken = Access.Kind == LoginKind.Token;
+        var isAccepted = await HttpCaller.LogInAsync(context, isToken ? "" : user, password);
+        if (!isAccepted)
+            throw new RefusedException(
+                StatusCodes.Status401Unauthorized,
+                isToken ? "The token is wrong." : "The user is unknown, or the password is wrong."
+            );
+        var session = await OpenAsync(HttpCaller.Of(context), password);
         LogOut(context);
         foreach (
             var (surplus, _) in _sessions
@@ -69,24 +77,13 @@ internal sealed class SessionTable : IDisposable
 
     public void LogOut(HttpContext context) => End(SecretOf(context));
 
-    public static PeerAddress BrowserOf(HttpContext context)
-    {
-        var address = context.Connection.RemoteIpAddress;
-        return new($"{(address is { IsIPv4MappedToIPv6: true } ? address.MapToIPv4() : address)}", context.Connection.RemotePort);
-    }
-
-    private async Task<Session> OpenAsync(HttpContext context, string user, string password) =>
-        await Login.LogInAsync(user, password, BrowserOf(context), context.RequestAborted) is { } access
-            ? new(user, access with { Throttle = _throttle })
-            : throw new RefusedException(
-                StatusCodes.Status401Unauthorized,
-                Login.Kind == LoginKind.Token ? "The token is wrong." : "The user is unknown, or the password is wrong."
-            );
+    private async Task<Session> OpenAsync(Caller caller, string password) =>
+        new(caller.Principal.Name, await Access.OpenAsync(caller, password) with { Throttle = _throttle });
 
     /// <summary>Browsers share cookies between the ports of a host.</summary>
     private static string CookieOf(HttpContext context) => $"logcluster{context.Request.Host.Port}";
 
-    private string SecretOf(HttpContext context) => Login.Kind == LoginKind.None ? "" : context.Request.Cookies[CookieOf(context)] ?? "";
+    private string SecretOf(HttpContext context) => Access.Kind == LoginKind.None ? "" : context.Request.Cookies[CookieOf(context)] ?? "";
 
     private void Sweep()
     {

@@ -120,7 +120,7 @@ public sealed class AuthorizerTests
             request.TopicData.AddRange(Produce(12, "open", Uuid.Zero, Batches.Of("b")).TopicData);
             var response = await connection.CallAsync(request, 12);
             Assert.Equal(
-                [("open", ErrorCode.None), ("orders", ErrorCode.TopicAuthorizationFailed)],
+                [("orders", ErrorCode.TopicAuthorizationFailed), ("open", ErrorCode.None)],
                 response.Responses.Select(topic => (topic.Name, topic.PartitionResponses[0].ErrorCode))
             );
             request.Acks = 0;

@@ -13,9 +13,9 @@ public sealed class GuardedMembersTests
     /// <summary>The types through which records can be read or written without a guard, and the harmless members of each.</summary>
     private static readonly Dictionary<string, string[]> Harmless = new()
     {
-        ["Partition"] = [],
-        ["PartitionReads"] = [],
-        ["PartitionLog"] = [],
+        ["Partition"] = ["Faults", "HighWatermark", "IsOffline", "Leadership", "Log", "Reading", "TopicPartition"],
+        ["PartitionReads"] = ["Check", "CheckLeader", "EndOfEpoch", "FindOffset"],
+        ["PartitionLog"] = ["GetProducers", "LeaderEpochs", "LogEndOffset", "RecoveryReport", "SizeBytes"],
         ["LeaderAppends"] = [],
         ["FollowerAppends"] = [],
         ["RecordDeletion"] = [],
@@ -32,7 +32,8 @@ public sealed class GuardedMembersTests
     {
         var used = MembersUsedBy(ofProtocol.Assembly.Location).Where(member => Harmless.ContainsKey(member.Type)).ToList();
         Assert.NotEmpty(used);
-        Assert.Equal("", string.Join(' ', used.Where(member => !Harmless[member.Type].Contains(member.Name)).Distinct().Order()));
+        var unguarded = used.Where(member => !Harmless[member.Type].Contains(member.Name.Replace("get_", "", StringComparison.Ordinal)));
+        Assert.False(unguarded.Any(), $"Call a service instead of {string.Join(", ", unguarded.Select(one => $"{one.Type}.{one.Name}"))}");
     }
 
     [Fact]

@@ -1,5 +1,5 @@
+using LogCluster.Http;
 using LogCluster.Interop.Processes;
-using LogCluster.WebConsole;
 using LogCluster.WebConsole.Api;
 using LogCluster.WebConsole.Sessions;
 using Microsoft.AspNetCore.Builder;
@@ -13,7 +13,7 @@ public sealed class ApiReferencePageTests
     [Fact]
     public async Task The_OpenAPI_description_is_that_of_the_code()
     {
-        var builder = ConsoleServer.CreateBuilder();
+        var builder = HttpServer.CreateBuilder(ApiJson.Default);
         builder.Services.AddOpenApi(options =>
             options.AddDocumentTransformer(
                 (document, _, _) =>
@@ -31,7 +31,7 @@ public sealed class ApiReferencePageTests
             )
         );
         await using var app = builder.Build();
-        using var sessions = new SessionTable(login: null!, TimeProvider.System);
+        using var sessions = new SessionTable(access: null!, TimeProvider.System);
         ConsoleApi.Map(app, sessions);
         app.MapOpenApi();
         app.Urls.Add("http://127.0.0.1:0");

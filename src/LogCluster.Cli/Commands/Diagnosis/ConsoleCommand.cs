@@ -1,10 +1,11 @@
 using System.CommandLine;
-using System.Net;
 using System.Security.Cryptography;
 using System.Text;
 using LogCluster.Admin.Connections;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
+using LogCluster.Core.Security;
+using LogCluster.Http;
 using LogCluster.Networking;
 using LogCluster.WebConsole;
 using LogCluster.WebConsole.Sessions;
@@ -39,7 +40,7 @@ internal static class ConsoleCommand
                     context.Cluster.Timeout
                 )
             );
-            await using var server = new ConsoleServer(new(IPAddress.Loopback, context.Get(port)), login, hosts: []);
+            await using var server = new ConsoleServer(new(new("127.0.0.1", context.Get(port)), login), login, hosts: []);
             var boundPort = await server.StartAsync();
             await context.Output.WriteLineAsync($"The console is at http://127.0.0.1:{boundPort}/#{login.Token}");
             await context.Output.FlushAsync(CancellationToken.None);
@@ -48,16 +49,18 @@ internal static class ConsoleCommand
     }
 
     /// <summary>Other users of this machine reach loopback, too, and must not borrow this identity.</summary>
-    private sealed class TokenLogin(ClusterAccess access) : IConsoleLogin
+    private sealed class TokenLogin(ClusterAccess access) : IHttpLogin, IConsoleAccess
     {
         public string Token { get; } = $"{Guid.NewGuid():N}";
 
         public LoginKind Kind => LoginKind.Token;
 
-        public Task<ClusterAccess?> LogInAsync(string user, string password, PeerAddress browser, CancellationToken aborted) =>
-            Task.FromResult(
-                CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(password), Encoding.UTF8.GetBytes(Token)) ? access : null
-            );
+        public bool HasUsers => true;
+
+        public Task<bool> AcceptsAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>
+            Task.FromResult(CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(password), Encoding.UTF8.GetBytes(Token)));
+
+        public Task<ClusterAccess> OpenAsync(Caller caller, string password) => Task.FromResult(access);
 
         public void OnFailure(Exception failure) => CommandContext.Errors.WriteLine(SafeText.Escape($"{failure}", keepsLines: true));
     }

@@ -1,12 +1,12 @@
 using Microsoft.AspNetCore.Connections;
 
-namespace LogCluster.WebConsole;
+namespace LogCluster.Http;
 
 /// <summary>
 /// Limits the HTTP connections. At the limit a new one replaces the one that has been silent for longest, so that silent clients cannot
 /// lock out browsers, or the probes of Kubernetes. A connection with a running request goes last. Thread-safe.
 /// </summary>
-public sealed class HttpConnections(int connectionsMax)
+internal sealed class HttpConnections(int connectionsMax)
 {
     /// <summary>In the order of their last activity.</summary>
     private readonly List<(ConnectionContext Connection, bool IsBusy)> _open = [];

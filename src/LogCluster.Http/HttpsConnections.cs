@@ -3,20 +3,18 @@ using System.Net;
 using System.Net.Security;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
-using LogCluster.Node.Authentication;
 using LogCluster.Security.Tls;
 using Microsoft.AspNetCore.Connections;
 
-namespace LogCluster.Server.Http;
+namespace LogCluster.Http;
 
-/// <summary>TLS for the HTTP listener, by the rules of all listeners. Kestrel's own needs the services of a host. Thread-safe.</summary>
-internal sealed class HttpsConnections(NodeAuthentication node)
+/// <summary>TLS for HTTP, with the certificates and the rules of a node's other listeners. Thread-safe.</summary>
+/// <param name="reportRefusal">Gets the peer and the reason of each handshake that was refused.</param>
+public sealed class HttpsConnections(TlsServer tls, Action<PeerAddress, string> reportRefusal)
 {
     private static readonly TimeSpan HandshakeMax = TimeSpan.FromSeconds(10);
 
-    private readonly TlsServer _tls = node.OpenHttps();
-
-    public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
+    internal async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         var plain = connection.Transport;
         await using var stream = new SslStream(new PipeStream(plain));
@@ -30,14 +28,14 @@ internal sealed class HttpsConnections(NodeAuthentication node)
             plain.Input.AdvanceTo(first.Buffer.Start);
             // The turn ends when the handshake first waits for the peer.
             await LoginThreads
-                .TakeTurnAsync(() => LoginThreads.RunAsync(() => _tls.AcceptAsync(stream)), connection.ConnectionClosed)
+                .TakeTurnAsync(() => LoginThreads.RunAsync(() => tls.AcceptAsync(stream)), connection.ConnectionClosed)
                 .Unwrap();
-            connection.Features.Set(_tls.PrincipalOf(PeerCertificate.Of(stream.RemoteCertificate)));
+            connection.Features.Set(tls.PrincipalOf(PeerCertificate.Of(stream.RemoteCertificate)));
         }
         catch (Exception e) when (e is IOException or OperationCanceledException)
         {
             if (e is LoginException && connection.RemoteEndPoint is IPEndPoint remote)
-                node.ReportRefusal(NodeAuthentication.HttpListener, HttpCaller.AddressOf(remote.Address, remote.Port), e.Message);
+                reportRefusal(SocketNetwork.AddressOf(remote), e.Message);
             return;
         }
 

@@ -1,20 +1,20 @@
 using LogCluster.Admin.Connections;
-using LogCluster.Networking;
+using LogCluster.Core.Security;
 
 namespace LogCluster.WebConsole.Sessions;
 
 /// <summary>
-/// Decides who may use a console, and how it reaches the cluster for them. The console has no rights of its own. Thread-safe.
+/// Says how a console reaches the cluster for a user that has logged in. The console has no rights of its own. Thread-safe.
 /// </summary>
-public interface IConsoleLogin
+public interface IConsoleAccess
 {
     LoginKind Kind { get; }
 
-    /// <summary>Null for wrong credentials. Throws <see cref="AdminException"/> if the cluster cannot be reached.</summary>
-    Task<ClusterAccess?> LogInAsync(string user, string password, PeerAddress browser, CancellationToken aborted);
+    /// <summary>Called after a login. Throws <see cref="AdminException"/> if the cluster cannot be reached.</summary>
+    Task<ClusterAccess> OpenAsync(Caller caller, string password);
 
     /// <summary>Asked for each call. Returns a sentence if the user may not use the console from there, and otherwise null.</summary>
-    string? RefusalOf(string user, PeerAddress browser) => null;
+    string? RefusalOf(Caller caller) => null;
 
     /// <summary>Reports an unexpected failure of a call.</summary>
     void OnFailure(Exception failure);

@@ -1,0 +1,69 @@
+using System.Buffers.Text;
+using System.Net;
+using System.Text;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace LogCluster.Http;
+
+/// <summary>
+/// Tells who sent an HTTP request: the user that has logged in, else that of the connection's certificate, else anonymous. A password may
+/// come in a header or from a form; the server's <see cref="IHttpLogin"/> checks both.
+/// </summary>
+public static class HttpCaller
+{
+    private const string Scheme = "Basic ";
+
+    public static Caller Of(HttpContext context) => new(context.Features.Get<Principal>() ?? Principal.Anonymous, PeerOf(context).Host);
+
+    public static PeerAddress PeerOf(HttpContext context) =>
+        SocketNetwork.AddressOf(new IPEndPoint(context.Connection.RemoteIpAddress!, context.Connection.RemotePort));
+
+    /// <summary>Makes this user the caller for the rest of the request. False if the password is wrong.</summary>
+    public static async Task<bool> LogInAsync(HttpContext context, string user, string password)
+    {
+        var login = context.Features.GetRequiredFeature<IHttpLogin>();
+        var isAccepted = await login.AcceptsAsync(PeerOf(context), user, password, context.RequestAborted);
+        // A feature of the request hides that of the connection, and ends with the request.
+        if (isAccepted)
+            context.Features.Set(Principal.User(user));
+        return isAccepted;
+    }
+
+    /// <summary>
+    /// Middleware for Basic logins (RFC 7617); a wrong one gets status 401. A server without users ignores the header, which is then meant
+    /// for a proxy.
+    /// </summary>
+    public static async Task UseBasicLoginAsync(HttpContext context, RequestDelegate next)
+    {
+        var header = context.Request.Headers.Authorization.ToString();
+        var hasLogin = header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase);
+        if (hasLogin && context.Features.GetRequiredFeature<IHttpLogin>().HasUsers)
+        {
+            var encoded = header[Scheme.Length..];
+            var parts = Base64.IsValid(encoded) ? Encoding.UTF8.GetString(Convert.FromBase64String(encoded)).Split(':', 2) : [];
+            var isAccepted = parts is [var user, var password] && await LogInAsync(context, user, password);
+            if (!isAccepted)
+            {
+                context.Response.StatusCode = StatusCodes.Status401Unauthorized;
+                context.Response.Headers.WWWAuthenticate = "Basic realm=\"LogCluster\", charset=\"UTF-8\"";
+                return;
+            }
+        }
+
+        await next(context);
+    }
+}
+
+/// <summary>Checks the passwords of those who call over HTTP. Thread-safe.</summary>
+public interface IHttpLogin
+{
+    /// <summary>False if there is no user that could log in.</summary>
+    bool HasUsers { get; }
+
+    /// <param name="aborted">Ends the wait for the check with false.</param>
+    Task<bool> AcceptsAsync(PeerAddress peer, string user, string password, CancellationToken aborted);
+}
