@@ -7,7 +7,6 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
-using LogCluster.Node.Quotas;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 

@@ -1,5 +1,4 @@
 using LogCluster.Broker.Metrics;
-using LogCluster.Core;
 using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;

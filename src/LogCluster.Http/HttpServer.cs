@@ -63,7 +63,9 @@ public sealed class HttpServer : IAsyncDisposable
 
     public WebApplication App { get; }
 
-    /// <summary>An application that reads no files and no environment, leaves signals to the program, and accepts only exact JSON.</summary>
+    /// <summary>
+    /// An application that reads no files and no environment, leaves signals to the program, and accepts only exact JSON.
+    /// </summary>
     public static WebApplicationBuilder CreateBuilder(JsonSerializerContext json)
     {
         var builder = WebApplication.CreateEmptyBuilder(new() { ContentRootPath = AppContext.BaseDirectory });

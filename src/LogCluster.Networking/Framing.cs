@@ -24,7 +24,9 @@ public abstract class Framing
     /// </summary>
     public abstract int BodyBytesOf(ReadOnlySpan<byte> header);
 
-    /// <summary>Fills in what is known only when a frame has been written, such as its size. The channel calls it before it sends.</summary>
+    /// <summary>
+    /// Fills in what is known only when a frame has been written, such as its size. The channel calls it before it sends.
+    /// </summary>
     public abstract void Complete(WireWriter frame);
 
     private sealed class KafkaFraming : Framing

@@ -9,18 +9,22 @@ namespace LogCluster.Architecture.Tests;
 /// </summary>
 internal sealed partial class FolderReferences
 {
-    private const string TopFiles = "(top)";
+    public const string TopFiles = "(top)";
 
     /// <summary>By folder: the folders that it uses, each with one example.</summary>
     private readonly SortedDictionary<string, SortedDictionary<string, string>> _references = new(StringComparer.Ordinal);
 
     /// <param name="project">The project's directory, relative to the root.</param>
-    public FolderReferences(string project)
+    /// <param name="subfolders">Folders such as <c>Commands/Topics</c> that count by themselves.</param>
+    public FolderReferences(string project, params string[] subfolders)
     {
         var files = Repository
             .Code(project)
-            .Select(file => (Name: Path.GetFileName(file), Folder: FolderOf(project, file), Code: WithoutTexts(File.ReadAllText(file))))
+            .Select(file =>
+                (Name: Path.GetFileName(file), Folder: FolderOf(project, file, subfolders), Code: WithoutTexts(File.ReadAllText(file)))
+            )
             .ToList();
+        Folders = [.. files.Select(file => file.Folder).Distinct(StringComparer.Ordinal)];
         var foldersByType = files
             .SelectMany(file => Declaration().Matches(file.Code).Select(match => (Type: match.Groups["name"].Value, file.Folder)))
             .ToLookup(type => type.Type, type => type.Folder, StringComparer.Ordinal);
@@ -36,6 +40,16 @@ internal sealed partial class FolderReferences
             }
         }
     }
+
+    /// <summary>The folders that have code.</summary>
+    public IReadOnlyList<string> Folders { get; }
+
+    /// <summary>The references from a folder to one that comes later in this order, with an example each.</summary>
+    public IEnumerable<string> Against(List<string> order) =>
+        from user in _references
+        from used in user.Value
+        where order.IndexOf(used.Key) > order.IndexOf(user.Key)
+        select $"{user.Key} -> {used.Key}: {used.Value}";
 
     /// <summary>The references of one circle, with an example each; empty when the folders have an order.</summary>
     public IReadOnlyList<string> FindCircle()
@@ -64,10 +78,11 @@ internal sealed partial class FolderReferences
         used.TryAdd(to, example);
     }
 
-    private static string FolderOf(string project, string file)
+    private static string FolderOf(string project, string file, string[] subfolders)
     {
-        var parts = Path.GetRelativePath(Path.Combine(Repository.Root, project), file).Split('/');
-        return parts.Length == 1 ? TopFiles : parts[0];
+        var path = Path.GetRelativePath(Path.Combine(Repository.Root, project), file);
+        return Array.Find(subfolders, folder => path.StartsWith($"{folder}/", StringComparison.Ordinal))
+            ?? (path.Split('/') is [var first, _, ..] ? first : TopFiles);
     }
 
     /// <summary>Without comments and strings, but with the expressions in interpolated strings.</summary>

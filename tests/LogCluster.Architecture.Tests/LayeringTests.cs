@@ -56,6 +56,9 @@ public sealed class LayeringTests
 
     public static TheoryData<string> Projects => [.. Repository.SourceProjects.Select(NameOf)];
 
+    public static TheoryData<string> ProjectsWithAnOrder =>
+        [.. Repository.SourceProjects.Select(NameOf).Where(project => ReadmeOf(project).Any(line => line.Contains("only those above it")))];
+
     [Fact]
     public void Every_project_has_a_layer() =>
         Assert.Equal(Allowed.Keys, Repository.SourceProjects.Select(NameOf).Order(StringComparer.Ordinal));
@@ -84,6 +87,27 @@ public sealed class LayeringTests
     {
         var circle = new FolderReferences(Path.Combine("src", $"LogCluster.{project}")).FindCircle();
         Assert.True(circle.Count == 0, string.Join('\n', circle));
+    }
+
+    /// <summary>The top files come last unless the table names them.</summary>
+    [Theory]
+    [MemberData(nameof(ProjectsWithAnOrder))]
+    public void Folders_have_the_order_that_the_README_claims(string project)
+    {
+        var order = ReadmeOf(project)
+            .SkipWhile(line => !line.StartsWith("| folder |", StringComparison.Ordinal))
+            .Skip(2)
+            .TakeWhile(line => line.StartsWith('|'))
+            .SelectMany(row => row.Split('|')[1].Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))
+            .Select(cell => cell is "the top" or "(top)" ? FolderReferences.TopFiles : cell.Trim('`').TrimEnd('/'))
+            .Union([FolderReferences.TopFiles])
+            .ToList();
+        var references = new FolderReferences(
+            Path.Combine("src", $"LogCluster.{project}"),
+            [.. order.Where(folder => folder.Contains('/'))]
+        );
+        Assert.Equal(order.Order(), references.Folders.Union([FolderReferences.TopFiles]).Order());
+        Assert.True(!references.Against(order).Any(), string.Join('\n', references.Against(order)));
     }
 
     [Theory]
@@ -132,6 +156,9 @@ public sealed class LayeringTests
 
     private static IEnumerable<string> ReferencesOf(string project) =>
         Load(project).Descendants("ProjectReference").Select(reference => NameOf(reference.Attribute("Include")!.Value.Replace('\\', '/')));
+
+    private static IEnumerable<string> ReadmeOf(string project) =>
+        File.ReadLines(Path.Combine(Repository.Root, "src", $"LogCluster.{project}", "README.md"));
 
     private static XDocument Load(string project) =>
         XDocument.Load(Path.Combine(Repository.Root, "src", $"LogCluster.{project}", $"LogCluster.{project}.csproj"));

@@ -2,7 +2,6 @@ using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;

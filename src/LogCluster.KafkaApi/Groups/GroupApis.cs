@@ -5,7 +5,6 @@ using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Messaging.Queues;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 

@@ -3,7 +3,6 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 

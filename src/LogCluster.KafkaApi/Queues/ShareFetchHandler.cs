@@ -1,9 +1,7 @@
 using LogCluster.Core;
-using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Messaging.Queues;
-using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;

@@ -3,7 +3,6 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
 

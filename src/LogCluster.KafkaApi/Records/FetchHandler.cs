@@ -1,9 +1,7 @@
 using LogCluster.Core;
-using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Records;
-using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 

@@ -28,7 +28,9 @@ internal sealed class LeaderHints(MetadataImage image, AdvertisedListeners adver
         return (placed.Leader, placed.LeaderEpoch);
     }
 
-    /// <summary>The id and epoch of a queue's leader after NOT_LEADER_OR_FOLLOWER; -1 if it is unknown, and 0 for any other result.</summary>
+    /// <summary>
+    /// The id and epoch of a queue's leader after NOT_LEADER_OR_FOLLOWER; -1 if it is unknown, and 0 for any other result.
+    /// </summary>
     public (int Id, int Epoch) LeaderOf(ShareOutcome outcome)
     {
         if (outcome.Error != ErrorCode.NotLeaderOrFollower && outcome.AcknowledgeError != ErrorCode.NotLeaderOrFollower)

@@ -2,7 +2,6 @@ using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
-using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;

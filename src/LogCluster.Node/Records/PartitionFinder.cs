@@ -5,7 +5,9 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.Node.Records;
 
-/// <summary>Finds the partition that a client names on this node, or the error that tells the client where else to look. Thread-safe.</summary>
+/// <summary>
+/// Finds the partition that a client names on this node, or the error that tells the client where else to look. Thread-safe.
+/// </summary>
 public sealed class PartitionFinder(NodeId self, PartitionTable partitions, MetadataCache metadata)
 {
     /// <summary>Null if this node has no open replica; <see cref="WhyMissing"/> then has the error.</summary>

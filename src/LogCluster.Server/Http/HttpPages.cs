@@ -136,7 +136,11 @@ internal sealed record HttpPage(int Status, string ContentType, ReadOnlyMemory<b
 {
     /// <summary>The text ends with a line break, for people who use curl.</summary>
     public static HttpPage Json(int status, object body) =>
-        new(status, "application/json", (byte[])[.. JsonSerializer.SerializeToUtf8Bytes(body, body.GetType(), PageJson.Default), (byte)'\n']);
+        new(
+            status,
+            "application/json",
+            (byte[])[.. JsonSerializer.SerializeToUtf8Bytes(body, body.GetType(), PageJson.Default), (byte)'\n']
+        );
 
     public static HttpPage Error(int status, string reason) => Json(status, new PageError(reason));
 }

@@ -1,6 +1,5 @@
 using LogCluster.Broker;
 using LogCluster.Core;
-using LogCluster.Http;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Node.Logging;

@@ -80,7 +80,8 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
 
     public string? RefusalOf(Caller caller) =>
         _node.AccessOf(caller, "console").MayDoMoreElsewhere()
-            ? $"ACLs limit {caller.Principal.Name} by host, and the console would call from the node's address. Use logctl console on your machine."
+            ? $"ACLs limit {caller.Principal.Name} by host, and the console would call from the node's address. "
+                + "Use logctl console on your machine."
             : null;
 
     public void OnFailure(Exception failure) => NodeConsole.Report(_node, failure);

@@ -2,7 +2,6 @@ using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -11,7 +10,9 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Protocols;
 
-/// <summary>A protocol with another framing and without any checks of its own, on a simulated node. The services guard it all the same.</summary>
+/// <summary>
+/// A protocol with another framing and without any checks of its own, on a simulated node. The services guard it all the same.
+/// </summary>
 public sealed class SecondProtocolTests : IDisposable
 {
     private const int Port = 5672;

@@ -181,7 +181,8 @@ public sealed class ReferencePageTests
     {
         var (name, meaning) = (family.Instrument.Name, family.Instrument.Description);
         string? labels = Array.Find(UnseenLabels, known => known.Instruments.Any(instrument => name == $"logcluster.{instrument}")).Labels;
-        family.Read(series => labels = string.Join(", ", series.Labels.All.Select(label => label.Key)));
+        if (family.Series.FirstOrDefault() is { } series)
+            labels = string.Join(", ", series.Labels.All.Select(label => label.Key));
         Assert.True(labels is not null, $"{name} has no series on an idle node: add it to {nameof(UnseenLabels)}");
         Assert.True(meaning is not null, $"{name} needs a description");
         return [$"`{PrometheusBridge.NameOf(family)}`", family.Kind.ToString().ToLowerInvariant(), labels, meaning, $"`{name}`"];

@@ -7,7 +7,7 @@ namespace LogCluster.Cli.Commands.Typing;
 /// <summary>The properties of Kafka's console consumer and producer, such as <c>--property print.key=true</c>.</summary>
 internal static class KafkaProperties
 {
-    private const string Separator = "key.separator";
+    private const string SeparatorKey = "key.separator";
 
     private static readonly string[] Options =
     [
@@ -63,7 +63,7 @@ internal static class KafkaProperties
         if (given.Count == 0)
             return ofClient;
         var known = isConsumer ? Printed.Select(part => part.Name).Append("line.separator") : ["parse.key", "null.marker", "ignore.error"];
-        if (given.Keys.FirstOrDefault(name => name != Separator && !known.Contains(name, StringComparer.Ordinal)) is { } unknown)
+        if (given.Keys.FirstOrDefault(name => name != SeparatorKey && !known.Contains(name, StringComparer.Ordinal)) is { } unknown)
             throw new WrongCommandLineException(
                 $"logctl has no counterpart for the property {unknown}.\nTry: {TypedWords.PathOf(command)} --help"
             );
@@ -72,7 +72,7 @@ internal static class KafkaProperties
             :
             [
                 .. ofClient,
-                .. IsTrue(given, "parse.key") ? new[] { "--key-separator", given.GetValueOrDefault(Separator, "\\t") } : [],
+                .. IsTrue(given, "parse.key") ? new[] { "--key-separator", given.GetValueOrDefault(SeparatorKey, "\\t") } : [],
                 .. IsTrue(given, "parse.key") && IsTrue(given, "ignore.error") ? new[] { "--key-optional" } : [],
                 .. given.TryGetValue("null.marker", out var marker) ? new[] { "--null", marker } : [],
             ];
@@ -105,7 +105,7 @@ internal static class KafkaProperties
         var parts = Printed
             .Where(part => IsTrue(given, part.Name, part.Name == "print.value" ? "true" : "false"))
             .Select(part => part.Template);
-        return string.Join(Escape(given.GetValueOrDefault(Separator, "\\t")), parts)
+        return string.Join(Escape(given.GetValueOrDefault(SeparatorKey, "\\t")), parts)
             + Escape(given.GetValueOrDefault("line.separator", "\\n"));
     }
 
