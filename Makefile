@@ -29,7 +29,7 @@ CSHARPIER_VERSION := 1.4.0
 CSHARPIER := artifacts/csharpier/$(CSHARPIER_VERSION)/csharpier
 UNIT_TESTS := $(filter-out %.Interop.Tests,$(patsubst tests/%/,tests/%,$(wildcard tests/LogCluster.*.Tests/)))
 
-.PHONY: help build server logctl test test-quick golden run cluster quickstart dist dist-arm64 image sim fuzz chaos compare bench lint format cover ci ci-long helm-test chart-values setup-link setup-dist setup-run setup-helm setup-test
+.PHONY: help build server logctl test test-quick golden run cluster quickstart dist dist-arm64 image sim fuzz chaos compare bench lint format cover ci ci-long helm-test chart-values setup-link setup-dist setup-helm setup-test
 
 help: ## lists the commands
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -71,9 +71,6 @@ dist-arm64: dist ## packs both programs for 64-bit ARM, too
 setup-dist:
 	@src/packaging/install dist
 
-setup-run:
-	@src/packaging/install kcat
-
 setup-test: $(NODE_MODULES)
 	@src/packaging/install all
 	@tests/setup/kafka-classes
@@ -84,10 +81,8 @@ run: server ## runs a node; ARGS="--set listeners=PLAINTEXT://127.0.0.1:19192 --
 cluster: server ## runs a cluster of N=3 nodes on this machine, with ports from PORT=9092 and data in DIR=./data/cluster; ARGS="--set ..."
 	@exec $(SERVER) dev --nodes $(N) --port $(PORT) --dir $(DIR) $(ARGS)
 
-quickstart: setup-run ## starts a node for this machine only, on PORT=9092 with data in ./data, and shows how to send a first record
-	@[ -x $(SERVER) ] || echo "Building the node. The first build takes about four minutes."
-	@$(MAKE) --no-print-directory server
-	@exec $(SERVER) dev --port $(PORT) $(ARGS)
+quickstart: ## starts a node for this machine only, on PORT=9092 with data in ./data, and shows how to send a first record
+	@exec src/packaging/quickstart dev --port $(PORT) $(ARGS)
 
 dist: setup-dist server logctl ## packs both programs for installation, in artifacts/dist, and tries the packages
 	@rm -rf artifacts/dist
