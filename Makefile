@@ -93,9 +93,15 @@ dist: setup-dist server logctl ## packs both programs for installation, in artif
 setup-image:
 	@src/packaging/install image
 
-.PHONY: multi-call
+.PHONY: multi-call test-programs
 multi-call: setup-link console
 	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/multi-call -v quiet
+
+# For make ci: the same file under both names, without the symbols for a debugger.
+test-programs: setup-link console
+	@rm -rf artifacts/$@
+	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/$@ -v quiet -p:NativeDebugSymbols=false
+	@for name in logcluster logctl; do ln -f artifacts/$@/LogCluster.MultiCall artifacts/$@/$$name || exit 1; done
 
 image: setup-image multi-call ## writes both container images to artifacts/image, without Docker, and tries the default one
 	@rm -rf artifacts/image
@@ -141,8 +147,8 @@ test: setup-test setup-helm server logctl ## runs the tests, including those wit
 	@tests/setup/run-tests $(CONFIGURATION)
 
 test-quick: setup-link ## compiles everything without the analyzers, and runs the quick tests of the libraries, within two minutes
-	@$(if $(BUILT),,RunAnalyzers=false $(COMPILE) build LogCluster.sln -c $(CONFIGURATION) -v quiet)
-	@tests/setup/run-tests $(CONFIGURATION) quick
+	@TIMEFORMAT='The quick tests took %0R s of their 120, with the build.'; time { \
+	  $(if $(BUILT),,RunAnalyzers=false $(COMPILE) build LogCluster.sln -c $(CONFIGURATION) -v quiet &&) tests/setup/run-tests $(CONFIGURATION) quick; }
 
 golden: ## compares our code with bytes that Apache Kafka wrote; LOGCLUSTER_GOLDEN=DIR for another directory of the same layout
 	@$(RUN) --project tests/LogCluster.Golden
@@ -173,7 +179,7 @@ lint: $(CSHARPIER) $(NODE_MODULES) ## checks the format of the code; every build
 	@cd tests/console && npm run --silent format -- --check && npm run --silent lint
 	@src/packaging/install actionlint
 	@PATH=$$PATH:$(CURDIR)/artifacts/actionlint/bin; \
-	  if command -v actionlint >/dev/null; then actionlint; else echo "The workflow is not checked: install actionlint or micromamba."; fi
+	  if command -v actionlint >/dev/null; then actionlint; else echo "The workflows are not checked: install actionlint or micromamba."; fi
 
 format: $(CSHARPIER) $(NODE_MODULES) ## formats the code
 	@$(CSHARPIER) format --no-msbuild-check src tests bench chaos-tests docs

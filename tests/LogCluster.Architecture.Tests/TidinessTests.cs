@@ -60,8 +60,8 @@ public sealed class TidinessTests
     /// <summary>Texts that people read.</summary>
     private static readonly string[] TextExtensions = [".cs", ".md", ".kmsg", ".txt", ".py", ".cjs", ".mjs", ".props", ".targets", ""];
 
-    /// <summary>CONTRIBUTING.md has a glossary with words to avoid. The others are not yet in plain English.</summary>
-    private static readonly string[] WithTranslatedPhrases = ["CONTRIBUTING.md", "tests/setup/ci"];
+    /// <summary>CONTRIBUTING.md has a glossary with words to avoid.</summary>
+    private static readonly string[] WithTranslatedPhrases = ["CONTRIBUTING.md"];
 
     [Fact]
     public void The_top_level_is_fixed()

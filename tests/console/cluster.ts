@@ -7,8 +7,9 @@ import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 
 export const run = promisify(execFile);
-export const server = process.env.SERVER ?? "../../artifacts/server/logcluster";
-export const logctl = process.env.LOGCTL ?? "../../artifacts/logctl/logctl";
+const programs = process.env.NATIVE_PROGRAMS;
+export const server = process.env.SERVER ?? `${programs ?? "../../artifacts/server"}/logcluster`;
+export const logctl = process.env.LOGCTL ?? `${programs ?? "../../artifacts/logctl"}/logctl`;
 export const hosts = ["127.0.42.1", "127.0.42.2", "127.0.42.3"];
 
 const settings = (...pairs: string[]) => pairs.map((pair) => `--set=${pair}`);

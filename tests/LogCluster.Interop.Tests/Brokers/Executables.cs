@@ -4,7 +4,7 @@ namespace LogCluster.Interop.Brokers;
 
 /// <summary>
 /// The programs under test: the native ones that <c>make</c> published, if they are newer than the sources, otherwise those of this build.
-/// A native <c>logctl</c> also starts many times faster.
+/// A native <c>logctl</c> also starts many times faster. The variable NATIVE_PROGRAMS names a directory with both instead.
 /// </summary>
 internal static class Executables
 {
@@ -14,6 +14,8 @@ internal static class Executables
 
     private static string Find(string folder, string project, string name)
     {
+        if (Environment.GetEnvironmentVariable("NATIVE_PROGRAMS") is { Length: > 0 } programs)
+            return Path.Combine(programs, name);
         var published = Path.Combine(Repository.Root, "artifacts", folder, name);
         if (File.Exists(published) && File.GetLastWriteTimeUtc(published) >= NewestSource())
             return published;
